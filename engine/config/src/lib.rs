@@ -25,7 +25,7 @@ pub use quorate_net::security::properties;
 use crate::properties::{PropertiesError, Property};
 use listeners::WildcardHosts;
 use quorate_net::ListenerKind;
-use quorate_net::security::NodeSettings;
+use quorate_net::security::{NodeSettings, text_of};
 use quorate_raft::{Endpoint, HandOver, NodeId, SlowDisk, VoterSet};
 use quorate_replica::client_service::BatchRules;
 use quorate_ring::Facility;
@@ -290,7 +290,7 @@ impl ServerConfig {
             path: path.to_owned(),
             source,
         };
-        let text = fs::read_to_string(path).map_err(read)?;
+        let text = text_of(&fs::read(path).map_err(read)?);
         let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         Self::from_text(path, &text, host_name.trim())
     }

@@ -376,3 +376,18 @@ fn progress_timeout_follows_the_fetch_timeout_unless_it_is_set() {
         700
     );
 }
+
+/// As editors save it: with a byte-order mark, in Latin-1, with other line ends.
+#[test]
+fn a_file_reads_alike_however_it_was_saved() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("server.properties");
+    let text =
+        format!("\u{feff}# Jürgen\n{MINIMAL}cluster.id.strict=FALSE\n").replace('\n', "\r\n");
+    let latin1: Vec<u8> = text.chars().skip(1).map(|c| c as u8).collect();
+    let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [text.clone().into_bytes(), latin1, utf16] {
+        fs::write(&path, bytes).unwrap();
+        assert_eq!(ServerConfig::from_file(&path).unwrap().node_id, 1);
+    }
+}

@@ -153,9 +153,9 @@ impl Values {
     /// The truth value of `key`.
     ///
     /// # Errors
-    /// Neither `true` nor `false`.
+    /// Neither `true` nor `false`, in any case of letters as Kafka takes them.
     pub(super) fn bool(&self, key: &'static Key) -> Result<bool, ConfigError> {
-        match self.text(key)? {
+        match self.text(key)?.map(str::to_ascii_lowercase).as_deref() {
             Some("true") => Ok(true),
             Some("false") => Ok(false),
             _ => Err(self.invalid(key, None)),

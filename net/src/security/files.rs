@@ -82,7 +82,8 @@ fn read(path: &Path) -> Result<Vec<u8>, SecurityError> {
 }
 
 /// Bytes as text, in the encoding that they have.
-pub(super) fn text_of(bytes: &[u8]) -> String {
+#[must_use]
+pub fn text_of(bytes: &[u8]) -> String {
     let units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = bytes
             .chunks_exact(2)
