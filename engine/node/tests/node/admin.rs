@@ -275,6 +275,8 @@ fn strangers_on_the_admin_port_harm_nobody() -> TestResult {
         let said = exchange(&admin, bytes).expect("an answer");
         assert_eq!(said.status, status, "{}", String::from_utf8_lossy(bytes));
     }
+    let head = exchange(&admin, b"HEAD /livez HTTP/1.1\r\n\r\n").expect("an answer");
+    assert_eq!((head.status, &*head.body), (200, ""));
     let mut endless = b"GET / HTTP/1.1\r\n".to_vec();
     endless.extend(b"A: b\r\n".repeat(10_000));
     // Refused while it still sends: the answer may be lost on the way.

@@ -209,14 +209,14 @@ impl Connection {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         input.extend_from_slice(&bytes[..count]);
-        let response = match http::parse(input) {
+        let (response, is_head) = match http::parse(input) {
             Parsed::Partial => return Ok(()),
-            Parsed::Refused(response) => response,
-            Parsed::Get(request) => answer(&request),
+            Parsed::Refused(response) => (response, false),
+            Parsed::Get(request) => (answer(&request), request.is_head),
         };
         self.deadline = now + ANSWER_PATIENCE;
         self.state = State::Writing {
-            bytes: response.into_bytes(),
+            bytes: response.into_bytes(is_head),
             written: 0,
         };
         Ok(())

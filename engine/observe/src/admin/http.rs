@@ -1,4 +1,4 @@
-//! Just enough of HTTP/1.1: one GET request in, one answer out, then the connection ends.
+//! Just enough of HTTP/1.1: one GET or HEAD request in, one answer out, then the connection ends.
 //!
 //! Pure: bytes to a request, an answer to bytes. Bodies of requests are not read.
 
@@ -21,13 +21,14 @@ pub(super) enum Parsed {
     Refused(Response),
 }
 
-/// A GET request.
+/// A GET request, or a HEAD request for the same without the body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Request {
     /// Without the query.
     pub path: String,
     /// What stands behind the question mark, as it is; empty without one.
     pub query: String,
+    pub is_head: bool,
 }
 
 impl Request {
@@ -74,11 +75,12 @@ impl Response {
         }
     }
 
-    /// The bytes to send. The page may use what stands in it and ask this listener, nothing else.
-    pub(super) fn into_bytes(self) -> Vec<u8> {
+    /// The bytes to send, without the body for a HEAD request. The page may use what stands in it
+    /// and ask this listener, nothing else.
+    pub(super) fn into_bytes(self, is_head: bool) -> Vec<u8> {
         let mut head = String::with_capacity(512 + self.body.len());
         let allow = if self.status == 405 {
-            "Allow: GET\r\n"
+            "Allow: GET, HEAD\r\n"
         } else {
             ""
         };
@@ -95,7 +97,9 @@ impl Response {
             self.body.len()
         )
         .expect("a String takes everything");
-        head.push_str(&self.body);
+        if !is_head {
+            head.push_str(&self.body);
+        }
         head.into_bytes()
     }
 }
@@ -125,15 +129,16 @@ pub(super) fn parse(bytes: &[u8]) -> Parsed {
         Err(httparse::Error::TooManyHeaders) => refused(431, "the request has too many headers\n"),
         Err(_) => refused(400, "this is not an HTTP request\n"),
         Ok(httparse::Status::Complete(_)) => match (request.method, request.path) {
-            (Some("GET"), Some(target)) if target.starts_with('/') => {
+            (Some(method @ ("GET" | "HEAD")), Some(target)) if target.starts_with('/') => {
                 let (path, query) = target.split_once('?').unwrap_or((target, ""));
                 Parsed::Get(Request {
                     path: path.to_owned(),
                     query: query.to_owned(),
+                    is_head: method == "HEAD",
                 })
             }
-            (Some("GET"), _) => refused(400, "the target of the request is not a path\n"),
-            _ => refused(405, "only GET is supported\n"),
+            (Some("GET" | "HEAD"), _) => refused(400, "the target of the request is not a path\n"),
+            _ => refused(405, "only GET and HEAD are supported\n"),
         },
     }
 }
@@ -171,7 +176,7 @@ mod tests {
         let long = format!("GET / HTTP/1.1\r\na: {}", "b".repeat(HEAD_BYTES_MAX));
         for (bytes, status) in [
             (&b"POST / HTTP/1.1\r\n\r\n"[..], 405),
-            (b"HEAD / HTTP/1.1\r\n\r\n", 405),
+            (b"HEAD / HTTP/1.1\r\n\r\n", 200),
             (b"GET * HTTP/1.1\r\n\r\n", 400),
             (b"GET http://h/ HTTP/1.1\r\n\r\n", 400),
             (b"\x16\x03\x01\x02\x00\x01\x00", 400),
