@@ -51,7 +51,15 @@ impl RequestHeader {
     /// # Errors
     /// Whatever is wrong with the bytes.
     pub fn decode_rest(&mut self, api: ApiKey, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
-        self.client_id = Field::read(reader, CLIENT_ID_LAYOUT, "RequestHeader.client_id")?;
+        let start = reader.position();
+        self.client_id = match Field::read(reader, CLIENT_ID_LAYOUT, "RequestHeader.client_id") {
+            // A name in another encoding is no reason to refuse a client.
+            Err(DecodeError::NotUtf8 { .. }) => {
+                let length = reader.position() - start - size_of::<i16>();
+                Some(reader.last_latin1(length).as_str().into())
+            }
+            client_id => client_id?,
+        };
         if api.request_header_has_tags(self.api_version) {
             reader.skip_tags("RequestHeader")?;
         }
@@ -94,5 +102,23 @@ impl ResponseHeader {
         if api.response_header_has_tags(version) {
             out.uvarint(0);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+
+    #[test]
+    fn a_client_id_that_is_not_utf8_is_read_as_latin1() {
+        let bytes = Bytes::from_static(b"\0\x12\0\0\0\0\0\x07\0\x03J\xfcr");
+        let mut reader = Reader::new(&bytes);
+        let mut header = RequestHeader::decode_start(&mut reader).unwrap();
+        header
+            .decode_rest(ApiKey::ApiVersions, &mut reader)
+            .unwrap();
+        assert_eq!(header.client_id, Some("Jür".into()));
+        assert_eq!(reader.finish(), Ok(()));
     }
 }

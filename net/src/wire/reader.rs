@@ -75,6 +75,13 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// What was read last, as text that may have been Latin-1.
+    pub(crate) fn last_latin1(&self, length: usize) -> String {
+        let read = &self.bytes[..self.position];
+        let last = &read[read.len().saturating_sub(length)..];
+        last.iter().map(|byte| char::from(*byte)).collect()
+    }
+
     fn take(&mut self, length: usize, field: &'static str) -> Result<&'a [u8], DecodeError> {
         self.ensure(length, field)?;
         let start = self.position;
