@@ -4,7 +4,10 @@
 //! cannot even say that it is a voter. Nothing here knows what an answer should be, except that of
 //! ApiVersions.
 
+pub mod refusals;
+
 use crate::wire::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
+use crate::wire::alter_configs::{AlterConfigsRequest, AlterConfigsResponse};
 use crate::wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
@@ -16,30 +19,44 @@ use crate::wire::api_versions::{
 };
 use crate::wire::begin_quorum_epoch::{BeginQuorumEpochRequest, BeginQuorumEpochResponse};
 use crate::wire::create_acls::{CreateAclsRequest, CreateAclsResponse};
+use crate::wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
+use crate::wire::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use crate::wire::delete_acls::{DeleteAclsRequest, DeleteAclsResponse};
+use crate::wire::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use crate::wire::delete_records::{DeleteRecordsRequest, DeleteRecordsResponse};
+use crate::wire::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
 use crate::wire::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 use crate::wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use crate::wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse};
+use crate::wire::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 use crate::wire::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use crate::wire::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
+use crate::wire::describe_topic_partitions::{
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
+};
 use crate::wire::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
+use crate::wire::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
 use crate::wire::end_quorum_epoch::{EndQuorumEpochRequest, EndQuorumEpochResponse};
 use crate::wire::fetch::{FetchRequest, FetchResponse};
 use crate::wire::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotResponse};
 use crate::wire::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use crate::wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use crate::wire::incremental_alter_configs::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use crate::wire::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use crate::wire::join_group::{JoinGroupRequest, JoinGroupResponse};
+use crate::wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
+use crate::wire::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use crate::wire::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use crate::wire::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 use crate::wire::metadata::{MetadataRequest, MetadataResponse};
 use crate::wire::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
+use crate::wire::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
 use crate::wire::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
 use crate::wire::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
@@ -48,6 +65,7 @@ use crate::wire::produce::{ProduceRequest, ProduceResponse};
 use crate::wire::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use crate::wire::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use crate::wire::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use crate::wire::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use crate::wire::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use crate::wire::update_raft_voter::{UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 use crate::wire::vote::{VoteRequest, VoteResponse};
@@ -76,25 +94,39 @@ const CLIENT_APIS: &[ServedApi] = &[
     (ApiKey::OffsetCommit, 2..=9),
     (ApiKey::OffsetFetch, 1..=9),
     (ApiKey::FindCoordinator, 0..=6),
-    (ApiKey::JoinGroup, 2..=9),
+    (ApiKey::JoinGroup, 0..=9),
+    (ApiKey::Heartbeat, 0..=4),
+    (ApiKey::LeaveGroup, 0..=5),
+    (ApiKey::SyncGroup, 0..=5),
+    (ApiKey::DescribeGroups, 0..=6),
+    (ApiKey::ListGroups, 0..=5),
     (ApiKey::SaslHandshake, 0..=1),
     (ApiKey::ApiVersions, 0..=5),
-    (ApiKey::InitProducerId, 0..=6),
+    (ApiKey::CreateTopics, 2..=7),
+    (ApiKey::DeleteTopics, 1..=6),
+    (ApiKey::DeleteRecords, 0..=2),
+    (ApiKey::InitProducerId, 0..=5),
     (ApiKey::OffsetForLeaderEpoch, 2..=4),
     (ApiKey::DescribeAcls, 1..=3),
     (ApiKey::CreateAcls, 1..=3),
     (ApiKey::DeleteAcls, 1..=3),
     (ApiKey::DescribeConfigs, 1..=4),
+    (ApiKey::AlterConfigs, 0..=2),
     (ApiKey::DescribeLogDirs, 1..=5),
     (ApiKey::SaslAuthenticate, 0..=2),
+    (ApiKey::CreatePartitions, 0..=3),
+    (ApiKey::DeleteGroups, 0..=2),
+    (ApiKey::ElectLeaders, 0..=2),
     (ApiKey::IncrementalAlterConfigs, 0..=1),
     (ApiKey::AlterPartitionReassignments, 0..=1),
     (ApiKey::ListPartitionReassignments, 0..=0),
+    (ApiKey::OffsetDelete, 0..=0),
     (ApiKey::DescribeUserScramCredentials, 0..=0),
     (ApiKey::AlterUserScramCredentials, 0..=0),
     (ApiKey::DescribeQuorum, 0..=2),
     (ApiKey::UpdateFeatures, 0..=2),
     (ApiKey::DescribeCluster, 0..=2),
+    (ApiKey::DescribeTopicPartitions, 0..=0),
     (ApiKey::AddRaftVoter, 0..=1),
     (ApiKey::RemoveRaftVoter, 0..=0),
 ];
@@ -175,6 +207,12 @@ macro_rules! api_enums {
             #[must_use]
             pub fn api(&self) -> ApiKey {
                 match self { $(Self::$api(_) => ApiKey::$api,)* }
+            }
+
+            /// A request of this API in which every field has its default.
+            #[must_use]
+            pub fn empty(api: ApiKey) -> Self {
+                match api { $(ApiKey::$api => Self::$api($request::default()),)* }
             }
 
             /// Reads the body of a request.
@@ -267,16 +305,28 @@ api_enums! {
     OffsetFetch(OffsetFetchRequest, OffsetFetchResponse),
     FindCoordinator(FindCoordinatorRequest, FindCoordinatorResponse),
     JoinGroup(JoinGroupRequest, JoinGroupResponse),
+    Heartbeat(HeartbeatRequest, HeartbeatResponse),
+    LeaveGroup(LeaveGroupRequest, LeaveGroupResponse),
+    SyncGroup(SyncGroupRequest, SyncGroupResponse),
+    DescribeGroups(DescribeGroupsRequest, DescribeGroupsResponse),
+    ListGroups(ListGroupsRequest, ListGroupsResponse),
     SaslHandshake(SaslHandshakeRequest, SaslHandshakeResponse),
     ApiVersions(ApiVersionsRequest, ApiVersionsResponse),
+    CreateTopics(CreateTopicsRequest, CreateTopicsResponse),
+    DeleteTopics(DeleteTopicsRequest, DeleteTopicsResponse),
+    DeleteRecords(DeleteRecordsRequest, DeleteRecordsResponse),
     InitProducerId(InitProducerIdRequest, InitProducerIdResponse),
     OffsetForLeaderEpoch(OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse),
     DescribeAcls(DescribeAclsRequest, DescribeAclsResponse),
     CreateAcls(CreateAclsRequest, CreateAclsResponse),
     DeleteAcls(DeleteAclsRequest, DeleteAclsResponse),
     DescribeConfigs(DescribeConfigsRequest, DescribeConfigsResponse),
+    AlterConfigs(AlterConfigsRequest, AlterConfigsResponse),
     DescribeLogDirs(DescribeLogDirsRequest, DescribeLogDirsResponse),
     SaslAuthenticate(SaslAuthenticateRequest, SaslAuthenticateResponse),
+    CreatePartitions(CreatePartitionsRequest, CreatePartitionsResponse),
+    DeleteGroups(DeleteGroupsRequest, DeleteGroupsResponse),
+    ElectLeaders(ElectLeadersRequest, ElectLeadersResponse),
     IncrementalAlterConfigs(IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse),
     AlterPartitionReassignments(
         AlterPartitionReassignmentsRequest,
@@ -286,6 +336,7 @@ api_enums! {
         ListPartitionReassignmentsRequest,
         ListPartitionReassignmentsResponse
     ),
+    OffsetDelete(OffsetDeleteRequest, OffsetDeleteResponse),
     DescribeUserScramCredentials(
         DescribeUserScramCredentialsRequest,
         DescribeUserScramCredentialsResponse
@@ -301,6 +352,7 @@ api_enums! {
     UpdateFeatures(UpdateFeaturesRequest, UpdateFeaturesResponse),
     FetchSnapshot(FetchSnapshotRequest, FetchSnapshotResponse),
     DescribeCluster(DescribeClusterRequest, DescribeClusterResponse),
+    DescribeTopicPartitions(DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse),
     AddRaftVoter(AddRaftVoterRequest, AddRaftVoterResponse),
     RemoveRaftVoter(RemoveRaftVoterRequest, RemoveRaftVoterResponse),
     UpdateRaftVoter(UpdateRaftVoterRequest, UpdateRaftVoterResponse),

@@ -100,7 +100,7 @@ pub enum OffsetSpec {
     /// The log's first.
     Earliest,
     /// That of the first record that is not in a snapshot only.
-    EarliestLocal,
+    FirstSegment,
     /// That of the next record that will be committed.
     Latest,
 }
@@ -146,6 +146,7 @@ macro_rules! at_leader {
 }
 
 // The macro stands before it.
+mod groups;
 mod log_settings;
 mod voters;
 

@@ -5,6 +5,8 @@
 //! that a stranger sends can do more than end this connection.
 //! `connection_set.rs` has the sockets. The raft loop of the node takes the requests.
 
+mod too_large;
+
 use crate::apis::{self, ApiRequest, ApiResponse, ListenerKind, RequestError};
 use crate::frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, FrameStart, LENGTH_SIZE, write_frame,
@@ -149,6 +151,8 @@ pub struct Connection {
     answer_lost: Option<EncodeError>,
     /// The login that this listener asks for.
     login: Option<Box<Login>>,
+    /// The request that is being discarded, and its response.
+    too_large: Option<Box<(RequestHeader, ApiResponse)>>,
 }
 
 impl Connection {
@@ -167,6 +171,7 @@ impl Connection {
             buffers: Vec::new(),
             answer_lost: None,
             login: None,
+            too_large: None,
         }
     }
 
@@ -211,8 +216,12 @@ impl Connection {
             return Err(ConnectionError::AnswerLost(error.clone()));
         }
         while self.may_take_request() {
-            let Some(start) = self.input.peek()? else {
-                return self.refuse_empty_frame();
+            self.answer_discarded()?;
+            let start = match self.input.peek() {
+                Ok(Some(start)) => start,
+                Ok(None) => return self.refuse_empty_frame(),
+                Err(error) if self.discard_produce(error)? => continue,
+                Err(_) => return Ok(None),
             };
             self.check_start(start)?;
             if self.has_fetches_enough() && start.first_int16 == ApiKey::Fetch.code() {
@@ -474,8 +483,8 @@ impl Connection {
         match self.input.peek() {
             Ok(Some(start)) => !start.is_whole,
             Ok(None) => !self.input.is_empty(),
-            // The next `next_request` says so.
-            Err(_) => false,
+            // The start of a Produce above the limit may be missing.
+            Err(error) => matches!(error, FrameError::TooLarge { .. }),
         }
     }
 

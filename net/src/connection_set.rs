@@ -403,6 +403,7 @@ impl ConnectionSet {
                             continue;
                         }
                     }
+                    open.name_sender(&mut inbound);
                     open.requests_open += 1;
                     open.in_flight_bytes += inbound.frame_bytes;
                     let origin = Origin {

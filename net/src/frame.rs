@@ -60,6 +60,8 @@ pub struct FrameStart {
 #[derive(Debug)]
 pub struct FrameReader {
     input: BytesMut,
+    /// Bytes of a discarded frame that are still to come.
+    discarding: usize,
     frame_bytes_max: usize,
 }
 
@@ -69,12 +71,15 @@ impl FrameReader {
     pub fn new(frame_bytes_max: usize) -> Self {
         Self {
             input: BytesMut::new(),
+            discarding: 0,
             frame_bytes_max,
         }
     }
 
     /// Takes in bytes of the stream.
     pub fn received(&mut self, bytes: &[u8]) {
+        let (discarded, bytes) = bytes.split_at(self.discarding.min(bytes.len()));
+        self.discarding -= discarded.len();
         self.make_room(bytes.len());
         self.input.extend_from_slice(bytes);
     }
@@ -120,7 +125,23 @@ impl FrameReader {
     /// Whether the stream stands between two frames.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.input.is_empty()
+        self.input.is_empty() && !self.is_discarding()
+    }
+
+    /// The bytes that have arrived after the length of the next frame.
+    pub(crate) fn arrived(&self) -> &[u8] {
+        self.input.get(LENGTH_SIZE..).unwrap_or_default()
+    }
+
+    /// Drops the next frame, which has `length` bytes, also those that are still to come.
+    pub(crate) fn discard(&mut self, length: usize) {
+        let there = self.input.len().min(LENGTH_SIZE + length);
+        self.input.advance(there);
+        self.discarding = LENGTH_SIZE + length - there;
+    }
+
+    pub(crate) fn is_discarding(&self) -> bool {
+        self.discarding > 0
     }
 
     /// Length of the frame that has begun.

@@ -34,7 +34,6 @@ mod keeper;
 #[cfg(feature = "server")]
 mod names;
 #[cfg(feature = "server")]
-mod refusals;
 #[cfg(feature = "server")]
 mod rights;
 #[cfg(feature = "server")]

@@ -38,6 +38,7 @@ pub use log::dir_watch::{DirGone, DirWatch};
 pub use log::disk_io;
 pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterStats};
 pub use log::group::{GroupIo, GroupLocation};
+pub use log::group_offsets::GroupOffsets;
 pub use log::heal::{FetchRecords, Repaired, SegmentRepair};
 pub use log::job::{Job, JobDone};
 pub use log::log_writer::{Io, LogWriter};
@@ -63,6 +64,7 @@ pub use snapshot::make::{Pace, SnapshotError, SnapshotPlan, snapshot_producers};
 pub use snapshot::mutant::SnapshotMutant;
 pub use snapshot::pace::{Appended, SnapshotPace};
 pub use snapshot::read::SnapshotRead;
+pub use snapshot::times::{TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 pub use snapshot::write::remove_older_snapshots;
 pub use tools::backup::{
     Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, is_left_by_restore,

@@ -8,6 +8,7 @@ pub(crate) mod dir_watch;
 pub mod disk_io;
 pub(crate) mod events;
 pub(crate) mod group;
+pub(crate) mod group_offsets;
 pub(crate) mod heal;
 pub(crate) mod index_file;
 pub(crate) mod job;

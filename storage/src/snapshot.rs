@@ -15,4 +15,5 @@ pub(crate) mod make;
 pub(crate) mod mutant;
 pub(crate) mod pace;
 pub(crate) mod read;
+pub(crate) mod times;
 pub(crate) mod write;

@@ -9,6 +9,7 @@
 
 #![forbid(unsafe_code)]
 
+mod described;
 pub mod docs;
 mod endpoints;
 pub mod format;
@@ -26,6 +27,7 @@ use crate::properties::{PropertiesError, Property};
 use listeners::WildcardHosts;
 use quorate_net::ListenerKind;
 use quorate_net::security::{NodeSettings, text_of};
+use quorate_net::wire::describe_configs::DescribedConfig;
 use quorate_raft::{Endpoint, HandOver, NodeId, SlowDisk, VoterSet};
 use quorate_replica::client_service::BatchRules;
 use quorate_ring::Facility;
@@ -122,6 +124,8 @@ pub struct ServerConfig {
     pub client_loops: usize,
     /// `quorate.frame.max.bytes`
     pub frame_bytes_max: usize,
+    /// All keys as DescribeConfigs reports them.
+    pub described: Vec<DescribedConfig>,
     /// `quorate.connections.max`
     pub connections_max: usize,
     /// `quorate.in.flight.max.bytes`; never below `frame_bytes_max`.
@@ -374,6 +378,7 @@ impl ServerConfig {
             pin_cpus: read_pin_cpus(&values)?,
             client_loops: values.set_int(&keys::CLIENT_LOOPS)?,
             frame_bytes_max: values.set_int(&keys::FRAME_BYTES_MAX)?,
+            described: described::describe(&values),
             connections_max: values.set_int(&keys::CONNECTIONS_MAX)?,
             in_flight_bytes_max: values.set_int(&keys::IN_FLIGHT_BYTES_MAX)?,
             answers_bytes_max: values.set_int(&keys::ANSWERS_BYTES_MAX)?,

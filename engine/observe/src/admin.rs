@@ -111,7 +111,7 @@ pub fn is_request(bytes: &[u8]) -> Option<bool> {
             Some(true)
         }
         http::Parsed::Refused(response) => {
-            assert!(!response.into_bytes().is_empty());
+            assert!(!response.into_bytes(false).is_empty());
             Some(false)
         }
     }

@@ -43,24 +43,50 @@ error_codes! {
     REPLICA_NOT_AVAILABLE = 9,
     /// The batch is larger than allowed.
     MESSAGE_TOO_LARGE = 10,
+    /// The text beside a committed offset is too long.
+    OFFSET_METADATA_TOO_LARGE = 12,
     /// The connection broke (local stand-in).
     NETWORK_EXCEPTION = 13,
+    /// The coordinator does not know the committed offsets yet.
+    COORDINATOR_LOAD_IN_PROGRESS = 14,
+    /// No node can coordinate consumer groups now.
+    COORDINATOR_NOT_AVAILABLE = 15,
+    /// Another node coordinates consumer groups.
+    NOT_COORDINATOR = 16,
     /// Not now, but soon: a producer sends it again.
     NOT_ENOUGH_REPLICAS = 19,
     /// `acks` is not -1, 0 or 1.
     INVALID_REQUIRED_ACKS = 21,
+    /// The consumer group is in another generation.
+    ILLEGAL_GENERATION = 22,
+    /// The members have no common way to assign partitions.
+    INCONSISTENT_GROUP_PROTOCOL = 23,
+    /// The name of the consumer group is empty or too long.
+    INVALID_GROUP_ID = 24,
+    /// The consumer group has no such member.
+    UNKNOWN_MEMBER_ID = 25,
+    /// The session timeout is out of range.
+    INVALID_SESSION_TIMEOUT = 26,
+    /// The member must join its consumer group again.
+    REBALANCE_IN_PROGRESS = 27,
+    /// The space for committed offsets is used up.
+    INVALID_COMMIT_OFFSET_SIZE = 28,
     /// A topic that this client may not use so.
     TOPIC_AUTHORIZATION_FAILED = 29,
     /// A consumer group that this client may not use.
     GROUP_AUTHORIZATION_FAILED = 30,
     /// The peer has not the right.
     CLUSTER_AUTHORIZATION_FAILED = 31,
+    /// A producer must not set this type of timestamp.
+    INVALID_TIMESTAMP = 32,
     /// The login's mechanism is not offered.
     UNSUPPORTED_SASL_MECHANISM = 33,
     /// The login is not at this point, or there is none.
     ILLEGAL_SASL_STATE = 34,
     /// This version of the API is not offered.
     UNSUPPORTED_VERSION = 35,
+    /// The topic exists.
+    TOPIC_ALREADY_EXISTS = 36,
     /// These replicas cannot be the voters.
     INVALID_REPLICA_ASSIGNMENT = 39,
     /// A configuration key that cannot have this value.
@@ -89,6 +115,10 @@ error_codes! {
     SASL_AUTHENTICATION_FAILED = 58,
     /// The voters are being changed already.
     REASSIGNMENT_IN_PROGRESS = 60,
+    /// The consumer group has members.
+    NON_EMPTY_GROUP = 68,
+    /// There is no such consumer group.
+    GROUP_ID_NOT_FOUND = 69,
     /// The request's epoch is older than the leader's.
     FENCED_LEADER_EPOCH = 74,
     /// The request's epoch is newer than the receiver's.
@@ -97,10 +127,18 @@ error_codes! {
     UNSUPPORTED_COMPRESSION_TYPE = 76,
     /// The leader does not know its high watermark yet.
     OFFSET_NOT_AVAILABLE = 78,
+    /// The client must join again with the id in the response.
+    MEMBER_ID_REQUIRED = 79,
     /// The voter that was to lead is not there, or does not catch up.
     PREFERRED_LEADER_NOT_AVAILABLE = 80,
+    /// The coordinator takes no more members.
+    GROUP_MAX_SIZE_REACHED = 81,
+    /// A newer process has the same `group.instance.id`.
+    FENCED_INSTANCE_ID = 82,
     /// There is no reassignment to cancel.
     NO_REASSIGNMENT_IN_PROGRESS = 85,
+    /// Members of the consumer group read the topic.
+    GROUP_SUBSCRIBED_TO_TOPIC = 86,
     /// A record of the batch is refused.
     INVALID_RECORD = 87,
     /// No such user.

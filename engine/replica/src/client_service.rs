@@ -14,11 +14,14 @@ mod groups;
 mod held;
 mod known_errors;
 mod leader_says;
+mod list_offsets;
 mod produce;
 mod producer_ids;
+mod reader;
 mod reads;
 mod reassignments;
 mod refusals;
+mod unsupported;
 mod voters;
 
 use crate::directory::Directory;
@@ -26,12 +29,14 @@ use crate::now::Now;
 use crate::replica::{ReadId, Replica};
 use checks::Checks;
 pub use checks::{BatchCheck, BatchChecked, BatchRules};
+pub use configs::NodeDescription;
 pub use forwards::Forward;
 use held::Held;
 pub use leader_says::LeaderQuestion;
 use produce::Append;
 pub use producer_ids::{ProducerIds, random_u64};
 use quorate_net::apis::api_versions_response;
+use quorate_net::apis::refusals::with_error;
 use quorate_net::connection_set::{AnswerRoom, ConnectionId, ConnectionSet, Origin};
 use quorate_net::problems::Problems;
 use quorate_net::raft_wire::Identity;
@@ -39,11 +44,10 @@ use quorate_net::raft_wire::process_to_wire;
 use quorate_net::security::answer_without_security;
 use quorate_net::throttle::Throttle;
 use quorate_net::wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, FinalizedFeature};
-use quorate_net::wire::describe_log_dirs::DescribeLogDirsResponse;
 use quorate_net::wire::{BrokerEndpoint, LeaderIdAndEpoch, Uuid};
 use quorate_net::{ApiRequest, ApiResponse, KRAFT_VERSION_FEATURE, ListenerKind};
 use quorate_raft::{ErrorCode, Instant, LeaderInfo, NodeId, Offset, Role};
-use reads::Reader;
+use reader::Reader;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
@@ -119,6 +123,12 @@ impl Asker {
         self.reply(Reply::Response(response))
     }
 
+    /// The response that refuses all of `request`, which is no Produce.
+    fn refusal(self, request: &ApiRequest, error: ErrorCode, text: &str) -> ApiResponse {
+        with_error(request, self.origin.version, error, text)
+            .expect("only a Produce can lack a response")
+    }
+
     fn reply(self, reply: Reply) -> Answer {
         Answer {
             lane: self.lane,
@@ -139,6 +149,9 @@ pub struct ClientService {
     forwards: forwards::Forwards,
     appends: VecDeque<Append>,
     held: Held,
+    groups: groups::Groups,
+    searches: list_offsets::Searches,
+    node: NodeDescription,
     parked: Vec<Reader>,
     reading: HashMap<ReadId, Reader>,
     /// Readers whose records are on the disk, and who wait for their turn to be read for.
@@ -177,6 +190,9 @@ impl ClientService {
             forwards: forwards::Forwards::default(),
             appends: VecDeque::new(),
             held: Held::default(),
+            groups: groups::Groups::default(),
+            searches: list_offsets::Searches::default(),
+            node: NodeDescription::default(),
             parked: Vec::new(),
             reading: HashMap::new(),
             busy: VecDeque::new(),
@@ -256,7 +272,14 @@ impl ClientService {
         let sweep = (!self.appends.is_empty()).then_some(self.next_sweep);
         let busy = (!self.busy.is_empty()).then_some(self.busy_retry);
         let held = self.held.deadline();
-        Instant::earliest([parked, sweep, busy, held, self.changes.deadline()])
+        Instant::earliest([
+            parked,
+            sweep,
+            busy,
+            held,
+            self.changes.deadline(),
+            self.groups.deadline(),
+        ])
     }
 
     /// A request came in. Its answer goes into `answers`, now or later.
@@ -294,17 +317,31 @@ impl ClientService {
                 ApiResponse::Metadata(self.metadata(now, replica, origin.version, &request))
             }
             ApiRequest::ListOffsets(request) => {
-                ApiResponse::ListOffsets(self.list_offsets(replica, origin.version, &request))
+                return self.list_offsets(replica, asker, &request, answers);
             }
-            ApiRequest::FindCoordinator(request) => {
-                ApiResponse::FindCoordinator(self.find_coordinator(origin.version, request))
+            ApiRequest::FindCoordinator(request) => ApiResponse::FindCoordinator(
+                self.find_coordinator(replica, origin.version, request),
+            ),
+            ApiRequest::JoinGroup(_)
+            | ApiRequest::SyncGroup(_)
+            | ApiRequest::Heartbeat(_)
+            | ApiRequest::LeaveGroup(_)
+            | ApiRequest::OffsetCommit(_)
+            | ApiRequest::OffsetFetch(_)
+            | ApiRequest::OffsetDelete(_)
+            | ApiRequest::DescribeGroups(_)
+            | ApiRequest::ListGroups(_)
+            | ApiRequest::DeleteGroups(_) => {
+                return self.serve_group(now, replica, asker, request, answers);
             }
-            ApiRequest::JoinGroup(request) => ApiResponse::JoinGroup(self.join_group(now, request)),
-            ApiRequest::OffsetFetch(request) => {
-                ApiResponse::OffsetFetch(groups::offset_fetch(origin.version, request))
-            }
-            ApiRequest::OffsetCommit(request) => {
-                ApiResponse::OffsetCommit(groups::offset_commit(request))
+            ApiRequest::CreateTopics(_)
+            | ApiRequest::DeleteTopics(_)
+            | ApiRequest::DeleteRecords(_)
+            | ApiRequest::CreatePartitions(_)
+            | ApiRequest::AlterConfigs(_)
+            | ApiRequest::ElectLeaders(_) => self.refuse_unsupported(asker, request),
+            ApiRequest::DescribeTopicPartitions(request) => {
+                self.describe_topic_partitions(now, replica, request).into()
             }
             ApiRequest::InitProducerId(request) => {
                 ApiResponse::InitProducerId(self.init_producer_id(replica, &request))
@@ -356,8 +393,9 @@ impl ClientService {
                 return self.alter_configs(now, replica, asker, &request, answers);
             }
             ApiRequest::DescribeConfigs(request) => self.describe_configs(replica, &request).into(),
-            // Kafka's tools want an answer of each replica, and print what is in it.
-            ApiRequest::DescribeLogDirs(_) => DescribeLogDirsResponse::default().into(),
+            ApiRequest::DescribeLogDirs(request) => {
+                self.describe_log_dirs(replica, &request).into()
+            }
             ApiRequest::UpdateRaftVoter(request) => {
                 ApiResponse::UpdateRaftVoter(self.update_raft_voter(now, replica, &request))
             }
@@ -392,6 +430,7 @@ impl ClientService {
         answers: &mut Vec<Answer>,
     ) {
         self.answer_committed(high_watermark, answers);
+        self.groups.on_commit(high_watermark, answers);
         self.wake_readers(now, replica, answers);
         self.retry_changes(now, replica, answers);
     }
@@ -401,6 +440,7 @@ impl ClientService {
         self.fail_appends(replica, answers);
         self.fail_readers(replica, answers);
         self.fail_changes(answers);
+        self.groups.close(answers);
     }
 
     /// Connections of this lane are gone: nothing that waits for them is done or answered any more.
@@ -417,6 +457,8 @@ impl ClientService {
         self.describing.forget(&is_gone);
         self.changes.forget(&is_gone);
         self.forwards.forget(&is_gone);
+        self.groups.forget(&is_gone);
+        self.searches.forget(&is_gone);
     }
 
     /// Answers what has waited long enough.
@@ -430,6 +472,8 @@ impl ClientService {
         }
         self.sweep_readers(now, replica, answers);
         self.sweep_appends(now, replica, answers);
+        self.groups.on_tick(now.instant, answers);
+        self.searches.advance(replica, answers);
         if self.are_changes_due(now) {
             self.retry_changes(now, replica, answers);
         }

@@ -41,6 +41,11 @@ impl Directory {
         }
     }
 
+    /// Whether a peer is one of Kafka's nodes.
+    pub(crate) fn is_kafka(&self, id: NodeId) -> bool {
+        self.without_clients.contains(&id)
+    }
+
     /// Where clients are sent while `leader` leads: to the leader, or to this node if that serves
     /// none. `None` if it is not known where the leader serves them.
     #[must_use]

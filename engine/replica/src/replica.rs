@@ -9,12 +9,14 @@ mod committed;
 mod effect;
 mod fetches;
 mod full_disk;
+mod group_offsets;
 mod loading;
 mod producers;
 mod quota;
 mod repair;
 mod snapshot_tasks;
 mod snapshots;
+mod times;
 mod voters;
 
 use crate::now::Now;
@@ -62,7 +64,7 @@ fn told_of(error: &ReadError) -> ErrorCode {
 }
 
 /// The end (exclusive) of the whole batches at the beginning of `bytes`.
-fn end_of_batches(mut bytes: &[u8]) -> Option<Offset> {
+pub(crate) fn end_of_batches(mut bytes: &[u8]) -> Option<Offset> {
     let mut end = None;
     while let Ok(header) = BatchHeader::parse(bytes)
         && let Some(rest) = bytes.get(header.size..)
@@ -115,6 +117,8 @@ pub struct Replica {
     voter_details: VoterDetails,
     snapshots: Snapshots,
     damage: Damage,
+    offset_run: group_offsets::OffsetRun,
+    times: times::Times,
     /// Of a snapshot: what the response that is handled brings.
     piece: Bytes,
     /// Records that a read has just failed to give; the core is told at the end of the turn.
@@ -152,6 +156,8 @@ impl Replica {
             voter_details: VoterDetails::default(),
             snapshots: Snapshots::default(),
             damage: Damage::default(),
+            offset_run: group_offsets::OffsetRun::default(),
+            times: times::Times::default(),
             piece: Bytes::new(),
             unreadable: None,
         };

@@ -257,8 +257,14 @@ impl World {
     ) -> Result<(), Violation> {
         let running = self.nodes[node].running.as_ref();
         let found = running.and_then(|running| running.member.replica.producers());
+        let groups = self
+            .checkers
+            .states
+            .groups_of(self.checkers.committed.log());
         match (known, found) {
-            (Some(known), Some(found)) if known.is_same(found) => Ok(()),
+            (Some(known), Some(found)) if known.is_same(found) && *known.groups() == groups => {
+                Ok(())
+            }
             _ => Err(Violation::ProducersDiffer { node: id_of(node) }),
         }
     }

@@ -22,6 +22,8 @@ use quorate_net::{ApiKey, ApiRequest, ApiResponse, Slot};
 use quorate_raft::{ErrorCode, NodeId, Offset, Role};
 use quorate_replica::Now;
 use quorate_replica::client_service::{Answer, Lane, Reply};
+use quorate_replica::replica::Replica;
+use quorate_storage::format::CommittedOffset;
 
 /// Producers' connections; each batch has one of its own, which is named after it.
 pub(crate) const PRODUCERS: Lane = Lane::Clients;
@@ -88,6 +90,22 @@ fn fetch_request(from: Offset) -> ApiRequest {
     request.into()
 }
 
+/// Beside some appends, a consumer group commits or deletes its offset. Groups come and go, so
+/// that only snapshots know the older ones.
+fn commit_group_offset(replica: &mut Replica, now: Now, op: OpId) {
+    if !op.0.is_multiple_of(16) {
+        return;
+    }
+    let offset = (!op.0.is_multiple_of(5)).then(|| CommittedOffset {
+        offset: replica.raft().log_end_offset(),
+        epoch: replica.raft().epoch(),
+        time_ms: now.wall_ms,
+        metadata: String::new(),
+    });
+    // Only a leader takes it.
+    let _ = replica.append_group_offset(now, &(op.0 / 512).to_string(), offset.as_ref());
+}
+
 impl World {
     /// A node is asked to append a client's batch.
     pub(crate) fn produce(
@@ -118,6 +136,7 @@ impl World {
         running.asked.insert(op, asked);
         let now = self.nodes[node].clocks(self.now);
         let member = &mut running.member;
+        commit_group_offset(&mut member.replica, now, op);
         let end = member.replica.raft().log_end_offset();
         let waiting = member.service.waiting_appends();
         let origin = origin(op.0, ApiKey::Produce, now);

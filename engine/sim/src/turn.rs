@@ -405,6 +405,7 @@ impl World {
         }
         if entry.is_control {
             self.voters.on_append(node, entry, &batch.bytes);
+            self.checkers.states.on_control(entry.content, &batch.bytes);
         }
         self.checkers.logs[node].on_append(entry, batch.bytes.clone())?;
         let mut asked = running.asked.values_mut();

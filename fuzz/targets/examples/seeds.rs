@@ -234,8 +234,7 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
                 ..Default::default()
             })
         }
-        #[allow(unreachable_patterns)] // APIs to come
-        _ => return None,
+        _ => ApiRequest::empty(api),
     })
 }
 

@@ -18,19 +18,37 @@ pub(crate) fn choose_api(source: &mut Source<'_>) -> (ListenerKind, ApiKey, i16)
     (kind, api, version)
 }
 
-/// APIs that came after the corpus was made.
-const LATER: [ApiKey; 11] = [
-    ApiKey::OffsetCommit,
-    ApiKey::OffsetFetch,
-    ApiKey::FindCoordinator,
-    ApiKey::JoinGroup,
-    ApiKey::SaslHandshake,
-    ApiKey::SaslAuthenticate,
-    ApiKey::DescribeAcls,
-    ApiKey::CreateAcls,
-    ApiKey::DeleteAcls,
-    ApiKey::DescribeUserScramCredentials,
-    ApiKey::AlterUserScramCredentials,
+/// APIs that came after the corpus was made, in two steps.
+const LATER: [&[ApiKey]; 2] = [
+    &[
+        ApiKey::OffsetCommit,
+        ApiKey::OffsetFetch,
+        ApiKey::FindCoordinator,
+        ApiKey::JoinGroup,
+        ApiKey::SaslHandshake,
+        ApiKey::SaslAuthenticate,
+        ApiKey::DescribeAcls,
+        ApiKey::CreateAcls,
+        ApiKey::DeleteAcls,
+        ApiKey::DescribeUserScramCredentials,
+        ApiKey::AlterUserScramCredentials,
+    ],
+    &[
+        ApiKey::Heartbeat,
+        ApiKey::LeaveGroup,
+        ApiKey::SyncGroup,
+        ApiKey::DescribeGroups,
+        ApiKey::ListGroups,
+        ApiKey::CreateTopics,
+        ApiKey::DeleteTopics,
+        ApiKey::DeleteRecords,
+        ApiKey::AlterConfigs,
+        ApiKey::CreatePartitions,
+        ApiKey::DeleteGroups,
+        ApiKey::ElectLeaders,
+        ApiKey::OffsetDelete,
+        ApiKey::DescribeTopicPartitions,
+    ],
 ];
 
 /// The connection answers these itself.
@@ -41,7 +59,7 @@ const LOGIN: [ApiKey; 2] = [ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
 #[must_use]
 pub fn apis(kind: ListenerKind) -> Vec<ServedApi> {
     let mut apis = kind.apis().to_vec();
-    apis.sort_by_key(|(api, _)| LATER.contains(api));
+    apis.sort_by_key(|(api, _)| LATER.iter().position(|step| step.contains(api)));
     apis
 }
 

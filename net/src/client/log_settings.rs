@@ -5,15 +5,12 @@ use super::tries::Tries;
 use super::{Client, ClientError};
 use crate::wire::ApiKey;
 use crate::wire::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, TOPIC_RESOURCE,
 };
 use crate::wire::incremental_alter_configs::{
     AlteredConfig, AlteredResource, DELETE, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
-
-/// Kind of a resource that is a topic.
-const TOPIC: i8 = 2;
 
 impl Client {
     /// The settings of the log that say how much of it is kept, as name and value.
@@ -41,7 +38,7 @@ impl Session {
     async fn log_settings(&mut self) -> Result<Vec<(String, String)>, ClientError> {
         let request = DescribeConfigsRequest {
             resources: vec![DescribeConfigsResource {
-                resource_type: TOPIC,
+                resource_type: TOPIC_RESOURCE,
                 resource_name: self.topic.clone(),
                 configuration_keys: None,
             }],
@@ -55,7 +52,10 @@ impl Session {
             result.error_code,
             result.error_message,
         )?;
-        let configs = result.configs.into_iter();
+        let configs = result
+            .configs
+            .into_iter()
+            .filter(|config| !config.read_only);
         let settings = configs.map(|config| (config.name, config.value.unwrap_or_default()));
         Ok(settings.collect())
     }
@@ -71,7 +71,7 @@ impl Session {
         });
         let request = IncrementalAlterConfigsRequest {
             resources: vec![AlteredResource {
-                resource_type: TOPIC,
+                resource_type: TOPIC_RESOURCE,
                 resource_name: self.topic.clone(),
                 configs: configs.collect(),
             }],

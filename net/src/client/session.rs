@@ -16,7 +16,7 @@ use crate::wire::end_quorum_epoch::{
 };
 use crate::wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use crate::wire::list_offsets::{
-    EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
+    EARLIEST_TIMESTAMP, FIRST_SEGMENT_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
     ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 use crate::wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
@@ -138,7 +138,7 @@ impl Session {
         let partition = ListOffsetsPartition {
             timestamp: match spec {
                 OffsetSpec::Earliest => EARLIEST_TIMESTAMP,
-                OffsetSpec::EarliestLocal => EARLIEST_LOCAL_TIMESTAMP,
+                OffsetSpec::FirstSegment => FIRST_SEGMENT_TIMESTAMP,
                 OffsetSpec::Latest => LATEST_TIMESTAMP,
             },
             ..Default::default()

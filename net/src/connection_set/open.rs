@@ -1,8 +1,9 @@
 //! One accepted connection of a set, and what it takes of the set's memory.
 
+use super::told::host_of;
 use super::{RECEIVE_BYTES_MIN, SHARE_BYTES};
-use crate::Connection;
 use crate::security::Visitor;
+use crate::{ApiRequest, Connection, Inbound};
 use quorate_raft::Instant;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -93,6 +94,14 @@ impl Open {
             sent_at: now,
             asked_at: now,
             frame_ns: 0,
+        }
+    }
+
+    /// Adds the name and the address of a member, which the description of its group shows.
+    pub(super) fn name_sender(&self, inbound: &mut Inbound) {
+        if let ApiRequest::JoinGroup(request) = &mut inbound.request {
+            request.client_id = inbound.header.client_id.take().unwrap_or_default().into();
+            request.client_host = format!("/{}", host_of(&self.socket));
         }
     }
 

@@ -5,9 +5,9 @@
 
 use super::change::{ALLOW, Change, DENY, is_for_this_node, user_changes};
 use super::guard::Guard;
-use super::refusals;
 use super::rules::Rule;
 use super::state::State;
+use crate::apis::refusals;
 use crate::apis::{ApiRequest, ApiResponse};
 use crate::wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlteredUser,
@@ -103,7 +103,7 @@ impl<'a> From<&'a DeleteAclsFilter> for Filter<'a> {
 /// The response of a node that has neither users nor rules.
 #[must_use]
 pub fn answer_without_security(request: &ApiRequest) -> ApiResponse {
-    refusals::with_error(request, ErrorCode::SECURITY_DISABLED, OFF)
+    refusals::with_error(request, 0, ErrorCode::SECURITY_DISABLED, OFF)
         .expect("each of these requests is answered")
 }
 
@@ -118,7 +118,7 @@ impl Guard {
         if is_about_rules && state.rules().is_none() {
             return Some(answer_without_security(request));
         }
-        let refuse = |text| refusals::with_error(request, ErrorCode::INVALID_REQUEST, text);
+        let refuse = |text| refusals::with_error(request, 0, ErrorCode::INVALID_REQUEST, text);
         match request {
             ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_) if !is_for_this_node(request) => {
                 refuse(ELSEWHERE)

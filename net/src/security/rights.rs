@@ -3,6 +3,7 @@
 use super::rules::{Operation, Resource, Rights};
 use crate::apis::{ApiRequest, ListenerKind};
 use crate::wire::ApiKey;
+use crate::wire::describe_configs::TOPIC_RESOURCE;
 use quorate_raft::NodeId;
 
 /// A right.
@@ -28,6 +29,20 @@ const NEEDS: &[(ApiKey, Option<Need>)] = &[
     (ApiKey::OffsetFetch, topic(Operation::Describe)),
     (ApiKey::FindCoordinator, topic(Operation::Describe)),
     (ApiKey::JoinGroup, topic(Operation::Read)),
+    (ApiKey::Heartbeat, topic(Operation::Read)),
+    (ApiKey::LeaveGroup, topic(Operation::Read)),
+    (ApiKey::SyncGroup, topic(Operation::Read)),
+    (ApiKey::DescribeGroups, topic(Operation::Describe)),
+    (ApiKey::ListGroups, topic(Operation::Describe)),
+    (ApiKey::CreateTopics, topic(Operation::Describe)),
+    (ApiKey::DeleteTopics, topic(Operation::Delete)),
+    (ApiKey::DeleteRecords, topic(Operation::Delete)),
+    (ApiKey::AlterConfigs, topic(Operation::AlterConfigs)),
+    (ApiKey::CreatePartitions, topic(Operation::Alter)),
+    (ApiKey::DeleteGroups, topic(Operation::Delete)),
+    (ApiKey::ElectLeaders, cluster(Operation::Alter)),
+    (ApiKey::OffsetDelete, topic(Operation::Delete)),
+    (ApiKey::DescribeTopicPartitions, topic(Operation::Describe)),
     (ApiKey::SaslHandshake, NOTHING),
     (ApiKey::ApiVersions, NOTHING),
     (ApiKey::InitProducerId, topic(Operation::Write)),
@@ -68,7 +83,7 @@ const NEEDS: &[(ApiKey, Option<Need>)] = &[
 ];
 
 /// The right that a request to node `own` needs, if it needs one.
-pub(super) fn need_of(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Need> {
+fn need_of(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Need> {
     match request {
         // Replicas read from controller listeners.
         ApiRequest::Fetch(_) if kind == ListenerKind::Controller => {
@@ -98,8 +113,30 @@ const FROM_NODES: [ApiKey; 5] = [
     ApiKey::DescribeCluster,
 ];
 
-/// Whether these rights are enough for a request.
-pub(super) fn is_enough(kind: ListenerKind, api: ApiKey, rights: Rights, need: Need) -> bool {
+/// Whether these rights are enough for a request to node `own`.
+pub(super) fn is_allowed(
+    kind: ListenerKind,
+    request: &ApiRequest,
+    own: NodeId,
+    rights: Rights,
+) -> bool {
+    match request {
+        // The configuration of a node belongs to the cluster.
+        ApiRequest::DescribeConfigs(request) if !request.resources.is_empty() => {
+            request.resources.iter().all(|one| {
+                let resource = match one.resource_type {
+                    TOPIC_RESOURCE => Resource::Topic,
+                    _ => Resource::Cluster,
+                };
+                rights.has(resource, Operation::DescribeConfigs)
+            })
+        }
+        _ => need_of(kind, request, own)
+            .is_none_or(|need| is_enough(kind, request.api(), rights, need)),
+    }
+}
+
+fn is_enough(kind: ListenerKind, api: ApiKey, rights: Rights, need: Need) -> bool {
     let is_node = kind == ListenerKind::Controller
         && FROM_NODES.contains(&api)
         && rights.has(Resource::Cluster, Operation::ClusterAction);

@@ -38,7 +38,7 @@ operations! {
     Write = 4 "WRITE",
     /// Has no effect here: there is one topic.
     Create = 5 "CREATE",
-    /// Has no effect here: the topic stays.
+    /// Delete consumer groups and their offsets.
     Delete = 6 "DELETE",
     /// Change voters, leadership, users and rules.
     Alter = 7 "ALTER",

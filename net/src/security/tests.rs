@@ -403,57 +403,6 @@ fn nothing_is_served_before_the_login() {
     assert!(error.contains("sent Metadata without a login"), "{error}");
 }
 
-/// A request of each API.
-fn any_request(api: ApiKey) -> ApiRequest {
-    match api {
-        ApiKey::Produce => produce::ProduceRequest::default().into(),
-        ApiKey::Fetch => fetch::FetchRequest::default().into(),
-        ApiKey::ListOffsets => list_offsets::ListOffsetsRequest::default().into(),
-        ApiKey::Metadata => MetadataRequest::default().into(),
-        ApiKey::OffsetCommit => offset_commit::OffsetCommitRequest::default().into(),
-        ApiKey::OffsetFetch => offset_fetch::OffsetFetchRequest::default().into(),
-        ApiKey::FindCoordinator => find_coordinator::FindCoordinatorRequest::default().into(),
-        ApiKey::JoinGroup => join_group::JoinGroupRequest::default().into(),
-        ApiKey::SaslHandshake => sasl_handshake::SaslHandshakeRequest::default().into(),
-        ApiKey::ApiVersions => api_versions::ApiVersionsRequest::default().into(),
-        ApiKey::InitProducerId => init_producer_id::InitProducerIdRequest::default().into(),
-        ApiKey::OffsetForLeaderEpoch => {
-            offset_for_leader_epoch::OffsetForLeaderEpochRequest::default().into()
-        }
-        ApiKey::DescribeAcls => describe_acls::DescribeAclsRequest::default().into(),
-        ApiKey::CreateAcls => create_acls::CreateAclsRequest::default().into(),
-        ApiKey::DeleteAcls => delete_acls::DeleteAclsRequest::default().into(),
-        ApiKey::DescribeConfigs => describe_configs::DescribeConfigsRequest::default().into(),
-        ApiKey::DescribeLogDirs => describe_log_dirs::DescribeLogDirsRequest::default().into(),
-        ApiKey::SaslAuthenticate => sasl_authenticate::SaslAuthenticateRequest::default().into(),
-        ApiKey::IncrementalAlterConfigs => {
-            incremental_alter_configs::IncrementalAlterConfigsRequest::default().into()
-        }
-        ApiKey::AlterPartitionReassignments => {
-            alter_partition_reassignments::AlterPartitionReassignmentsRequest::default().into()
-        }
-        ApiKey::ListPartitionReassignments => {
-            list_partition_reassignments::ListPartitionReassignmentsRequest::default().into()
-        }
-        ApiKey::DescribeUserScramCredentials => {
-            describe_user_scram_credentials::DescribeUserScramCredentialsRequest::default().into()
-        }
-        ApiKey::AlterUserScramCredentials => {
-            alter_user_scram_credentials::AlterUserScramCredentialsRequest::default().into()
-        }
-        ApiKey::Vote => vote::VoteRequest::default().into(),
-        ApiKey::BeginQuorumEpoch => begin_quorum_epoch::BeginQuorumEpochRequest::default().into(),
-        ApiKey::EndQuorumEpoch => EndQuorumEpochRequest::default().into(),
-        ApiKey::DescribeQuorum => DescribeQuorumRequest::default().into(),
-        ApiKey::UpdateFeatures => update_features::UpdateFeaturesRequest::default().into(),
-        ApiKey::FetchSnapshot => fetch_snapshot::FetchSnapshotRequest::default().into(),
-        ApiKey::DescribeCluster => DescribeClusterRequest::default().into(),
-        ApiKey::AddRaftVoter => add_raft_voter::AddRaftVoterRequest::default().into(),
-        ApiKey::RemoveRaftVoter => remove_raft_voter::RemoveRaftVoterRequest::default().into(),
-        ApiKey::UpdateRaftVoter => update_raft_voter::UpdateRaftVoterRequest::default().into(),
-    }
-}
-
 fn guarded(rules: &str) -> (TempDir, Arc<Guard>) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("acls.txt");
@@ -494,7 +443,7 @@ fn each_request_without_its_right_is_refused_with_kafkas_error() {
                 continue;
             }
             for version in versions.clone() {
-                let mut request = any_request(*api);
+                let mut request = ApiRequest::empty(*api);
                 let verdict = judge(&guard, kind, &mut request, version);
                 let Verdict::Answer(response) = verdict else {
                     let is_silent = matches!(verdict, Verdict::HangUp(None));

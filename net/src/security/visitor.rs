@@ -1,13 +1,14 @@
 //! Whoever is at the other end of an accepted connection: how his bytes come, who he is, and what
 //! he may do.
 
+use super::SecurityError;
 use super::channel::Channel;
 use super::guard::Gate;
 use super::login::Login;
 use super::names::ANONYMOUS;
-use super::rights::{is_enough, need_of};
+use super::rights::is_allowed;
 use super::rules::{Operation, Resource, Rights};
-use super::{SecurityError, refusals};
+use crate::apis::refusals;
 use crate::apis::{ApiRequest, ApiResponse, ListenerKind};
 use crate::wire::Uuid;
 use crate::wire::metadata::{MetadataRequest, MetadataTopicRequest};
@@ -155,8 +156,7 @@ impl Known {
         let guard = &self.gate.guard;
         let listener = self.gate.listener();
         let (kind, own) = (listener.kind, guard.settings.node_id);
-        let need = need_of(kind, request, own);
-        let is_allowed = need.is_none_or(|need| is_enough(kind, request.api(), self.rights, need));
+        let is_allowed = is_allowed(kind, request, own, self.rights);
         match request {
             ApiRequest::ApiVersions(request) => {
                 let is_node = self.rights.has(Resource::Cluster, Operation::ClusterAction);

@@ -22,10 +22,26 @@ pub enum ApiKey {
     FindCoordinator = 10,
     /// Become a member of a consumer group.
     JoinGroup = 11,
+    /// Stay in a consumer group.
+    Heartbeat = 12,
+    /// Leave a consumer group.
+    LeaveGroup = 13,
+    /// Distribute the partitions in a consumer group.
+    SyncGroup = 14,
+    /// State and members of consumer groups.
+    DescribeGroups = 15,
+    /// The names of consumer groups.
+    ListGroups = 16,
     /// Begin a login.
     SaslHandshake = 17,
     /// What the server speaks.
     ApiVersions = 18,
+    /// New topics.
+    CreateTopics = 19,
+    /// Fewer topics.
+    DeleteTopics = 20,
+    /// Remove the records before an offset.
+    DeleteRecords = 21,
     /// An id for a producer.
     InitProducerId = 22,
     /// Where an epoch ended.
@@ -38,16 +54,26 @@ pub enum ApiKey {
     DeleteAcls = 31,
     /// Configuration keys and their values.
     DescribeConfigs = 32,
+    /// Replace all configuration keys of a resource.
+    AlterConfigs = 33,
     /// The data directories of a node.
     DescribeLogDirs = 35,
     /// Go on with a login.
     SaslAuthenticate = 36,
+    /// More partitions.
+    CreatePartitions = 37,
+    /// Remove consumer groups.
+    DeleteGroups = 42,
+    /// Elect the leaders of partitions.
+    ElectLeaders = 43,
     /// Other values of configuration keys.
     IncrementalAlterConfigs = 44,
     /// Other replicas of a partition.
     AlterPartitionReassignments = 45,
     /// The partitions whose replicas change.
     ListPartitionReassignments = 46,
+    /// Remove committed offsets.
+    OffsetDelete = 47,
     /// Who can log in.
     DescribeUserScramCredentials = 50,
     /// Other users and passwords.
@@ -66,6 +92,8 @@ pub enum ApiKey {
     FetchSnapshot = 59,
     /// Nodes of the cluster and its controller.
     DescribeCluster = 60,
+    /// Topics and their leaders, page by page.
+    DescribeTopicPartitions = 75,
     /// A new voter.
     AddRaftVoter = 80,
     /// A voter becomes an observer.
@@ -76,7 +104,7 @@ pub enum ApiKey {
 
 impl ApiKey {
     /// All of them, ascending.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 47] = [
         Self::Produce,
         Self::Fetch,
         Self::ListOffsets,
@@ -85,19 +113,32 @@ impl ApiKey {
         Self::OffsetFetch,
         Self::FindCoordinator,
         Self::JoinGroup,
+        Self::Heartbeat,
+        Self::LeaveGroup,
+        Self::SyncGroup,
+        Self::DescribeGroups,
+        Self::ListGroups,
         Self::SaslHandshake,
         Self::ApiVersions,
+        Self::CreateTopics,
+        Self::DeleteTopics,
+        Self::DeleteRecords,
         Self::InitProducerId,
         Self::OffsetForLeaderEpoch,
         Self::DescribeAcls,
         Self::CreateAcls,
         Self::DeleteAcls,
         Self::DescribeConfigs,
+        Self::AlterConfigs,
         Self::DescribeLogDirs,
         Self::SaslAuthenticate,
+        Self::CreatePartitions,
+        Self::DeleteGroups,
+        Self::ElectLeaders,
         Self::IncrementalAlterConfigs,
         Self::AlterPartitionReassignments,
         Self::ListPartitionReassignments,
+        Self::OffsetDelete,
         Self::DescribeUserScramCredentials,
         Self::AlterUserScramCredentials,
         Self::Vote,
@@ -107,6 +148,7 @@ impl ApiKey {
         Self::UpdateFeatures,
         Self::FetchSnapshot,
         Self::DescribeCluster,
+        Self::DescribeTopicPartitions,
         Self::AddRaftVoter,
         Self::RemoveRaftVoter,
         Self::UpdateRaftVoter,
@@ -131,16 +173,27 @@ impl ApiKey {
             Self::Produce | Self::Metadata => 9,
             Self::Fetch => 12,
             Self::ListOffsets | Self::OffsetFetch | Self::JoinGroup => 6,
+            Self::DescribeGroups | Self::CreateTopics => 5,
             Self::OffsetCommit => 8,
-            Self::FindCoordinator | Self::ApiVersions => 3,
-            Self::SaslHandshake => i16::MAX,
+            Self::FindCoordinator | Self::ApiVersions | Self::ListGroups => 3,
+            Self::SaslHandshake | Self::OffsetDelete => i16::MAX,
             Self::InitProducerId
             | Self::DescribeLogDirs
             | Self::SaslAuthenticate
             | Self::DescribeAcls
             | Self::CreateAcls
-            | Self::DeleteAcls => 2,
-            Self::OffsetForLeaderEpoch | Self::DescribeConfigs => 4,
+            | Self::DeleteAcls
+            | Self::DeleteRecords
+            | Self::AlterConfigs
+            | Self::CreatePartitions
+            | Self::DeleteGroups
+            | Self::ElectLeaders => 2,
+            Self::OffsetForLeaderEpoch
+            | Self::DescribeConfigs
+            | Self::Heartbeat
+            | Self::LeaveGroup
+            | Self::SyncGroup
+            | Self::DeleteTopics => 4,
             Self::IncrementalAlterConfigs | Self::BeginQuorumEpoch | Self::EndQuorumEpoch => 1,
             Self::AlterPartitionReassignments
             | Self::ListPartitionReassignments
@@ -153,7 +206,8 @@ impl ApiKey {
             | Self::DescribeCluster
             | Self::AddRaftVoter
             | Self::RemoveRaftVoter
-            | Self::UpdateRaftVoter => 0,
+            | Self::UpdateRaftVoter
+            | Self::DescribeTopicPartitions => 0,
         }
     }
 

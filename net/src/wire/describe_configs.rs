@@ -3,6 +3,11 @@
 use super::message::{message, whole_messages};
 use quorate_raft::ErrorCode;
 
+/// `resource_type` of a topic.
+pub const TOPIC_RESOURCE: i8 = 2;
+/// `resource_type` of a node.
+pub const NODE_RESOURCE: i8 = 4;
+
 whole_messages! {
     DescribeConfigsRequest: DescribeConfigs 1 - 4;
     DescribeConfigsResponse: DescribeConfigs 1 - 4;

@@ -324,7 +324,7 @@ fn write_text(
     Ok(())
 }
 
-fn read_length32(
+pub(super) fn read_length32(
     r: &mut Reader<'_>,
     layout: Layout,
     at: &'static str,

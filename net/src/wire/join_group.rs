@@ -5,8 +5,8 @@ use bytes::Bytes;
 use quorate_raft::ErrorCode;
 
 whole_messages! {
-    JoinGroupRequest: JoinGroup 2 - 9;
-    JoinGroupResponse: JoinGroup 2 - 9;
+    JoinGroupRequest: JoinGroup 0 - 9;
+    JoinGroupResponse: JoinGroup 0 - 9;
 }
 
 message! {
@@ -17,7 +17,7 @@ message! {
         /// A member that is silent for this long is removed, in ms.
         session_timeout_ms: i32 [0 +];
         /// How long members have to join again, in ms; -1 for the session timeout.
-        rebalance_timeout_ms: i32 [0 +] [default -1] [ignorable];
+        rebalance_timeout_ms: i32 [1 +] [default -1] [ignorable];
         /// The member; empty for a new one.
         member_id: String [0 +];
         /// The member's fixed id; null for none.
@@ -28,6 +28,10 @@ message! {
         protocols: Vec<JoinGroupProtocol> [0 +];
         /// The reason in words.
         reason: Option<String> [8 +] [nullable 8] [ignorable];
+        /// The `client.id` of the header. No version has this field: the listener fills it in.
+        client_id: String [32767] [ignorable];
+        /// The address of the client, likewise.
+        client_host: String [32767] [ignorable];
     }
 
     /// A way to assign partitions.
@@ -41,7 +45,7 @@ message! {
     /// Answer to a JoinGroup.
     pub struct JoinGroupResponse {
         /// How long the client was held back, in ms.
-        throttle_time_ms: i32 [0 +] [ignorable];
+        throttle_time_ms: i32 [2 +] [ignorable];
         /// NONE, or the reason why the client is no member.
         error_code: ErrorCode [0 +];
         /// The group's generation; -1 with an error.

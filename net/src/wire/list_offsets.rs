@@ -7,8 +7,16 @@ use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
 pub const LATEST_TIMESTAMP: i64 = -1;
 /// `timestamp` that asks for the log start offset.
 pub const EARLIEST_TIMESTAMP: i64 = -2;
-/// `timestamp` that asks where the log on the leader's own disk begins.
+/// `timestamp` that asks for the record with the largest timestamp.
+pub const MAX_TIMESTAMP: i64 = -3;
+/// `timestamp` that asks for the first offset outside of remote storage.
 pub const EARLIEST_LOCAL_TIMESTAMP: i64 = -4;
+/// `timestamp` that asks for the last offset in remote storage.
+pub const LATEST_TIERED_TIMESTAMP: i64 = -5;
+/// `timestamp` that asks for the first offset that waits for remote storage.
+pub const EARLIEST_PENDING_UPLOAD_TIMESTAMP: i64 = -6;
+/// Quorate's own `timestamp`. It asks where the segments begin; the snapshot has earlier records.
+pub const FIRST_SEGMENT_TIMESTAMP: i64 = -10_000;
 
 whole_messages! {
     ListOffsetsRequest: ListOffsets 1 - 11;

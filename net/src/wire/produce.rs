@@ -2,14 +2,46 @@
 //!
 //! From version 13 on a topic goes by its id, before by its name.
 
-use super::message::{message, whole_messages};
-use super::{BrokerEndpoint, Few, LeaderIdAndEpoch, Name, Uuid};
+use super::field::{Field, read_length32};
+use super::message::{layout_of, message, whole_messages};
+use super::{BrokerEndpoint, Few, LeaderIdAndEpoch, Name, Reader, Uuid};
 use bytes::Bytes;
 use quorate_raft::{ErrorCode, Offset};
 
 whole_messages! {
     ProduceRequest: Produce 3 - 13;
     ProduceResponse: Produce 3 - 13;
+}
+
+impl ProduceRequest {
+    /// Reads a request up to its records. `None` unless it has exactly one partition.
+    pub(crate) fn decode_start(version: i16, r: &mut Reader<'_>) -> Option<Self> {
+        let (layout, at) = (layout_of::<Self>(version), "ProduceRequest");
+        let one = |r: &mut Reader<'_>| {
+            read_length32(r, layout, at)
+                .ok()?
+                .filter(|count| *count == 1)
+        };
+        let mut request = Self {
+            transactional_id: Field::read(r, layout, at).ok()?,
+            acks: Field::read(r, layout, at).ok()?,
+            timeout_ms: Field::read(r, layout, at).ok()?,
+            topic_data: Few::new(),
+        };
+        one(r)?;
+        let mut topic = ProduceTopic::default();
+        match version {
+            ..13 => topic.name = Field::read(r, layout, at).ok()?,
+            _ => topic.topic_id = Field::read(r, layout, at).ok()?,
+        }
+        one(r)?;
+        topic.partition_data.push(ProducePartition {
+            index: Field::read(r, layout, at).ok()?,
+            records: None,
+        });
+        request.topic_data.push(topic);
+        Some(request)
+    }
 }
 
 message! {

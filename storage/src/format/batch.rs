@@ -40,6 +40,8 @@ const MAGIC_AT: usize = 16;
 const CRC_AT: usize = 17;
 const CRC_COVERS_FROM: usize = 21;
 const MAGIC: i8 = 2;
+/// The field of a [`BatchError::Field`] that has an error code of its own.
+pub(super) const TIMESTAMP_TYPE: &str = "timestamp type";
 
 /// What is wrong with a batch. For a producer's batch, [`BatchError::error_code`] is the answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -109,7 +111,7 @@ pub enum BatchError {
 }
 
 impl BatchError {
-    /// What a producer is told: CORRUPT_MESSAGE, MESSAGE_TOO_LARGE, UNSUPPORTED_FOR_MESSAGE_FORMAT,
+    /// What a producer is told: CORRUPT_MESSAGE, MESSAGE_TOO_LARGE, INVALID_TIMESTAMP,
     /// UNSUPPORTED_COMPRESSION_TYPE or INVALID_RECORD. After MESSAGE_TOO_LARGE some clients send
     /// the records again in smaller batches.
     #[must_use]
@@ -118,8 +120,12 @@ impl BatchError {
             Self::Cut { .. } | Self::Length(_) | Self::Crc { .. } => ErrorCode::CORRUPT_MESSAGE,
             Self::TooLarge { .. } | Self::Decompressed(_) => ErrorCode::MESSAGE_TOO_LARGE,
             Self::UnknownCodec(_) => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
-            Self::Magic(_) => ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT,
-            Self::Field { .. }
+            Self::Field {
+                field: TIMESTAMP_TYPE,
+                ..
+            } => ErrorCode::INVALID_TIMESTAMP,
+            Self::Magic(_)
+            | Self::Field { .. }
             | Self::TrailingBytes(_)
             | Self::Record { .. }
             | Self::Compression(_)

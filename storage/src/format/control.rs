@@ -12,8 +12,9 @@
 //! | varint | granting voters + 1, then as above |
 //! | 1 | tagged fields, none |
 
+use super::batch::BatchHeader;
 use super::builder::{BatchBuilder, NewRecord};
-use super::record::Record;
+use super::record::{Record, records};
 use super::varint::{put_unsigned, take_unsigned};
 use quorate_raft::{Epoch, NodeId, Offset};
 
@@ -98,7 +99,12 @@ pub fn snapshot_footer_batch(timestamp: i64) -> Vec<u8> {
     control_batch((Offset(0), Epoch(0)), timestamp, SNAPSHOT_FOOTER, &[0; 3])
 }
 
-fn control_batch(at: (Offset, Epoch), timestamp: i64, kind: i16, value: &[u8]) -> Vec<u8> {
+pub(super) fn control_batch(
+    at: (Offset, Epoch),
+    timestamp: i64,
+    kind: i16,
+    value: &[u8],
+) -> Vec<u8> {
     let [high, low] = kind.to_be_bytes();
     let mut builder = BatchBuilder::control(at.0, at.1);
     builder.push(NewRecord {
@@ -108,6 +114,14 @@ fn control_batch(at: (Offset, Epoch), timestamp: i64, kind: i16, value: &[u8]) -
         headers: &[],
     });
     builder.build()
+}
+
+/// The value of the first record of a control batch, if it is of this kind.
+pub(super) fn first_value(batch: &[u8], kind: i16) -> Option<&[u8]> {
+    let header = BatchHeader::parse(batch).ok()?;
+    let record = records(batch).ok()?.next()?.ok()?;
+    let is_it = header.is_control() && record.key?.get(2..4)? == kind.to_be_bytes();
+    record.value.filter(|_| is_it)
 }
 
 fn put_voters(out: &mut Vec<u8>, voters: &[NodeId]) {

@@ -7,6 +7,7 @@ mod compress;
 mod compressed;
 mod control;
 mod epoch_checkpoint;
+mod group_offset;
 mod kraft;
 mod log_identity;
 mod mark;
@@ -35,6 +36,8 @@ pub use control::{
     snapshot_footer_batch, snapshot_header_batch,
 };
 pub use epoch_checkpoint::{decode_epoch_checkpoint, encode_epoch_checkpoint};
+pub use group_offset::{CommittedOffset, group_offset_batch, group_offset_in};
+pub(crate) use group_offset::{put_group_offset, take_group_offset};
 pub use kraft::for_kraft;
 pub use log_identity::{
     LogIdentity, decode_log_identity, decode_names_voters, encode_log_identity,
@@ -45,7 +48,7 @@ pub use mark::{GroupSums, MARK_BYTES, Mark};
 pub use metadata_record::{MetadataRecord, decode_metadata_record};
 pub use partition_metadata::{decode_partition_metadata, encode_partition_metadata};
 pub use policy::{Cleanup, CleanupPolicy, POLICY_SETTINGS, PolicyError};
-pub use produced::{BatchInfo, check_produced};
+pub use produced::{BatchInfo, check_produced, with_max_timestamp};
 pub use quorum_state_file::{
     decode_quorum_state, decode_quorum_state_voters, encode_quorum_state_v0, encode_quorum_state_v1,
 };

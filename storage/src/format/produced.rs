@@ -1,7 +1,10 @@
 //! The gate for a producer's batch: checked whole, since a poison batch with a valid CRC would be
 //! committed and stop every reader. Nothing behind this gate looks at a producer's bytes again.
 
-use super::batch::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec};
+use super::batch::{
+    BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, TIMESTAMP_TYPE, crc32c,
+};
+use super::compressed::Decompressor;
 use super::record_check::{RecordsFault, check_records};
 
 /// A batch that may be appended.
@@ -59,6 +62,27 @@ pub fn check_produced(bytes: &[u8]) -> Result<BatchInfo, BatchError> {
     })
 }
 
+/// A copy of `batch` with the largest timestamp of its records in its header. Some producers leave
+/// that field unset, but the time index relies on it.
+///
+/// # Errors
+/// If the batch is not whole, or a record is malformed.
+pub fn with_max_timestamp(
+    batch: &[u8],
+    decompressor: &mut Decompressor,
+) -> Result<Vec<u8>, BatchError> {
+    let size = BatchHeader::parse_whole(batch)?.size;
+    let mut largest = -1;
+    for record in decompressor.records(batch)? {
+        largest = record?.timestamp.max(largest);
+    }
+    let mut copy = batch.to_vec();
+    copy[35..43].copy_from_slice(&largest.to_be_bytes());
+    let crc = crc32c(&copy[21..size]);
+    copy[17..21].copy_from_slice(&crc.to_be_bytes());
+    Ok(copy)
+}
+
 fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<(), BatchError> {
     match check_records(&mut &*records, header, records.len() as u64) {
         Ok(_) => Ok(()),
@@ -69,7 +93,10 @@ fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<(), BatchError> {
 
 fn check_fields(header: &BatchHeader) -> Result<(), BatchError> {
     let refuse = |field, value| Err(BatchError::Field { field, value });
-    // Codec bits only: control, transactional, log-append time and delete horizon are the log's.
+    if header.attributes & 0x08 != 0 {
+        return refuse(TIMESTAMP_TYPE, 1);
+    }
+    // Codec bits only: control, transactional and delete horizon are the log's.
     if header.attributes & !0x07 != 0 {
         return refuse("attributes", header.attributes.into());
     }

@@ -10,16 +10,18 @@
 //! | 10000 | 8, 4 | end offset (exclusive), epoch of the last record |
 //! | | 8 | first offset that consumers can ask for |
 //! | 10001 | | id of the cluster, UTF-8 |
-//! | 10002 | | what is known of idempotent producers, as in the file `quorate-producers` |
+//! | 10002 | | producers and offsets of consumer groups, as in the file `quorate-producers` |
 //! | 10003 | 8, 8 each | ends of earlier snapshots, and when they were made, in ms |
 //!
 //! | tag of the footer | bytes | field |
 //! |---|---|---|
 //! | 10000 | 8, 8 each | offsets of some batches, ascending, and their positions in the file |
-//! | 10001 | 4 | size of the footer's batch. It ends one byte before the file does. |
+//! | 10001 | 8, 8 each | offsets, ascending, and the largest timestamp before each |
+//! | 10002 | 4 | size of the footer's batch. It ends one byte before the file does. |
 
-use super::batch::{BATCH_HEADER_BYTES, BatchHeader};
+use super::batch::BATCH_HEADER_BYTES;
 use super::builder::{BatchBuilder, NewRecord};
+use super::control::first_value;
 use super::record::records;
 use super::varint::{put_unsigned, take_unsigned};
 use super::voters::{KRAFT_VERSION, KRAFT_VOTERS, LoggedVoters, decode_voters, encode};
@@ -35,7 +37,8 @@ const PRODUCERS_TAG: u64 = 10_002;
 const EARLIER_TAG: u64 = 10_003;
 
 const INDEX_TAG: u64 = 10_000;
-const SIZE_TAG: u64 = 10_001;
+const TIMES_TAG: u64 = 10_001;
+const SIZE_TAG: u64 = 10_002;
 
 /// What a snapshot says of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -64,6 +67,8 @@ pub(crate) struct SnapshotPlace {
 pub(crate) struct SnapshotFooter {
     /// Offsets of some batches, ascending, and their positions in the file.
     pub index: Vec<(Offset, u64)>,
+    /// Offsets, ascending, and the largest timestamp before each.
+    pub times: Vec<(Offset, i64)>,
 }
 
 fn put_tag(tags: &mut Vec<u8>, tag: u64, value: &[u8]) {
@@ -84,6 +89,23 @@ fn take_pairs(mut value: &[u8]) -> Option<Vec<(i64, u64)>> {
         pairs.push((value.try_get_i64().ok()?, value.try_get_u64().ok()?));
     }
     Some(pairs)
+}
+
+fn put_times(times: &[(Offset, i64)]) -> Vec<u8> {
+    put_pairs(
+        times
+            .iter()
+            .map(|(offset, ms)| (offset.0, ms.cast_unsigned())),
+    )
+}
+
+fn take_times(value: &[u8]) -> Option<Vec<(Offset, i64)>> {
+    let pairs = take_pairs(value)?.into_iter();
+    Some(
+        pairs
+            .map(|(offset, ms)| (Offset(offset), ms.cast_signed()))
+            .collect(),
+    )
 }
 
 fn push(builder: &mut BatchBuilder, timestamp: i64, kind: i16, value: &[u8]) {
@@ -117,9 +139,7 @@ pub(crate) fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> 
         put(PRODUCERS_TAG, producers);
     }
     if !header.earlier.is_empty() {
-        let earlier = header.earlier.iter();
-        let pairs = earlier.map(|(end, made_ms)| (end.0, made_ms.cast_unsigned()));
-        put(EARLIER_TAG, &put_pairs(pairs));
+        put(EARLIER_TAG, &put_times(&header.earlier));
     }
     let mut value = vec![0, 0];
     value.extend_from_slice(&header.last_timestamp.to_be_bytes());
@@ -149,10 +169,12 @@ pub(crate) fn snapshot_footer(
 ) -> Vec<u8> {
     let index = footer.index.iter();
     let index = put_pairs(index.map(|(offset, position)| (offset.0, *position)));
+    let times = put_times(&footer.times);
     let build = |size: u32| {
         let mut value = vec![0, 0];
-        put_unsigned(&mut value, 2);
+        put_unsigned(&mut value, 3);
         put_tag(&mut value, INDEX_TAG, &index);
+        put_tag(&mut value, TIMES_TAG, &times);
         put_tag(&mut value, SIZE_TAG, &size.to_be_bytes());
         let mut builder = BatchBuilder::control(base, epoch);
         push(&mut builder, timestamp, SNAPSHOT_FOOTER, &value);
@@ -160,14 +182,6 @@ pub(crate) fn snapshot_footer(
     };
     let size = u32::try_from(build(0).len()).expect("the index is bounded");
     build(size)
-}
-
-/// The value of the first record of a control batch, if it is of this kind.
-fn first_value(batch: &[u8], kind: i16) -> Option<&[u8]> {
-    let header = BatchHeader::parse(batch).ok()?;
-    let record = records(batch).ok()?.next()?.ok()?;
-    let is_it = header.is_control() && record.key?.get(2..4)? == kind.to_be_bytes();
-    record.value.filter(|_| is_it)
 }
 
 /// The tagged fields at the end of a record.
@@ -195,11 +209,7 @@ impl SnapshotHeader {
                 PLACE_TAG => header.place = Some(take_place(field)?),
                 CLUSTER_TAG => header.cluster_id = Some(str::from_utf8(field).ok()?.to_owned()),
                 PRODUCERS_TAG => header.producers = Some(field.to_vec()),
-                EARLIER_TAG => {
-                    let pairs = take_pairs(field)?.into_iter();
-                    let earlier = pairs.map(|(end, made_ms)| (Offset(end), made_ms.cast_signed()));
-                    header.earlier = earlier.collect();
-                }
+                EARLIER_TAG => header.earlier = take_times(field)?,
                 _ => {}
             }
             Some(())
@@ -232,6 +242,8 @@ impl SnapshotFooter {
             if tag == INDEX_TAG {
                 let pairs = take_pairs(field)?.into_iter();
                 footer.index = pairs.map(|(offset, at)| (Offset(offset), at)).collect();
+            } else if tag == TIMES_TAG {
+                footer.times = take_times(field)?;
             }
             Some(())
         })?;
@@ -292,6 +304,7 @@ mod tests {
     #[test]
     fn footer_is_found_from_the_end_of_the_file() {
         let footer = SnapshotFooter {
+            times: vec![(Offset(9), -1), (Offset(70), 5)],
             index: vec![(Offset(3), 100), (Offset(400), 70_000)],
         };
         let batch = snapshot_footer(&footer, Offset(9), Epoch(4), 77);

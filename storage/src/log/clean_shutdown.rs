@@ -6,6 +6,9 @@
 //! CRC-32C over the names and lengths of all segments, the epochs, the stored producer states, and
 //! the stored voters if there are any: if it is the same at the next start, nothing was added,
 //! taken away or cut (`trust.rs`). A marker of version 0 has none.
+//!
+//! `"knows_groups":true` says that the stored states include the offsets of consumer groups.
+//! Release 0.2.0 replicates such offsets but does not store them, so its manifest does not count.
 
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
@@ -37,6 +40,8 @@ struct Json {
     epoch: i32,
     #[serde(default)]
     manifest: Option<u32>,
+    #[serde(default)]
+    knows_groups: bool,
 }
 
 /// Sums up what a cleanly stopped log is made of: each segment's base offset and length, ascending,
@@ -72,6 +77,7 @@ pub(crate) fn write_clean_shutdown<D: Disk>(
         log_end_offset: marker.log_end_offset.0,
         epoch: marker.epoch.0,
         manifest: marker.manifest,
+        knows_groups: true,
     };
     let mut text = serde_json::to_vec(&json).expect("numbers can be written as JSON");
     text.push(b'\n');
@@ -107,7 +113,9 @@ pub(crate) fn read_clean_shutdown<D: Disk>(
     Ok(Some(CleanShutdown {
         log_end_offset: Offset(json.log_end_offset),
         epoch: Epoch(json.epoch),
-        manifest: json.manifest.filter(|_| json.version == 1),
+        manifest: json
+            .manifest
+            .filter(|_| json.version == 1 && json.knows_groups),
     }))
 }
 

@@ -1,6 +1,6 @@
 //! The files `.index` and `.timeindex` of a sealed segment, as Kafka would have written them.
 //! Quorate looks offsets up in `.index` where it has no entries in memory, and believes an entry
-//! only if the batch that it names is there. It never reads `.timeindex`; Kafka and its tools do.
+//! only if the batch that it names is there. `.timeindex` serves searches by time.
 //!
 //! `.index`, 8 bytes an entry: int32 last offset of a batch less the base offset, int32 position
 //! where that batch begins. `.timeindex`, 12 bytes an entry: int64 largest timestamp so far, int32
@@ -144,6 +144,21 @@ pub(crate) fn find_entry(
         }
     }
     Ok(found)
+}
+
+/// The entries of the `.timeindex` of the segment at `base`: offsets, and the largest timestamp
+/// before each. `None` unless both rise from entry to entry.
+pub(crate) fn decode_times(content: &[u8], base: Offset) -> Option<Vec<(Offset, i64)>> {
+    let (entries, rest) = content.as_chunks::<12>();
+    let decode = |&[time @ .., a, b, c, d]: &[u8; 12]| {
+        let last = base
+            .0
+            .saturating_add(u32::from_be_bytes([a, b, c, d]).into());
+        (Offset(last.saturating_add(1)), i64::from_be_bytes(time))
+    };
+    let times: Vec<_> = entries.iter().map(decode).collect();
+    let is_sound = rest.is_empty() && times.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1);
+    is_sound.then_some(times)
 }
 
 fn entry_count(file: &impl DiskFile) -> io::Result<u64> {

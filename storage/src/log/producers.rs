@@ -10,7 +10,8 @@
 //! was forgotten, a producer that is not known may go on at any sequence number, as in Kafka;
 //! before that it must begin at 0, since what is missing is then known to be missing.
 
-use crate::format::BatchHeader;
+use crate::format::{BatchHeader, group_offset_in};
+use crate::log::group_offsets::GroupOffsets;
 use quorate_raft::{ErrorCode, Instant, Offset};
 use std::collections::HashMap;
 
@@ -286,7 +287,7 @@ struct Slot {
     newer: u32,
 }
 
-/// All producers that are remembered.
+/// All producers that are remembered, and the committed offsets of consumer groups.
 #[derive(Clone, Debug)]
 pub struct ProducerStates {
     limits: ProducerLimits,
@@ -295,6 +296,7 @@ pub struct ProducerStates {
     oldest: u32,
     newest: u32,
     has_forgotten: bool,
+    pub(crate) groups: GroupOffsets,
 }
 
 impl ProducerStates {
@@ -317,6 +319,7 @@ impl ProducerStates {
             oldest: NIL,
             newest: NIL,
             has_forgotten: log_start > Offset(0),
+            groups: GroupOffsets::default(),
         }
     }
 
@@ -387,6 +390,21 @@ impl ProducerStates {
         self.link_newest(index);
     }
 
+    /// As [`Self::observe`], and follows the committed offsets of consumer groups too.
+    pub fn observe_batch(&mut self, now: Instant, header: &BatchHeader, batch: &[u8]) {
+        if !header.is_control() {
+            self.observe(now, header);
+        } else if let Some((group, offset)) = group_offset_in(batch) {
+            self.groups.set(group, offset);
+        }
+    }
+
+    /// The committed offsets of consumer groups.
+    #[must_use]
+    pub fn groups(&self) -> &GroupOffsets {
+        &self.groups
+    }
+
     /// The states were made before the clock was known: their ages count from `now` on.
     pub fn seen_all(&mut self, now: Instant) {
         self.slots.iter_mut().for_each(|slot| slot.seen = now);
@@ -397,6 +415,7 @@ impl ProducerStates {
     pub fn is_same(&self, other: &Self) -> bool {
         self.len() == other.len()
             && self.has_forgotten == other.has_forgotten
+            && self.groups == other.groups
             && self.producers().eq(other.producers())
     }
 

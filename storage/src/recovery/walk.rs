@@ -325,18 +325,25 @@ impl<'a> Walk<'a> {
         let mut ahead = self.ahead.take();
         let mut voters = mem::take(&mut self.voter_sets);
         let is_ahead = (ahead.as_mut()).is_some_and(|ahead| ahead.open(path, limit));
+        let mut see = |header: &BatchHeader, batch: &[u8], control: &mut Vec<u8>| {
+            if header.is_control() {
+                voters.observe(header, batch);
+                batch.clone_into(control);
+            }
+        };
         let extent = match &mut ahead {
             Some(ahead) if is_ahead => {
-                let next = || ahead.next(|header, batch| _ = voters.observe(header, batch));
+                let next =
+                    |control: &mut _| ahead.next(|header, batch| see(header, batch, control));
                 self.walk_over(next, path, base, awaited)
             }
             _ => {
                 let window = mem::replace(&mut self.window, AlignedBuf::zeroed(0));
                 let scanner = Scanner::reusing(window, file, 0, limit, WINDOW_BYTES);
                 let mut scanner = scanner.during(Operation::Read, path)?;
-                let next = || {
+                let next = |control: &mut _| {
                     Ok(scanner.next()?.map(|batch| {
-                        voters.observe(&batch.header, batch.bytes);
+                        see(&batch.header, batch.bytes, control);
                         batch.header
                     }))
                 };
@@ -352,9 +359,10 @@ impl<'a> Walk<'a> {
         extent
     }
 
+    /// `next` also copies a control batch into its argument.
     fn walk_over(
         &mut self,
-        mut next: impl FnMut() -> Result<Option<BatchHeader>, ScanError>,
+        mut next: impl FnMut(&mut Vec<u8>) -> Result<Option<BatchHeader>, ScanError>,
         path: &Path,
         base: Offset,
         awaited: &[Boundary],
@@ -363,9 +371,10 @@ impl<'a> Walk<'a> {
         let mut indexed = IndexedSegment::new(base);
         let mut met = Vec::new();
         self.meet(0, awaited, &mut met);
+        let mut control = Vec::new();
         let fault = loop {
             let position = indexed.end_position;
-            match next() {
+            match next(&mut control) {
                 Ok(Some(header)) => {
                     if let Err(fault) = self.check_place(&header, position, base) {
                         break Some(fault);
@@ -374,7 +383,7 @@ impl<'a> Walk<'a> {
                     let end_position = position + header.size as u64;
                     indexes.add(&header, position);
                     indexed.add(header.base_offset, position, end_position);
-                    self.advance(&header);
+                    self.advance(&header, &control);
                     if self.bytes - self.told >= PROGRESS_BYTES {
                         self.tell(path);
                     }
@@ -493,7 +502,8 @@ impl<'a> Walk<'a> {
         })
     }
 
-    fn advance(&mut self, header: &BatchHeader) {
+    /// `control`: the whole batch, if it is a control batch.
+    fn advance(&mut self, header: &BatchHeader, control: &[u8]) {
         if self
             .epochs
             .last()
@@ -505,7 +515,7 @@ impl<'a> Walk<'a> {
             });
         }
         if header.base_offset >= self.producers_at {
-            self.producers.observe(Instant(0), header);
+            self.producers.observe_batch(Instant(0), header, control);
         }
         self.epoch = header.epoch;
         self.next = header.end_offset();

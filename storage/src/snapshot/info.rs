@@ -30,6 +30,8 @@ pub struct SnapshotInfo {
     pub(crate) earlier: Vec<(Offset, i64)>,
     /// Offsets of some batches, ascending, and where they stand.
     pub(crate) index: Arc<Vec<(Offset, u64)>>,
+    /// Offsets, ascending, and the largest timestamp before each.
+    pub(crate) times: Arc<Vec<(Offset, i64)>>,
     /// Where the records begin and end.
     pub(crate) data: (u64, u64),
 }
@@ -57,7 +59,7 @@ impl SnapshotInfo {
         header: SnapshotHeader,
         id: OffsetAndEpoch,
         bytes: u64,
-        index: Vec<(Offset, u64)>,
+        footer: SnapshotFooter,
         data: (u64, u64),
     ) -> Self {
         let offset = Offset(id.offset.0 - 1);
@@ -70,7 +72,8 @@ impl SnapshotInfo {
             cluster_id: header.cluster_id,
             voters: voters.map(|voters| LoggedSet { offset, voters }),
             earlier: header.earlier,
-            index: Arc::new(index),
+            index: Arc::new(footer.index),
+            times: Arc::new(footer.times),
             data,
         }
     }
@@ -150,5 +153,5 @@ pub fn open_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<SnapshotInfo, Rec
         }
     };
     let data = (first.size as u64, data_end);
-    Ok(SnapshotInfo::new(header, id, bytes, footer.index, data))
+    Ok(SnapshotInfo::new(header, id, bytes, footer, data))
 }

@@ -359,7 +359,7 @@ impl SnapshotPlan {
                     return Ok(false);
                 }
             }
-            since.producers.observe(Instant(0), header);
+            since.producers.observe_batch(Instant(0), header, batch);
             if header.is_control()
                 && let Some(named) = voters_in(batch)
             {

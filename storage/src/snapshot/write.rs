@@ -38,7 +38,9 @@ pub(crate) struct SnapshotWriter<'a, D: Disk> {
     /// Bytes of the file that are written, and that are flushed.
     written: u64,
     flushed: u64,
-    index: Vec<(Offset, u64)>,
+    /// Offset and position of some batches, and the largest timestamp before each.
+    index: Vec<(Offset, u64, i64)>,
+    max_timestamp: i64,
     entry_interval: u64,
     next_entry: u64,
     /// Where the footer is to stand.
@@ -79,6 +81,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
             written: 0,
             flushed: 0,
             index: Vec::new(),
+            max_timestamp: -1,
             entry_interval: ENTRY_INTERVAL_BYTES,
             next_entry: 0,
             end: Offset(count.into()),
@@ -116,7 +119,8 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
             self.id
         );
         if position >= self.next_entry {
-            self.index.push((header.base_offset, position));
+            self.index
+                .push((header.base_offset, position, self.max_timestamp));
             if self.index.len() > ENTRIES_MAX {
                 let mut number = 0;
                 self.index.retain(|_| {
@@ -127,6 +131,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
             }
             self.next_entry = position + self.entry_interval;
         }
+        self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
         self.last = Some(header.last_offset());
         self.end = Offset(header.base_offset.0 + i64::from(header.count));
         self.buffer.extend_from_slice(batch);
@@ -153,12 +158,14 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         id: OffsetAndEpoch,
         last_timestamp: i64,
         made_ms: i64,
+        producers: Vec<u8>,
     ) -> Result<(), StorageError> {
         self.write()?;
         let place = self.header.place.as_mut().expect("a header with its place");
         place.id = id;
         self.id = id;
         self.header.last_timestamp = last_timestamp;
+        self.header.producers = Some(producers);
         self.header.earlier = vec![(id.offset, made_ms)];
         let first = snapshot_header(&self.header, id.epoch);
         assert_eq!(first.len() as u64, self.header_bytes, "size of the header");
@@ -168,8 +175,16 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
     /// Ends the file, makes it durable and gives it its name.
     pub(crate) fn finish(mut self) -> Result<SnapshotInfo, StorageError> {
         let data_end = self.position();
+        let times = self.index.iter().map(|(offset, _, ms)| (*offset, *ms));
         let footer = SnapshotFooter {
-            index: mem::take(&mut self.index),
+            index: self
+                .index
+                .iter()
+                .map(|(offset, at, _)| (*offset, *at))
+                .collect(),
+            times: times
+                .chain([(self.id.offset, self.max_timestamp)])
+                .collect(),
         };
         let timestamp = self.header.last_timestamp;
         let last = snapshot_footer(&footer, self.end, self.id.epoch, timestamp);
@@ -188,7 +203,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
             header,
             self.id,
             self.written,
-            footer.index,
+            footer,
             data,
         ))
     }

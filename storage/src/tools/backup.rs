@@ -8,10 +8,12 @@ use crate::disk::file_disk::FileDisk;
 use crate::disk::{Disk, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::format::{BatchHeader, LoggedVoters, SnapshotHeader, SnapshotPlace};
+use crate::log::group_offsets::GroupOffsets;
 use crate::log::log_start::{LOG_START_NAME, LogStart};
+use crate::log::producers::{ProducerLimits, ProducerStates};
 use crate::log::state_file::{write_quorum_state, write_quorum_state_without_voters};
 use crate::snapshot::check::check_batches;
-use crate::snapshot::info::{SnapshotInfo, open_snapshot};
+use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
 use quorate_raft::{ElectionState, Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
@@ -85,6 +87,7 @@ pub struct Backup<'a> {
     made_ms: i64,
     /// Epoch and timestamp of the last batch.
     last: (Epoch, i64),
+    groups: GroupOffsets,
 }
 
 impl std::fmt::Debug for Backup<'_> {
@@ -104,6 +107,7 @@ impl<'a> Backup<'a> {
         start: Offset,
         cluster_id: &str,
         voters: LoggedVoters,
+        groups: GroupOffsets,
         made_ms: i64,
     ) -> Result<Self, StorageError> {
         let header = SnapshotHeader {
@@ -117,6 +121,7 @@ impl<'a> Backup<'a> {
             cluster_id: Some(cluster_id.to_owned()),
             earlier: vec![(Offset(0), made_ms)],
             voters: Some(voters),
+            producers: Some(states_of(&groups, start)),
             ..SnapshotHeader::default()
         };
         Ok(Self {
@@ -124,6 +129,7 @@ impl<'a> Backup<'a> {
             path,
             made_ms,
             last: (Epoch(0), 0),
+            groups,
         })
     }
 
@@ -149,7 +155,12 @@ impl<'a> Backup<'a> {
     pub fn finish(mut self, end: Offset) -> Result<SnapshotInfo, StorageError> {
         let (epoch, last_timestamp) = self.last;
         let id = OffsetAndEpoch { offset: end, epoch };
-        self.writer.settle(id, last_timestamp, self.made_ms)?;
+        self.writer.settle(
+            id,
+            last_timestamp,
+            self.made_ms,
+            states_of(&self.groups, end),
+        )?;
         self.writer.finish()
     }
 
@@ -157,6 +168,13 @@ impl<'a> Backup<'a> {
     pub fn give_up(self) {
         self.writer.give_up();
     }
+}
+
+/// The stored states at `end`. A backup knows no producers.
+fn states_of(groups: &GroupOffsets, end: Offset) -> Vec<u8> {
+    let mut states = ProducerStates::new(ProducerLimits::default(), end);
+    states.groups = groups.clone();
+    states.snapshot_newest(end)
 }
 
 fn parent(path: &Path) -> &Path {
@@ -244,7 +262,10 @@ pub fn restore_backup(
         cluster_id: cluster_id.map(str::to_owned),
         earlier: backup.earlier.clone(),
         voters: logged,
-        ..SnapshotHeader::default()
+        producers: read_header(&FileDisk, path)
+            .map_err(explain(path))?
+            .0
+            .producers,
     };
     let to = SnapshotWriter::<FileDisk>::usual_path(dir, backup.id);
     let mut writer = SnapshotWriter::create(&FileDisk, dir, to, header)?;

@@ -5,7 +5,7 @@ use crate::disk::file_disk::{FileDisk, LogFile};
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::format::{
     BatchError, BatchHeader, Codec, ControlRecord, Decompressor, MetadataRecord, Record,
-    decode_control_record, decode_metadata_record, records,
+    decode_control_record, decode_metadata_record, group_offset_in, records,
 };
 use crate::log::scan::{ScanError, Scanner};
 use crate::segment::{SegmentFile, parse_segment_name};
@@ -272,6 +272,10 @@ fn describe(
 }
 
 fn control(bytes: &[u8]) -> Vec<String> {
+    if let Some((group, committed)) = group_offset_in(bytes) {
+        let offset = committed.map_or("deleted".to_owned(), |one| one.offset.to_string());
+        return vec![format!("GROUP_OFFSET group {group:?} offset {offset}")];
+    }
     let Ok(records) = records(bytes) else {
         return Vec::new();
     };

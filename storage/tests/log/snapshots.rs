@@ -4,12 +4,14 @@ use crate::common::{Driver, Rng, all_files, config, dir, open};
 use bytes::Bytes;
 use quorate_raft::{Epoch, Generation, Offset, OffsetAndEpoch};
 use quorate_storage::format::{
-    BatchBuilder, BatchHeader, Cleanup, CleanupPolicy, Decompressor, NewRecord, batches,
+    BatchBuilder, BatchHeader, Cleanup, CleanupPolicy, CommittedOffset, Decompressor, NewRecord,
+    batches, group_offset_batch, stamp,
 };
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    Disk, Download, DownloadError, LogEvent, ProducerLimits, RecoveryError, SnapshotInfo,
-    SnapshotPlan, SnapshotRead, StampedBatch, open_snapshot, remove_older_snapshots,
+    Disk, Download, DownloadError, GroupOffsets, LogEvent, ProducerLimits, RecoveryError,
+    SnapshotInfo, SnapshotPlan, SnapshotRead, StampedBatch, TimeIndex, TimeQuery, TimeSearch,
+    open_snapshot, remove_older_snapshots,
 };
 use std::collections::BTreeMap;
 
@@ -411,4 +413,112 @@ fn check_state(driver: &Driver<SimDisk>, state: &State, at: u64) {
         }
     }
     assert_eq!(&found, state, "operation {at}");
+}
+
+fn commit(driver: &mut Driver<SimDisk>, expected: &mut GroupOffsets, rng: &mut Rng) {
+    let (group, base) = (format!("g{}", rng.below(9)), driver.writer.appended_end());
+    let offset = (!rng.chance(20)).then(|| CommittedOffset {
+        offset: base,
+        epoch: Epoch(1),
+        time_ms: 5,
+        metadata: "m".into(),
+    });
+    let mut batch = group_offset_batch(&group, offset.as_ref(), 900_000);
+    stamp(&mut batch, base, Epoch(1));
+    append(driver, batch);
+    expected.set(group, offset);
+}
+
+#[test]
+fn offsets_of_groups_outlive_their_records_under_both_policies() {
+    for cleanup in [Cleanup::Compact, Cleanup::Delete] {
+        let policy = CleanupPolicy {
+            cleanup,
+            retention_bytes: 1,
+            ..compact()
+        };
+        let (disk, mut rng) = (SimDisk::new(), Rng(8));
+        let mut driver = open(&disk, config(16 * 1024)).unwrap();
+        let (mut expected, mut before) = (GroupOffsets::default(), None);
+        for commits in [300, 2] {
+            (0..commits).for_each(|_| commit(&mut driver, &mut expected, &mut rng));
+            update(&mut driver, &mut State::new(), 1, 100, &mut rng);
+            let snapshot = make(&driver, before.as_ref(), policy, 10);
+            assert!(trim(&mut driver, &snapshot) > Offset(300));
+            remove_older_snapshots(&disk, &dir(), snapshot.id.offset).unwrap();
+            before = Some(snapshot);
+        }
+        commit(&mut driver, &mut expected, &mut rng);
+        driver.settle().unwrap();
+        drop(driver);
+        let opened = quorate_storage::open_log(disk, config(16 * 1024), Epoch(9)).unwrap();
+        assert!(expected.iter().count() > 4);
+        assert_eq!(opened.producers.groups(), &expected);
+    }
+}
+
+#[test]
+fn search_by_time_finds_the_same_record_as_a_look_at_all() {
+    for seed in 1..6 {
+        let (disk, mut rng) = (SimDisk::new(), Rng(seed));
+        let mut driver = open(&disk, config(32 * 1024)).unwrap();
+        let (mut known, mut snapshot) = (TimeIndex::default(), None::<SnapshotInfo>);
+        // Offset, timestamp and key of each record that consumers can read.
+        let mut all: Vec<(i64, i64, usize)> = Vec::new();
+        for round in 0..4 {
+            for _ in 0..300 {
+                let base = driver.writer.appended_end();
+                let mut builder = BatchBuilder::new(base, Epoch(1));
+                for offset in (base.0..).take(1 + rng.below(3)) {
+                    let (timestamp, key) =
+                        ((offset + rng.below(200) as i64) / 10 * 10, rng.below(500));
+                    builder.push(NewRecord {
+                        key: Some(&key.to_be_bytes()),
+                        ..NewRecord::value(timestamp, &[0; 150])
+                    });
+                    all.push((offset, timestamp, key));
+                }
+                append(&mut driver, builder.build());
+                if rng.chance(1) {
+                    commit(&mut driver, &mut GroupOffsets::default(), &mut rng);
+                }
+            }
+            driver.settle().unwrap();
+            if round == 1 {
+                let made = make(&driver, None, compact(), 10);
+                let start = trim(&mut driver, snapshot.insert(made));
+                let newest: BTreeMap<_, _> = all.iter().map(|one| (one.2, one.0)).collect();
+                all.retain(|(offset, _, key)| *offset >= start.0 || newest[key] == *offset);
+            }
+            if round == 3 {
+                let mut names = disk.list(&dir()).unwrap().into_iter();
+                let index = names.find(|name| name.ends_with(".timeindex")).unwrap();
+                disk.remove(&dir().join(index)).unwrap();
+            }
+            let end = driver.index.flushed_end();
+            let largest = all.iter().map(|one| one.1).max().unwrap();
+            let times = (0..end.0 + 300)
+                .step_by(37)
+                .map(|time| (TimeQuery::AtOrAfter(time), time));
+            for (query, time) in times.chain([(TimeQuery::Latest, largest)]) {
+                let search = TimeSearch {
+                    query,
+                    index: driver.index.clone(),
+                    snapshot: snapshot.clone(),
+                    readable: Offset(0)..end,
+                    unflushed: Vec::new(),
+                };
+                let found = search.run(&disk, &mut known).unwrap();
+                let expected = all
+                    .iter()
+                    .find(|one| one.1 >= time)
+                    .map(|one| (one.0, one.1));
+                assert_eq!(
+                    found.map(|one| (one.offset.0, one.timestamp)),
+                    expected,
+                    "seed {seed}, round {round}, {query:?}"
+                );
+            }
+        }
+    }
 }

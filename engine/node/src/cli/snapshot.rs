@@ -11,9 +11,9 @@ use quorate_net::wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumRespo
 use quorate_observe::progress::Meter;
 use quorate_raft::{Endpoint, ErrorCode, Offset, ReplicaKey};
 use quorate_storage::format::{
-    Cleanup, CleanupPolicy, LoggedVoter, LoggedVoters, VoterListener, batches,
+    Cleanup, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, VoterListener, batches,
 };
-use quorate_storage::{Backup, SnapshotContents, inspect_snapshot};
+use quorate_storage::{Backup, GroupOffsets, SnapshotContents, inspect_snapshot};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs;
@@ -42,10 +42,12 @@ async fn write(args: &SaveArgs, search: Search) -> Result<(), CliError> {
     let cluster_id = client.describe_cluster().await?.cluster_id;
     let policy = policy(&mut client).await?;
     let voters = voters(&client.describe_quorum().await?, policy);
+    // Before the records, so that no offset is after their end.
+    let groups = groups(&mut client).await?;
     let mut meter = Meter::new("saved", args.progress);
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
     let begun_at = local_start(&mut client).await?;
-    let mut backup = Backup::create(&args.file, start, &cluster_id, voters, unix_ms())?;
+    let mut backup = Backup::create(&args.file, start, &cluster_id, voters, groups, unix_ms())?;
     let copied = copy(&mut client, &mut backup, start, &mut meter).await;
     // A compacted log forgets after a while that a key was deleted.
     let kept_ms = policy.filter(|policy| policy.cleanup == Cleanup::Compact);
@@ -118,7 +120,7 @@ fn estimate(bytes: u64, seen: i64, all: i64) -> u64 {
 
 /// Where the leader's own log begins. Releases that do not say it keep everything.
 async fn local_start(client: &mut Client) -> Result<Offset, CliError> {
-    match client.list_offsets(OffsetSpec::EarliestLocal).await {
+    match client.list_offsets(OffsetSpec::FirstSegment).await {
         Err(error) if error.error_code() == Some(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT) => {
             Ok(Offset(0))
         }
@@ -138,6 +140,25 @@ async fn policy(client: &mut Client) -> Result<Option<CleanupPolicy>, CliError> 
         let _ = policy.set(&name, Some(&value));
     }
     Ok(Some(policy))
+}
+
+/// The offsets of consumer groups. Older releases have none.
+async fn groups(client: &mut Client) -> Result<GroupOffsets, CliError> {
+    let mut groups = GroupOffsets::default();
+    let committed = match client.committed_offsets().await {
+        Err(ClientError::Unsupported { .. }) => Vec::new(),
+        committed => committed?,
+    };
+    for (group, partition) in committed {
+        let offset = CommittedOffset {
+            offset: partition.committed_offset,
+            epoch: partition.committed_leader_epoch,
+            time_ms: unix_ms(),
+            metadata: partition.metadata.unwrap_or_default(),
+        };
+        groups.set(group, Some(offset));
+    }
+    Ok(groups)
 }
 
 /// The voters as the leader describes them.

@@ -7,7 +7,7 @@
 //! | reads | reads records that are no longer in memory, for followers and consumers |
 //! | checks | decompresses and checks batches of clients |
 //! | snapshots | makes snapshots, and repairs damaged segments |
-//! | downloads | stores snapshots that the leader sends, and removes old ones |
+//! | downloads | stores snapshots that the leader sends, removes old ones, and searches by time |
 //! | names | starts a thread for each name look-up and each question to the leader |
 //! | watch | checks every few seconds the log directory and the free space of its disk |
 //!

@@ -35,7 +35,7 @@ use quorate_raft::{
     DirectoryId, ElectionState, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Holder, Introduction, LogState,
     NodeId, Outputs, Peer, Raft, ReplicaKey, VotersRecord,
 };
-use quorate_replica::client_service::{ClientService, ProducerIds, random_u64};
+use quorate_replica::client_service::{ClientService, NodeDescription, ProducerIds, random_u64};
 use quorate_replica::directory::Directory;
 use quorate_replica::replica::{Replica, WholeSnapshot, voters_record};
 use quorate_ring::{Engine, Ring, Waker};
@@ -497,6 +497,10 @@ impl Node {
             self.config.batch_rules,
         );
         client_service.set_problems(problems.clone());
+        client_service.set_node_description(NodeDescription {
+            configs: self.config.described.clone(),
+            log_dir: self.config.log_dir.display().to_string(),
+        });
         client_service.set_observer_lag_max(self.config.observer_lag_max_ms);
         let peers = Peers::new(tags::PEERS, Arc::clone(&identity));
         let mut peers = peers.secured(Arc::clone(&self.guard));

@@ -24,6 +24,7 @@ mod secured;
 mod server;
 mod skip;
 pub mod stranger;
+mod typed;
 mod voters;
 mod watch;
 
@@ -43,6 +44,7 @@ pub use seccomp::{Filter, IO_URING, limit_file_size, limit_locked_memory};
 pub use secured::{Secured, Way};
 pub use server::{REFUSAL_LIMIT, assert_refused, contents, format, server, server_command};
 pub use skip::{missing, skip};
+pub use typed::{call, commit_offset, committed_offset};
 pub use voters::{kill_while_alone, stop_and_compare, voter, voter_list, voters, write_program};
 pub use watch::{Follower, Watermarks};
 

@@ -18,6 +18,7 @@ mod flush_method;
 mod harness;
 mod hosts_disk;
 mod identity;
+mod kafka_requests;
 mod killed_recovery;
 mod logging;
 mod lost_records;

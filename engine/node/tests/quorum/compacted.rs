@@ -4,7 +4,8 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    RawClient, TestResult, assert_refused, get, quorate, read_all, run, s, voters, wait_for,
+    RawClient, TestResult, assert_refused, commit_offset, committed_offset, get, quorate, read_all,
+    run, s, voters, wait_for,
 };
 use quorate_storage::format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;
@@ -128,6 +129,7 @@ fn compacted_quorum_stays_small_and_everybody_gets_its_state() -> TestResult {
     let mut client = RawClient::connect(&voters.address(leader))?;
     let refused = client.produce(&crate::common::batch(b"no key"))?;
     assert_eq!(refused.error, INVALID);
+    assert!(commit_offset(voters.port(leader), "g", 17).is_none());
     append(&voters, 20..300, &mut state);
     for id in 1..=4 {
         wait_for("the log to begin later", s(60), || {
@@ -168,6 +170,7 @@ fn compacted_quorum_stays_small_and_everybody_gets_its_state() -> TestResult {
             (voters.try_leader()?.leader_id == id).then_some(())
         });
         assert_eq!(state_read(&voters.address(id)).0, state, "voter {id}");
+        assert_eq!(committed_offset(&voters, "g"), Some(17), "voter {id}");
     }
     back_up_and_restore(&voters, &state)
 }
@@ -229,6 +232,7 @@ fn back_up_and_restore(voters: &Voters, state: &State) -> TestResult {
     let ids = [status(&new, 1), status(voters, 1)];
     let ids = ids.map(|one| one.expect("a status")["node"]["cluster_id"].clone());
     assert_ne!(ids[0], ids[1], "the new quorum is another cluster");
+    assert_eq!(committed_offset(&new, "g"), Some(17));
     Ok(())
 }
 

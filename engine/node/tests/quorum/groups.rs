@@ -1,11 +1,14 @@
-//! librdkafka with a `group.id`, and when it lists topics. Other clients: `../interop`.
+//! Consumer groups with librdkafka, and their offsets. Other clients: `../interop`.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{TOPIC, TestResult, client_config, s, voters, wait_for};
+use crate::common::{
+    TOPIC, TestResult, client_config, commit_offset, committed_offset, s, voters, wait_for,
+};
+use quorate_raft::ErrorCode;
 use rdkafka::TopicPartitionList;
 use rdkafka::config::ClientConfig;
-use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::message::Message;
 use rdkafka::types::RDKafkaErrorCode;
 use std::time::{Duration, Instant};
@@ -55,8 +58,8 @@ fn consumer_with_a_group_id_reads_its_assigned_partition_and_closes_soon() -> Te
 }
 
 #[test]
-fn subscription_to_a_topic_fails_with_an_error_and_the_consumer_closes_soon() -> TestResult {
-    let voters = voters(1).start()?;
+fn subscription_to_a_log_for_kafkas_nodes_fails_and_the_consumer_closes_soon() -> TestResult {
+    let voters = voters(1).setting("records=kraft").start()?;
     let consumer: BaseConsumer = with_group(&voters.bootstrap()).create().unwrap();
     consumer.subscribe(&[TOPIC]).expect("a subscription");
     let polled = wait_for("an error", s(30), || {
@@ -69,6 +72,96 @@ fn subscription_to_a_topic_fails_with_an_error_and_the_consumer_closes_soon() ->
         "{error}"
     );
     close(consumer);
+    Ok(())
+}
+
+fn member(bootstrap: &str) -> BaseConsumer {
+    let mut config = with_group(bootstrap);
+    config
+        .set("heartbeat.interval.ms", "200")
+        .set("enable.auto.commit", "false");
+    let consumer: BaseConsumer = config.create().expect("a consumer");
+    consumer.subscribe(&[TOPIC]).expect("a subscription");
+    consumer
+}
+
+fn poll(consumer: &BaseConsumer) -> Option<String> {
+    let message = consumer.poll(Duration::from_millis(50))?.ok()?;
+    Some(String::from_utf8_lossy(message.payload()?).into_owned())
+}
+
+#[test]
+fn second_member_waits_and_continues_at_the_committed_offset_under_the_next_leader() -> TestResult {
+    let mut voters = voters(3).start()?;
+    voters.append("first\n")?;
+    let first = member(&voters.bootstrap());
+    assert_eq!(wait_for("a record", s(30), || poll(&first)), "first");
+    first.commit_consumer_state(CommitMode::Sync)?;
+    let second = member(&voters.bootstrap());
+    wait_for("two members", s(30), || {
+        assert_eq!((poll(&first), poll(&second)), (None, None));
+        let list = first.fetch_group_list(Some("readers"), s(5)).ok()?;
+        let group = list.groups().first()?;
+        (group.state() == "Stable" && group.members().len() == 2).then_some(())
+    });
+    voters.append("second\n")?;
+    assert_eq!(wait_for("a record", s(30), || poll(&first)), "second");
+    first.commit_consumer_state(CommitMode::Sync)?;
+    assert_eq!(poll(&second), None);
+    let (_, end) = first.fetch_watermarks(TOPIC, 0, s(20))?;
+    assert_eq!(
+        committed_offset(&voters, "readers"),
+        Some(end),
+        "a commit causes no lag"
+    );
+
+    close(first);
+    voters.kill(voters.leader()?.leader_id)?;
+    voters.append("third\n")?;
+    assert_eq!(wait_for("a record", s(60), || poll(&second)), "third");
+    Ok(())
+}
+
+#[test]
+fn committed_offset_survives_the_loss_of_each_node_and_a_stop_of_all() -> TestResult {
+    let mut voters = voters(3).start()?;
+    for id in 1..=3 {
+        wait_for("a commit", s(30), || {
+            let port = voters.port(voters.try_leader()?.leader_id);
+            commit_offset(port, "g", id.into()).is_none().then_some(())
+        });
+        voters.kill(id)?;
+        assert_eq!(committed_offset(&voters, "g"), Some(id.into()));
+        voters.start(id)?;
+        voters.wait_until_caught_up(id)?;
+    }
+    voters.stop_all()?;
+    voters.start_all()?;
+    assert_eq!(committed_offset(&voters, "g"), Some(3));
+    Ok(())
+}
+
+#[test]
+fn commit_without_a_majority_is_not_acknowledged_and_is_undone_with_its_record() -> TestResult {
+    let mut voters = voters(3).start()?;
+    let old = voters.leader()?;
+    let (port, others) = (voters.port(old.leader_id), voters.others(old.leader_id));
+    assert_eq!(commit_offset(port, "g", 1), ErrorCode::NONE);
+    assert_eq!(
+        commit_offset(voters.port(others[0]), "g", 7),
+        ErrorCode::NOT_COORDINATOR
+    );
+    voters.kill_all(&others)?;
+    assert_ne!(commit_offset(port, "g", 2), ErrorCode::NONE);
+    voters.kill(old.leader_id)?;
+    others.iter().try_for_each(|id| voters.start(*id))?;
+    voters.leader_after(old.leader_epoch)?;
+    voters.start(old.leader_id)?;
+    wait_for("the old leader to lead", s(60), || {
+        crate::common::run(voters.transfer(old.leader_id), "", s(30));
+        (voters.try_leader()?.leader_id == old.leader_id).then_some(())
+    });
+    assert_eq!(committed_offset(&voters, "g"), Some(1));
     Ok(())
 }
 

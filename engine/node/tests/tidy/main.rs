@@ -20,9 +20,14 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
     ("net", "quorate-net", &["raft", "ring"]),
     ("client", "quorate-client", &["raft", "storage", "net"]),
     (
+        "engine/groups",
+        "quorate-groups",
+        &["raft", "storage", "net"],
+    ),
+    (
         "engine/replica",
         "quorate-replica",
-        &["raft", "storage", "net"],
+        &["raft", "storage", "net", "groups"],
     ),
     (
         "engine/config",

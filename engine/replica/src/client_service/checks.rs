@@ -14,7 +14,7 @@ use quorate_net::connection_set::ConnectionId;
 use quorate_net::wire::produce::ProduceRequest;
 use quorate_raft::Role;
 use quorate_storage::format::{
-    BatchError, BatchHeader, Cleanup, Codec, Decompressor, Record, for_kraft,
+    BatchError, BatchHeader, Cleanup, Codec, Decompressor, for_kraft, with_max_timestamp,
 };
 use std::collections::{HashMap, VecDeque};
 
@@ -32,6 +32,9 @@ const HANDED_OUT_MAX: usize = 4;
 /// A request may make a thread decompress so many times what one batch may hold: neighbours of one
 /// batch that holds too much are still checked.
 const BATCHES_PER_REQUEST: u64 = 2;
+
+/// Invalid records of one batch that a response names.
+const NAMED_RECORDS_MAX: usize = 100;
 
 /// Turns after which it is forgotten who had how many.
 const TURNS_REMEMBERED: u32 = 256;
@@ -57,11 +60,9 @@ impl BatchCheck {
         let mut faults = Vec::new();
         for (place, batch) in self.rules.batches(&mut self.request) {
             let allowed = left.min(self.rules.bytes_max);
-            let mut checked = self.rules.check(batch, allowed, decompressor);
-            if self.needs_keys
-                && let Some(fault) = without_key(batch, decompressor)
-            {
-                checked = checked.and(Err(fault));
+            let checked = self.rules.check(batch, allowed, decompressor);
+            if self.needs_keys && checked.is_ok() {
+                faults.extend(without_key(batch, decompressor).map(|fault| (place, fault)));
             }
             left = left.saturating_sub(*checked.as_ref().unwrap_or(&allowed));
             faults.extend(checked.err().map(|fault| (place, fault)));
@@ -98,12 +99,13 @@ impl Verdicts {
     ///
     /// # Panics
     /// If nobody has looked: it would be appended unseen.
-    pub(super) fn of(&self, place: usize) -> Option<&BatchError> {
+    pub(super) fn of(&self, place: usize) -> impl Iterator<Item = BatchError> {
         assert!(self.are_known, "a compressed batch without a check");
-        let found = self
-            .faults
-            .binary_search_by_key(&place, |(faulty, _)| *faulty);
-        found.ok().map(|at| &self.faults[at].1)
+        let first = self.faults.partition_point(|(faulty, _)| *faulty < place);
+        let own = self.faults[first..]
+            .iter()
+            .take_while(move |(faulty, _)| *faulty == place);
+        own.map(|(_, fault)| fault.clone())
     }
 }
 
@@ -125,7 +127,8 @@ impl BatchRules {
         batches.enumerate().filter_map(move |(place, partition)| {
             let batch = partition.records.as_mut()?;
             let header = BatchHeader::parse(batch).ok()?;
-            (self.for_kraft || header.codec() != Codec::None).then_some((place, batch))
+            (self.for_kraft || header.codec() != Codec::None || lacks_max_timestamp(&header))
+                .then_some((place, batch))
         })
     }
 
@@ -138,7 +141,11 @@ impl BatchRules {
         decompressor: &mut Decompressor,
     ) -> Result<u64, BatchError> {
         if !self.for_kraft {
-            return decompressor.check(batch, bytes_max);
+            let bytes = decompressor.check(batch, bytes_max)?;
+            if lacks_max_timestamp(&BatchHeader::parse(batch)?) {
+                *batch = with_max_timestamp(batch, decompressor)?.into();
+            }
+            return Ok(bytes);
         }
         let readable = for_kraft(batch, bytes_max, decompressor)?;
         *batch = readable.into();
@@ -146,17 +153,28 @@ impl BatchRules {
     }
 }
 
-/// The first record without a key. A compacted log keeps the latest record of each key.
-pub(super) fn without_key(batch: &[u8], decompressor: &mut Decompressor) -> Option<BatchError> {
-    let mut records = decompressor.records(batch).ok()?.enumerate();
-    let is_keyless =
-        |record: &Result<Record<'_>, _>| matches!(record, Ok(one) if one.key.is_none());
-    let (index, _) = records.find(|(_, record)| is_keyless(record))?;
-    Some(BatchError::Record {
-        index: i32::try_from(index).unwrap_or(i32::MAX),
-        fault: "it has no key, and the log keeps the latest record of each key \
+fn lacks_max_timestamp(header: &BatchHeader) -> bool {
+    header.max_timestamp < header.base_timestamp
+}
+
+/// The records without a key. A compacted log keeps the latest record of each key.
+pub(super) fn without_key<'a>(
+    batch: &'a [u8],
+    decompressor: &'a mut Decompressor,
+) -> impl Iterator<Item = BatchError> {
+    let records = decompressor
+        .records(batch)
+        .into_iter()
+        .flatten()
+        .enumerate();
+    let keyless = records.filter(|(_, record)| matches!(record, Ok(one) if one.key.is_none()));
+    keyless
+        .take(NAMED_RECORDS_MAX)
+        .map(|(index, _)| BatchError::Record {
+            index: i32::try_from(index).unwrap_or(i32::MAX),
+            fault: "it has no key, and the log keeps the latest record of each key \
                 (cleanup.policy=compact)",
-    })
+        })
 }
 
 /// A connection in its lane.
@@ -212,9 +230,10 @@ impl Checks {
             match rules.check(batch, left, &mut self.decompressor) {
                 Ok(bytes) => {
                     left = left.saturating_sub(bytes);
-                    let keyless = || without_key(batch, &mut self.decompressor);
-                    let fault = self.needs_keys.then(keyless).flatten();
-                    faults.extend(fault.map(|fault| (place, fault)));
+                    if self.needs_keys {
+                        let keyless = without_key(batch, &mut self.decompressor);
+                        faults.extend(keyless.map(|fault| (place, fault)));
+                    }
                 }
                 Err(BatchError::Decompressed(_)) => return None,
                 Err(fault) => faults.push((place, fault)),

@@ -1,22 +1,23 @@
-//! The configuration of the log: how much of it is kept. Kafka's tools read and change it as that
-//! of a topic.
+//! The configuration of the log and of this node, as Kafka's tools read it. Only the policy of the
+//! log can change while the quorum runs.
 
 use super::{Answer, Asker, ClientService};
 use crate::now::Now;
 use crate::replica::Replica;
 use quorate_net::wire::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
-    DescribeConfigsResult, DescribedConfig,
+    ConfigSynonym, DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+    DescribeConfigsResult, DescribedConfig, NODE_RESOURCE, TOPIC_RESOURCE,
+};
+use quorate_net::wire::describe_log_dirs::{
+    DescribeLogDirsRequest, DescribeLogDirsResponse, LogDir, LogDirPartition, LogDirTopic,
 };
 use quorate_net::wire::incremental_alter_configs::{
     AlteredConfig, AlteredResource, AlteredResourceResponse, DELETE,
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use quorate_raft::ErrorCode;
-use quorate_storage::format::{Cleanup, CleanupPolicy, POLICY_SETTINGS};
-
-/// Kind of a resource that is a topic.
-const TOPIC: i8 = 2;
+use quorate_storage::format::{BATCH_BYTES_MAX, Cleanup, CleanupPolicy, POLICY_SETTINGS};
+use std::collections::BTreeSet;
 
 /// The operation that sets a value.
 const SET: i8 = 0;
@@ -26,6 +27,15 @@ const SET_FOR_TOPIC: i8 = 1;
 const DEFAULT: i8 = 5;
 const LONG: i8 = 5;
 const LIST: i8 = 7;
+
+/// The facts about this node that only its driver knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeDescription {
+    /// The keys of its configuration, without the values of secrets.
+    pub configs: Vec<DescribedConfig>,
+    /// Its data directory.
+    pub log_dir: String,
+}
 
 /// The response to a request that changes the policy, without the result.
 #[derive(Debug)]
@@ -49,7 +59,7 @@ type Refused = (ErrorCode, String);
 
 impl ClientService {
     fn is_log(&self, resource_type: i8, name: &str) -> bool {
-        resource_type == TOPIC && name == self.identity.topic_name
+        resource_type == TOPIC_RESOURCE && name == self.identity.topic_name
     }
 
     /// Whether a request changes how much of the log is kept.
@@ -130,25 +140,128 @@ impl ClientService {
         request: &DescribeConfigsRequest,
     ) -> DescribeConfigsResponse {
         let describe = |asked: &DescribeConfigsResource| {
-            let is_log = self.is_log(asked.resource_type, &asked.resource_name);
-            let is_unknown = asked.resource_type == TOPIC && !is_log;
             let mut result = DescribeConfigsResult {
                 resource_type: asked.resource_type,
                 resource_name: asked.resource_name.clone(),
                 ..Default::default()
             };
-            if is_log {
-                result.configs = described(replica.cleanup_policy(), asked);
-            } else if is_unknown {
-                result.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+            match self.configs_of(replica, asked) {
+                Ok(configs) => result.configs = configs,
+                Err((error, text)) => {
+                    (result.error_code, result.error_message) = (error, Some(text))
+                }
+            }
+            if let Some(keys) = asked
+                .configuration_keys
+                .as_ref()
+                .filter(|keys| !keys.is_empty())
+            {
+                result.configs.retain(|config| keys.contains(&config.name));
+            }
+            for config in &mut result.configs {
+                config
+                    .documentation
+                    .take_if(|_| !request.include_documentation);
+                config
+                    .synonyms
+                    .extend(request.include_synonyms.then(|| ConfigSynonym {
+                        name: config.name.clone(),
+                        value: config.value.clone(),
+                        source: config.config_source,
+                    }));
             }
             result
         };
+        // Each resource once: a small request must not cause a huge response.
+        let mut seen = BTreeSet::new();
+        let resources = request
+            .resources
+            .iter()
+            .filter(|one| seen.insert((one.resource_type, &one.resource_name)));
         DescribeConfigsResponse {
-            results: request.resources.iter().map(describe).collect(),
+            results: resources.map(describe).collect(),
             ..Default::default()
         }
     }
+
+    fn configs_of(
+        &self,
+        replica: &Replica,
+        asked: &DescribeConfigsResource,
+    ) -> Result<Vec<DescribedConfig>, Refused> {
+        let (own, name) = (self.identity.node_id, &asked.resource_name);
+        match asked.resource_type {
+            kind if self.is_log(kind, name) => Ok(described(replica.cleanup_policy())
+                .chain(fixed(replica))
+                .collect()),
+            TOPIC_RESOURCE => Err((
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                "the quorum has no such topic".to_owned(),
+            )),
+            NODE_RESOURCE if *name == own.to_string() => Ok(self.node.configs.clone()),
+            NODE_RESOURCE if !name.is_empty() => {
+                let text = format!("this is node {own}. Ask each node for its own configuration");
+                Err((ErrorCode::INVALID_REQUEST, text))
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// Sets what DescribeConfigs and DescribeLogDirs report about this node.
+    pub fn set_node_description(&mut self, node: NodeDescription) {
+        self.node = node;
+    }
+
+    pub(super) fn describe_log_dirs(
+        &self,
+        replica: &Replica,
+        request: &DescribeLogDirsRequest,
+    ) -> DescribeLogDirsResponse {
+        let name = &self.identity.topic_name;
+        let is_asked = request.topics.as_ref().is_none_or(|topics| {
+            topics
+                .iter()
+                .any(|one| one.topic == *name && one.partitions.contains(&0))
+        });
+        let bytes = replica.log_size().bytes + replica.log_keeping().snapshot_bytes;
+        let partition = LogDirPartition {
+            partition_size: bytes.cast_signed(),
+            ..Default::default()
+        };
+        let topic = LogDirTopic {
+            name: name.clone(),
+            partitions: vec![partition],
+        };
+        let dir = LogDir {
+            log_dir: self.node.log_dir.clone(),
+            topics: is_asked.then_some(topic).into_iter().collect(),
+            ..Default::default()
+        };
+        DescribeLogDirsResponse {
+            results: vec![dir],
+            ..Default::default()
+        }
+    }
+}
+
+/// Kafka's keys of a topic that cannot change here.
+fn fixed(replica: &Replica) -> [DescribedConfig; 6] {
+    let majority = replica.raft().voters().len() / 2 + 1;
+    let keys = [
+        ("compression.type", "producer"),
+        ("flush.messages", "1"),
+        ("max.message.bytes", &BATCH_BYTES_MAX.to_string()),
+        ("message.timestamp.type", "CreateTime"),
+        ("min.insync.replicas", &majority.to_string()),
+        ("unclean.leader.election.enable", "false"),
+    ];
+    keys.map(|(name, value)| DescribedConfig {
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
+        read_only: true,
+        config_source: DEFAULT,
+        ..Default::default()
+    })
 }
 
 fn is_policy(resource: &AlteredResource) -> bool {
@@ -156,31 +269,24 @@ fn is_policy(resource: &AlteredResource) -> bool {
     configs.any(|config| POLICY_SETTINGS.contains(&config.name.trim()))
 }
 
-fn described(policy: CleanupPolicy, asked: &DescribeConfigsResource) -> Vec<DescribedConfig> {
+fn described(policy: CleanupPolicy) -> impl Iterator<Item = DescribedConfig> {
     let defaults = CleanupPolicy::default().settings();
     let settings = policy.settings().into_iter().zip(defaults);
-    let is_asked = |name: &str| {
-        let keys = asked.configuration_keys.as_ref();
-        keys.is_none_or(|keys| keys.iter().any(|key| key == name))
-    };
-    let settings = settings.filter(|((name, _), _)| is_asked(name));
-    settings
-        .map(|((name, value), (_, default))| DescribedConfig {
-            name: name.to_owned(),
-            config_source: if value == default {
-                DEFAULT
-            } else {
-                SET_FOR_TOPIC
-            },
-            config_type: if name == POLICY_SETTINGS[0] {
-                LIST
-            } else {
-                LONG
-            },
-            value: Some(value),
-            ..Default::default()
-        })
-        .collect()
+    settings.map(|((name, value), (_, default))| DescribedConfig {
+        name: name.to_owned(),
+        config_source: if value == default {
+            DEFAULT
+        } else {
+            SET_FOR_TOPIC
+        },
+        config_type: if name == POLICY_SETTINGS[0] {
+            LIST
+        } else {
+            LONG
+        },
+        value: Some(value),
+        ..Default::default()
+    })
 }
 
 /// There are no other keys to set. To delete one that is not set is fine.

@@ -16,6 +16,10 @@ use quorate_net::wire::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, DescribeQuorumTopicResponse, DescribedReplica,
     DescribedTarget,
 };
+use quorate_net::wire::describe_topic_partitions::{
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, DescribedPartition,
+    DescribedTopic,
+};
 use quorate_net::wire::metadata::{
     MetadataBroker, MetadataPartition, MetadataRequest, MetadataResponse, MetadataTopic,
     MetadataTopicRequest,
@@ -24,18 +28,66 @@ use quorate_raft::{
     Endpoint, ErrorCode, LeaderInfo, NodeId, Obstacle, Offset, ReplicaDescription, Role,
     TargetDescription, Voter,
 };
+use std::collections::BTreeSet;
 
 impl ClientService {
     /// The nodes that clients and tools are sent to: not those that the leader does not hear. They
     /// would wait for such a node in vain.
     fn present_nodes(&self, now: Now, replica: &Replica) -> Vec<(NodeId, Endpoint)> {
-        let raft = replica.raft();
-        let is_present = |id: NodeId| match raft.role() {
-            Role::Leader => !raft.is_silent(now.instant, id),
-            _ => !self.directory.is_absent(id),
-        };
-        let nodes = self.directory.iter().filter(|(id, _)| is_present(*id));
+        let nodes = self
+            .directory
+            .iter()
+            .filter(|(id, _)| self.is_present(now, replica, *id));
         nodes.map(|(id, endpoint)| (id, endpoint.clone())).collect()
+    }
+
+    fn is_present(&self, now: Now, replica: &Replica, id: NodeId) -> bool {
+        match replica.raft().role() {
+            Role::Leader => !replica.raft().is_silent(now.instant, id),
+            _ => !self.directory.is_absent(id),
+        }
+    }
+
+    /// The same facts as in Metadata. They always fit on one page.
+    pub(super) fn describe_topic_partitions(
+        &self,
+        now: Now,
+        replica: &Replica,
+        request: DescribeTopicPartitionsRequest,
+    ) -> DescribeTopicPartitionsResponse {
+        let mut names: BTreeSet<_> = request.topics.into_iter().map(|one| one.name).collect();
+        if names.is_empty() {
+            names.insert(self.identity.topic_name.clone());
+        }
+        let start = request.cursor.unwrap_or_default();
+        names.retain(|name| (name, 0) >= (&start.topic_name, start.partition_index));
+        let leader = replica.raft().leader_info();
+        let topics = names.into_iter().map(|name| {
+            let asked = MetadataTopicRequest {
+                name: Some(name),
+                ..Default::default()
+            };
+            let topic = self.asked_topic(now, replica, 0, &leader, &asked);
+            let partitions = topic.partitions.into_iter().map(|one| DescribedPartition {
+                error_code: one.error_code,
+                leader_id: one.leader_id,
+                leader_epoch: one.leader_epoch,
+                replica_nodes: one.replica_nodes,
+                isr_nodes: one.isr_nodes,
+                ..Default::default()
+            });
+            DescribedTopic {
+                error_code: topic.error_code,
+                name: topic.name,
+                topic_id: topic.topic_id,
+                partitions: partitions.collect(),
+                ..Default::default()
+            }
+        });
+        DescribeTopicPartitionsResponse {
+            topics: topics.collect(),
+            ..Default::default()
+        }
     }
 
     pub(super) fn metadata(
@@ -55,14 +107,14 @@ impl ClientService {
         });
         // Version 0 asks for all topics with an empty list, later ones with null.
         let topics = match &request.topics {
-            None => vec![self.topic_metadata(replica, &leader)],
+            None => vec![self.topic_metadata(now, replica, &leader)],
             Some(topics) if topics.is_empty() && version == 0 => {
-                vec![self.topic_metadata(replica, &leader)]
+                vec![self.topic_metadata(now, replica, &leader)]
             }
             Some(topics) => {
                 let asked = topics.iter();
                 asked
-                    .map(|topic| self.asked_topic(replica, version, &leader, topic))
+                    .map(|topic| self.asked_topic(now, replica, version, &leader, topic))
                     .collect()
             }
         };
@@ -77,6 +129,7 @@ impl ClientService {
 
     fn asked_topic(
         &self,
+        now: Now,
         replica: &Replica,
         version: i16,
         leader: &LeaderInfo,
@@ -88,7 +141,7 @@ impl ClientService {
             .is_some_and(|name| *name == self.identity.topic_name);
         let by_id = asked.name.is_none() && asked.topic_id == Uuid(self.identity.topic_id);
         if by_name || by_id {
-            return self.topic_metadata(replica, leader);
+            return self.topic_metadata(now, replica, leader);
         }
         let error_code = if asked.name.is_some() {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
@@ -105,7 +158,7 @@ impl ClientService {
         }
     }
 
-    fn topic_metadata(&self, replica: &Replica, leader: &LeaderInfo) -> MetadataTopic {
+    fn topic_metadata(&self, now: Now, replica: &Replica, leader: &LeaderInfo) -> MetadataTopic {
         let voters = Self::shown_voters(replica);
         let leader_id = self.host(leader);
         let error_code = if leader_id.is_some() {
@@ -122,7 +175,10 @@ impl ClientService {
                 leader_id: leader_id.unwrap_or(-1),
                 leader_epoch: leader.epoch,
                 replica_nodes: voters.clone(),
-                isr_nodes: voters,
+                isr_nodes: voters
+                    .into_iter()
+                    .filter(|id| self.is_present(now, replica, *id))
+                    .collect(),
                 ..Default::default()
             }],
             ..Default::default()

@@ -1,37 +1,131 @@
-//! Answers clients that have a `group.id`. There are no consumer groups yet.
+//! Connects the coordinator of consumer groups to the replica. The leader coordinates all groups.
 //!
-//! Such a client looks for the coordinator of its group even when it assigns partitions itself, and
-//! waits until it has found one. So this node says that it is the coordinator and that the group
-//! has committed no offsets. It refuses members and offsets with an error that clients report at
-//! once and do not retry.
+//! A log that Kafka's nodes read cannot hold offsets. But a client with a `group.id` waits for a
+//! coordinator even if it assigns the partition itself. So each node then claims to be one, reports
+//! no offsets, and refuses the rest with an error that clients do not retry.
 
-use super::ClientService;
+use super::{Answer, Asker, ClientService};
 use crate::now::Now;
+use crate::replica::Replica;
+use quorate_groups::{Coordinator as GroupCoordinator, OffsetLog, fetch_offsets};
 use quorate_net::wire::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse, KEY_TYPE_GROUP,
     KEY_TYPE_TRANSACTION,
 };
-use quorate_net::wire::join_group::{JoinGroupRequest, JoinGroupResponse};
-use quorate_net::wire::offset_commit::{
-    OffsetCommitPartitionResponse, OffsetCommitRequest, OffsetCommitResponse,
-    OffsetCommitTopicResponse,
-};
-use quorate_net::wire::offset_fetch::{
-    OffsetFetchGroupResponse, OffsetFetchPartitionResponse, OffsetFetchRequest,
-    OffsetFetchResponse, OffsetFetchTopic, OffsetFetchTopicResponse,
-};
-use quorate_raft::{ErrorCode, Offset};
+use quorate_net::wire::list_groups::ListGroupsResponse;
+use quorate_net::{ApiRequest, ApiResponse};
+use quorate_raft::{ErrorCode, Instant, Offset, Role};
+use quorate_storage::GroupOffsets;
+use quorate_storage::format::CommittedOffset;
+use std::collections::VecDeque;
 
-/// First version that asks for several keys or groups at a time.
+/// First version that asks for several keys at a time.
 const COORDINATORS_SINCE: i16 = 4;
-const GROUPS_SINCE: i16 = 8;
 
-/// How much of a group's name the log shows.
-const GROUP_CHARS_SHOWN: usize = 60;
+/// Offsets in all responses that wait for a commit. Each can have 4 KiB of text.
+const WAITING_OFFSETS_MAX: usize = 8192;
+
+const NOT_NOW: &str = "this node does not coordinate consumer groups now";
+const NO_GROUPS: &str = "a log that is shared with Kafka's nodes (records=kraft) has no consumer \
+                         groups. Assign the partition in the client instead of subscribing";
+
+/// A response that is true once the high watermark has reached `end`.
+struct Waiting {
+    asker: Asker,
+    request: ApiRequest,
+    response: ApiResponse,
+    end: Offset,
+}
+
+impl Waiting {
+    fn offsets(&self) -> usize {
+        match &self.request {
+            ApiRequest::OffsetFetch(request) => request.groups.len().max(1),
+            _ => 1,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Groups {
+    /// It ends with the leadership.
+    coordinator: Option<GroupCoordinator<Asker>>,
+    waiting: VecDeque<Waiting>,
+}
+
+fn send(responses: Vec<(Asker, ApiResponse)>, answers: &mut Vec<Answer>) {
+    answers.extend(
+        responses
+            .into_iter()
+            .map(|(asker, response)| asker.answer(response)),
+    );
+}
+
+impl Groups {
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.coordinator.as_ref()?.next_deadline()
+    }
+
+    pub(super) fn on_tick(&mut self, now: Instant, answers: &mut Vec<Answer>) {
+        if let Some(coordinator) = &mut self.coordinator {
+            let mut out = Vec::new();
+            coordinator.on_tick(now, &mut out);
+            send(out, answers);
+        }
+    }
+
+    pub(super) fn on_commit(&mut self, high_watermark: Offset, answers: &mut Vec<Answer>) {
+        while let Some(done) = self.waiting.pop_front_if(|one| one.end <= high_watermark) {
+            answers.push(done.asker.answer(done.response));
+        }
+    }
+
+    pub(super) fn close(&mut self, answers: &mut Vec<Answer>) {
+        let mut out = Vec::new();
+        if let Some(coordinator) = self.coordinator.take() {
+            coordinator.close(&mut out);
+        }
+        for Waiting { asker, request, .. } in self.waiting.drain(..) {
+            out.push((
+                asker,
+                asker.refusal(&request, ErrorCode::NOT_COORDINATOR, NOT_NOW),
+            ));
+        }
+        send(out, answers);
+    }
+
+    pub(super) fn forget(&mut self, is_gone: &impl Fn(Asker) -> bool) {
+        self.waiting.retain(|one| !is_gone(one.asker));
+        if let Some(coordinator) = &mut self.coordinator {
+            coordinator.forget(|asker| is_gone(*asker));
+        }
+    }
+}
+
+/// A leader that knows the offsets at the end of its log.
+struct Log<'a>(&'a mut Replica, Now);
+
+impl OffsetLog for Log<'_> {
+    fn offsets(&self) -> &GroupOffsets {
+        self.0
+            .producers()
+            .expect("checked before each request")
+            .groups()
+    }
+
+    fn time_ms(&self) -> i64 {
+        self.1.wall_ms
+    }
+
+    fn append(&mut self, group: &str, offset: Option<&CommittedOffset>) -> Result<(), ErrorCode> {
+        self.0.append_group_offset(self.1, group, offset)
+    }
+}
 
 impl ClientService {
     pub(super) fn find_coordinator(
         &self,
+        replica: &Replica,
         version: i16,
         request: FindCoordinatorRequest,
     ) -> FindCoordinatorResponse {
@@ -39,12 +133,12 @@ impl ClientService {
             let keys = request.coordinator_keys.into_iter();
             return FindCoordinatorResponse {
                 coordinators: keys
-                    .map(|key| self.coordinator(request.key_type, key))
+                    .map(|key| self.coordinator(replica, request.key_type, key))
                     .collect(),
                 ..Default::default()
             };
         }
-        let found = self.coordinator(request.key_type, request.key);
+        let found = self.coordinator(replica, request.key_type, request.key);
         FindCoordinatorResponse {
             error_code: found.error_code,
             error_message: found.error_message,
@@ -55,7 +149,7 @@ impl ClientService {
         }
     }
 
-    fn coordinator(&self, key_type: i8, key: String) -> Coordinator {
+    fn coordinator(&self, replica: &Replica, key_type: i8, key: String) -> Coordinator {
         let refused = |error_code, message: &str| Coordinator {
             key: key.clone(),
             node_id: -1,
@@ -64,7 +158,10 @@ impl ClientService {
             error_message: Some(message.to_owned()),
             ..Default::default()
         };
-        let node_id = self.identity.node_id;
+        let node_id = match self.has_groups(replica) {
+            true => self.host(&replica.raft().leader_info()).unwrap_or(-1),
+            false => self.identity.node_id,
+        };
         match (key_type, self.directory.get(node_id)) {
             (KEY_TYPE_GROUP, Some(endpoint)) => Coordinator {
                 node_id,
@@ -73,6 +170,10 @@ impl ClientService {
                 key,
                 ..Default::default()
             },
+            (KEY_TYPE_GROUP, None) => refused(
+                ErrorCode::COORDINATOR_NOT_AVAILABLE,
+                "this node knows no leader. Try again",
+            ),
             (KEY_TYPE_TRANSACTION, _) => refused(
                 ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
                 "Quorate does not support transactions. Remove transactional.id from the \
@@ -85,76 +186,112 @@ impl ClientService {
         }
     }
 
-    pub(super) fn join_group(&mut self, now: Now, request: JoinGroupRequest) -> JoinGroupResponse {
-        if let Some(suppressed) = self.refused_members.admit(now.instant) {
-            let group: String = request.group_id.chars().take(GROUP_CHARS_SHOWN).collect();
-            tracing::info!(
-                ?group,
-                suppressed,
-                "a client cannot join its consumer group: Quorate does not support consumer \
-                 groups. Assign the partition in the client instead of subscribing to the topic"
-            );
-        }
-        JoinGroupResponse {
-            error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
-            member_id: request.member_id,
-            ..Default::default()
-        }
+    /// Kafka's nodes stop at a control record that they do not know.
+    fn has_groups(&self, replica: &Replica) -> bool {
+        let mut voters = replica.raft().voters().voters().iter();
+        !self.checks.rules.for_kraft && !voters.any(|voter| self.directory.is_kafka(voter.key.id))
     }
-}
 
-/// No group has committed any offset.
-pub(super) fn offset_fetch(version: i16, request: OffsetFetchRequest) -> OffsetFetchResponse {
-    if version < GROUPS_SINCE {
-        return OffsetFetchResponse {
-            topics: no_offsets(request.topics),
-            ..Default::default()
+    pub(super) fn serve_group(
+        &mut self,
+        now: Now,
+        replica: &mut Replica,
+        asker: Asker,
+        request: ApiRequest,
+        answers: &mut Vec<Answer>,
+    ) {
+        if let Some(refusal) = self.refuse_group(now, replica, asker, &request) {
+            return answers.push(asker.answer(refusal));
+        }
+        let (at, version, topic) = (now.instant, asker.origin.version, &self.identity.topic_name);
+        let create = || GroupCoordinator::new(replica.raft().epoch(), topic);
+        let groups = self.groups.coordinator.get_or_insert_with(create);
+        let (log, mut out) = (&mut Log(replica, now), Vec::new());
+        match request {
+            ApiRequest::JoinGroup(request) => groups.join(at, asker, version, request, &mut out),
+            ApiRequest::SyncGroup(request) => groups.sync(at, asker, &request, &mut out),
+            ApiRequest::Heartbeat(request) => {
+                out.push((asker, groups.heartbeat(at, &request).into()))
+            }
+            ApiRequest::LeaveGroup(request) => {
+                let response = groups.leave(at, &request, &mut out);
+                out.push((asker, response.into()));
+            }
+            ApiRequest::ListGroups(request) => {
+                out.push((asker, groups.list(log.offsets(), &request).into()))
+            }
+            ApiRequest::DescribeGroups(request) => {
+                let response = groups.describe(log.offsets(), version, &request);
+                out.push((asker, response.into()));
+            }
+            request => {
+                let response = match &request {
+                    ApiRequest::OffsetCommit(one) => groups.commit(at, log, one).into(),
+                    ApiRequest::OffsetDelete(one) => groups.delete_offsets(log, one).into(),
+                    ApiRequest::DeleteGroups(one) => groups.delete_groups(log, one).into(),
+                    ApiRequest::OffsetFetch(one) => {
+                        fetch_offsets(log.offsets(), topic, version, one).into()
+                    }
+                    other => unreachable!("{} is no request of a group", other.api()),
+                };
+                let end = replica.group_offsets_end();
+                self.groups.waiting.push_back(Waiting {
+                    asker,
+                    request,
+                    response,
+                    end,
+                });
+                self.groups
+                    .on_commit(replica.raft().high_watermark().unwrap_or_default(), answers);
+            }
+        }
+        send(out, answers);
+    }
+
+    /// The response if this node cannot coordinate now.
+    fn refuse_group(
+        &mut self,
+        now: Now,
+        replica: &Replica,
+        asker: Asker,
+        request: &ApiRequest,
+    ) -> Option<ApiResponse> {
+        let (raft, has_groups) = (replica.raft(), self.has_groups(replica));
+        let is_loading = || {
+            let waiting: usize = self.groups.waiting.iter().map(Waiting::offsets).sum();
+            !self.is_in_office
+                || raft.high_watermark().is_none()
+                || replica.producers().is_none()
+                || waiting >= WAITING_OFFSETS_MAX
         };
-    }
-    let groups = request.groups.into_iter();
-    OffsetFetchResponse {
-        groups: groups
-            .map(|group| OffsetFetchGroupResponse {
-                group_id: group.group_id,
-                topics: no_offsets(group.topics),
-                ..Default::default()
-            })
-            .collect(),
-        ..Default::default()
-    }
-}
-
-fn no_offsets(topics: Option<Vec<OffsetFetchTopic>>) -> Vec<OffsetFetchTopicResponse> {
-    let no_offset = |partition_index| OffsetFetchPartitionResponse {
-        partition_index,
-        committed_offset: Offset(-1),
-        ..Default::default()
-    };
-    let topics = topics.into_iter().flatten();
-    topics
-        .map(|topic| OffsetFetchTopicResponse {
-            name: topic.name,
-            partitions: topic.partition_indexes.into_iter().map(no_offset).collect(),
-        })
-        .collect()
-}
-
-pub(super) fn offset_commit(request: OffsetCommitRequest) -> OffsetCommitResponse {
-    let topics = request.topics.into_iter();
-    OffsetCommitResponse {
-        topics: topics
-            .map(|topic| OffsetCommitTopicResponse {
-                name: topic.name,
-                partitions: topic
-                    .partitions
-                    .iter()
-                    .map(|partition| OffsetCommitPartitionResponse {
-                        partition_index: partition.partition_index,
-                        error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
-                    })
-                    .collect(),
-            })
-            .collect(),
-        ..Default::default()
+        let (error, text) = match request {
+            // Tools ask every node for its groups.
+            ApiRequest::ListGroups(_) if !has_groups || raft.role() == Role::Follower => {
+                return Some(ListGroupsResponse::default().into());
+            }
+            ApiRequest::ListGroups(_) if raft.role() != Role::Leader => {
+                (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, NOT_NOW)
+            }
+            ApiRequest::OffsetFetch(request) if !has_groups => {
+                let (none, version) = (GroupOffsets::default(), asker.origin.version);
+                return Some(fetch_offsets(&none, "", version, request).into());
+            }
+            _ if !has_groups => {
+                if let Some(suppressed) = self.refused_members.admit(now.instant) {
+                    tracing::info!(suppressed, "refused {}: {NO_GROUPS}", request.api());
+                }
+                (ErrorCode::GROUP_AUTHORIZATION_FAILED, NO_GROUPS)
+            }
+            _ if raft.role() != Role::Leader || self.refuses_appends => {
+                (ErrorCode::NOT_COORDINATOR, NOT_NOW)
+            }
+            // Clients do not expect the next error from these requests, which need no offsets.
+            ApiRequest::Heartbeat(_) | ApiRequest::SyncGroup(_) | ApiRequest::LeaveGroup(_) => {
+                return None;
+            }
+            _ if is_loading() => (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, NOT_NOW),
+            _ => return None,
+        };
+        Some(asker.refusal(request, error, text))
     }
 }

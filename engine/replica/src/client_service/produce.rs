@@ -8,7 +8,7 @@ use crate::replica::{Produced, Replica};
 use quorate_net::wire::Few;
 use quorate_net::wire::produce::{
     ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceResponse,
-    ProduceTopicResponse,
+    ProduceTopicResponse, RecordError,
 };
 use quorate_net::{ApiKey, ApiResponse};
 use quorate_raft::{ErrorCode, Instant, LeaderInfo, Offset, Role};
@@ -52,6 +52,7 @@ struct Taken {
 struct Refusal {
     error_code: ErrorCode,
     message: Option<String>,
+    records: Vec<RecordError>,
 }
 
 impl Refusal {
@@ -59,14 +60,35 @@ impl Refusal {
         Self {
             error_code,
             message: None,
+            records: Vec::new(),
         }
     }
 
-    fn of_batch(error: &BatchError) -> Self {
+    fn new(error_code: ErrorCode, message: impl ToString) -> Self {
         Self {
-            error_code: error.error_code(),
-            message: Some(error.to_string()),
+            message: Some(message.to_string()),
+            ..Self::bare(error_code)
         }
+    }
+
+    fn of_batch(error: BatchError) -> Self {
+        Self::new(error.error_code(), &error).naming(error)
+    }
+
+    fn naming(mut self, error: BatchError) -> Self {
+        if let BatchError::Record { index, fault } = error {
+            self.records.push(RecordError {
+                batch_index: index,
+                batch_index_error_message: Some(fault.to_owned()),
+            });
+        }
+        self
+    }
+
+    /// Refuses a batch if it has any of these errors.
+    fn if_any(mut errors: impl Iterator<Item = BatchError>) -> Result<(), Self> {
+        let first = errors.next().map(Self::of_batch);
+        first.map_or(Ok(()), |first| Err(errors.fold(first, Self::naming)))
     }
 }
 
@@ -139,14 +161,14 @@ impl ClientService {
 
     /// Checks a batch whole and appends it, unless it is there already. `fault_of` says what is
     /// wrong with its records if check_produced does not see it.
-    fn append<'a>(
+    fn append<I: Iterator<Item = BatchError>>(
         &self,
         now: Now,
         replica: &mut Replica,
         asker: Asker,
         acks: i16,
         partition: &ProducePartition,
-        fault_of: impl Fn() -> Option<&'a BatchError>,
+        fault_of: impl Fn() -> I,
     ) -> Result<Taken, Refusal> {
         if !(-1..=1).contains(&acks) {
             return Err(Refusal::bare(ErrorCode::INVALID_REQUIRED_ACKS));
@@ -155,31 +177,30 @@ impl ClientService {
             return Err(Refusal::bare(ErrorCode::NOT_LEADER_OR_FOLLOWER));
         }
         let Some(records) = &partition.records else {
-            return Err(Refusal {
-                error_code: ErrorCode::INVALID_RECORD,
-                message: Some("the request has no record batch".to_owned()),
-            });
+            return Err(Refusal::new(
+                ErrorCode::INVALID_RECORD,
+                "the request has no record batch",
+            ));
         };
-        let info = check_produced(records).map_err(|error| Refusal::of_batch(&error))?;
+        let info = check_produced(records).map_err(Refusal::of_batch)?;
         if info.codec == Codec::Zstd && asker.origin.version < ZSTD_SINCE_VERSION {
-            return Err(Refusal {
-                error_code: ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
-                message: Some("zstd compression needs Produce version 7 or later".to_owned()),
-            });
+            return Err(Refusal::new(
+                ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
+                "zstd compression needs Produce version 7 or later",
+            ));
         }
-        if (info.codec != Codec::None || self.checks.rules.for_kraft)
-            && let Some(fault) = fault_of()
-        {
-            return Err(Refusal::of_batch(fault));
+        if info.codec != Codec::None || self.checks.rules.for_kraft {
+            Refusal::if_any(fault_of())?;
         }
         if self.checks.needs_keys && info.codec == Codec::None {
-            let keyless = without_key(records, &mut Decompressor::new());
-            keyless.map_or(Ok(()), |fault| Err(Refusal::of_batch(&fault)))?;
+            Refusal::if_any(without_key(records, &mut Decompressor::new()))?;
         }
         let produced = replica.produce(now, records, &info);
-        let produced = produced.map_err(|error| Refusal {
-            error_code: known_error(ApiKey::Produce, asker.origin.version, error.error_code()),
-            message: Some(error.to_string()),
+        let produced = produced.map_err(|error| {
+            Refusal::new(
+                known_error(ApiKey::Produce, asker.origin.version, error.error_code()),
+                error,
+            )
         })?;
         Ok(taken(produced))
     }
@@ -289,6 +310,7 @@ fn partition_response(
         Err(refusal) => {
             response.error_code = refusal.error_code;
             response.error_message = refusal.message;
+            response.record_errors = refusal.records;
         }
     }
     response

@@ -4,6 +4,7 @@
 //! records are on the disk waits for the read.
 
 use super::known_errors::known_error;
+use super::reader::{Reader, shows_control_records};
 use super::{Answer, Asker, ClientService, positive_ms};
 use crate::now::Now;
 use crate::replica::{CommittedRead, ReadId, Replica};
@@ -13,35 +14,17 @@ use quorate_net::wire::fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
     FetchTopicResponse,
 };
-use quorate_net::wire::list_offsets::{
-    EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
-    ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
-    ListOffsetsTopicResponse,
-};
 use quorate_net::{ApiKey, ApiResponse};
-use quorate_raft::{Epoch, ErrorCode, Instant, LeaderInfo, Offset};
+use quorate_raft::{Epoch, ErrorCode, LeaderInfo, Offset};
 
-/// Records in one answer to a consumer, at most; one batch is always sent whole. Less than clients
-/// ask for (1 MiB by default): an answer of a mebibyte is a millisecond of work in one piece, which
-/// commits wait for, and a consumer that asks again gets hundreds of megabytes a second as well.
-const FETCH_BYTES_MAX: usize = 128 * 1024;
+/// Records in one response, at most. It is Kafka's default of `fetch.max.bytes`.
+const FETCH_BYTES_MAX: usize = 55 << 20;
 
 /// The longest that a consumer's Fetch is held, whatever it asks for.
 const FETCH_WAIT_MAX_MS: u64 = 30_000;
 
 /// How soon readers that the disk has no room for ask again.
 const BUSY_RETRY_MS: u64 = 5;
-
-/// A Fetch with nothing to read yet, or whose records are on their way from the disk.
-pub(super) struct Reader {
-    asker: Asker,
-    response: FetchResponse,
-    topic: usize,
-    partition: usize,
-    from: Offset,
-    bytes_max: usize,
-    pub(super) deadline: Instant,
-}
 
 impl ClientService {
     pub(super) fn fetch(
@@ -86,13 +69,19 @@ impl ClientService {
             return;
         };
         let bytes_max = asked.partition_max_bytes.min(request.max_bytes);
+        let bytes_max = usize::try_from(bytes_max).unwrap_or(0).min(FETCH_BYTES_MAX);
         let reader = Reader {
             asker,
             response,
-            topic,
-            partition,
-            from: asked.fetch_offset,
-            bytes_max: usize::try_from(bytes_max).unwrap_or(0).min(FETCH_BYTES_MAX),
+            at: (topic, partition),
+            asked: asked.fetch_offset,
+            start: asked.fetch_offset,
+            next: asked.fetch_offset,
+            lacking: usize::try_from(request.min_bytes)
+                .unwrap_or(0)
+                .min(bytes_max),
+            bytes_max,
+            hides_control: shows_control_records(asker, request),
             deadline: now.instant.plus_ms(wait_ms),
         };
         self.read(now, replica, reader, answers);
@@ -121,37 +110,47 @@ impl ClientService {
     }
 
     /// Answers a reader, or parks it until there is something.
-    fn read(&mut self, now: Now, replica: &mut Replica, reader: Reader, answers: &mut Vec<Answer>) {
+    fn read(
+        &mut self,
+        now: Now,
+        replica: &mut Replica,
+        mut reader: Reader,
+        answers: &mut Vec<Answer>,
+    ) {
         if self.room.last == 0 {
             return answers.push(self.ended_wait(replica, reader));
         }
-        // Little at a time, rather than nothing, for those who read their answers.
-        let bytes_max = match self.room.plenty {
-            0 => reader.bytes_max.min(SHARE_BYTES),
-            _ => reader.bytes_max,
-        };
-        let found = match self.serves_reads(replica) {
-            true => replica.read_committed(reader.from, bytes_max),
-            false => CommittedRead::NotLeader,
-        };
-        let error = match found {
-            CommittedRead::Records(records) => {
-                answers.push(self.full_read(replica, reader, records));
-                return;
+        let may_wait = reader.deadline > now.instant;
+        if !may_wait {
+            reader.rewind();
+        }
+        // Half of the free memory stays for others. Without any, readers get little at a time.
+        let reserved = self.reading.values().map(|other| other.bytes_max).sum();
+        let share = self.room.plenty.saturating_sub(reserved) / 2;
+        reader.bytes_max = reader.bytes_max.min(share.max(SHARE_BYTES));
+        let error = loop {
+            if !self.serves_reads(replica) {
+                break ErrorCode::NOT_LEADER_OR_FOLLOWER;
             }
-            CommittedRead::Pending(id) => {
-                self.reading.insert(id, reader);
-                return;
+            match replica.read_below(reader.next, reader.bytes_max, reader.end(replica)) {
+                CommittedRead::Records(records) => {
+                    if let Some(records) = reader.take(replica, records) {
+                        return answers.push(self.full_read(replica, reader, records));
+                    }
+                }
+                CommittedRead::Pending(id) => {
+                    self.reading.insert(id, reader);
+                    return;
+                }
+                CommittedRead::Busy => return self.wait_for_room(now, reader),
+                CommittedRead::AtEnd | CommittedRead::NotAvailable if may_wait => {
+                    return self.parked.push(reader);
+                }
+                CommittedRead::AtEnd => break ErrorCode::NONE,
+                CommittedRead::NotAvailable => break ErrorCode::OFFSET_NOT_AVAILABLE,
+                CommittedRead::OutOfRange => break ErrorCode::OFFSET_OUT_OF_RANGE,
+                CommittedRead::NotLeader => break ErrorCode::NOT_LEADER_OR_FOLLOWER,
             }
-            CommittedRead::Busy => return self.wait_for_room(now, reader),
-            CommittedRead::AtEnd | CommittedRead::NotAvailable if reader.deadline > now.instant => {
-                self.parked.push(reader);
-                return;
-            }
-            CommittedRead::AtEnd => ErrorCode::NONE,
-            CommittedRead::NotAvailable => ErrorCode::OFFSET_NOT_AVAILABLE,
-            CommittedRead::OutOfRange => ErrorCode::OFFSET_OUT_OF_RANGE,
-            CommittedRead::NotLeader => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         };
         answers.push(self.failed_read(replica, reader, error));
     }
@@ -193,7 +192,7 @@ impl ClientService {
         records: Result<Bytes, ErrorCode>,
         answers: &mut Vec<Answer>,
     ) {
-        let Some(reader) = self.reading.remove(&id) else {
+        let Some(mut reader) = self.reading.remove(&id) else {
             return;
         };
         match records {
@@ -202,7 +201,10 @@ impl ClientService {
                 self.parked.push(reader);
             }
             Ok(records) if self.serves_reads(replica) => {
-                answers.push(self.full_read(replica, reader, vec![records]));
+                match reader.take(replica, vec![records]) {
+                    Some(records) => answers.push(self.full_read(replica, reader, records)),
+                    None => self.read(now, replica, reader, answers),
+                }
             }
             // The log changed underneath, or is damaged: the client asks again.
             Err(error) if self.serves_reads(replica) => {
@@ -215,19 +217,15 @@ impl ClientService {
 
     fn full_read(&mut self, replica: &Replica, mut reader: Reader, records: Vec<Bytes>) -> Answer {
         self.room.take(records.iter().map(Bytes::len).sum());
-        let serves_reads = self.serves_reads(replica);
-        let partition = reader.partition_mut();
-        partition.records = records;
-        fill_offsets(replica, partition, serves_reads);
+        reader.partition_mut().records = records;
+        self.fill_offsets(replica, &mut reader);
         reader.asker.answer(ApiResponse::Fetch(reader.response))
     }
 
     fn failed_read(&self, replica: &Replica, mut reader: Reader, error: ErrorCode) -> Answer {
-        let serves_reads = self.serves_reads(replica);
-        let version = reader.asker.origin.version;
-        let partition = reader.partition_mut();
-        partition.error_code = known_error(ApiKey::Fetch, version, error);
-        fill_offsets(replica, partition, serves_reads);
+        reader.partition_mut().error_code =
+            known_error(ApiKey::Fetch, reader.asker.origin.version, error);
+        self.fill_offsets(replica, &mut reader);
         self.name_leader_in_fetch(&replica.raft().leader_info(), &mut reader.response);
         reader.asker.answer(ApiResponse::Fetch(reader.response))
     }
@@ -293,41 +291,26 @@ impl ClientService {
     ) {
         let is_exhausted = self.room.last == 0;
         let due = |reader: &mut Reader| is_exhausted || reader.deadline <= now.instant;
-        for reader in self.parked.extract_if(.., due).collect::<Vec<_>>() {
-            answers.push(self.ended_wait(replica, reader));
+        for mut reader in self.parked.extract_if(.., due).collect::<Vec<_>>() {
+            match reader.rewind() {
+                true => self.read(now, replica, reader, answers),
+                false => answers.push(self.ended_wait(replica, reader)),
+            }
         }
         if now.instant >= self.busy_retry {
             self.retry_busy(now, replica, answers);
         }
     }
 
-    pub(super) fn list_offsets(
-        &self,
-        replica: &Replica,
-        version: i16,
-        request: &ListOffsetsRequest,
-    ) -> ListOffsetsResponse {
-        let serves_reads = self.serves_reads(replica);
-        let topics = request.topics.iter().map(|topic| {
-            let is_ours = topic.name == self.identity.topic_name;
-            let partitions = topic.partitions.iter();
-            ListOffsetsTopicResponse {
-                name: topic.name.clone(),
-                partitions: partitions
-                    .map(|one| list_offset(replica, version, is_ours, serves_reads, one))
-                    .collect(),
-            }
-        });
-        ListOffsetsResponse {
-            topics: topics.collect(),
-            ..Default::default()
-        }
-    }
-}
-
-impl Reader {
-    fn partition_mut(&mut self) -> &mut FetchPartitionResponse {
-        &mut self.response.responses[self.topic].partitions[self.partition]
+    fn fill_offsets(&self, replica: &Replica, reader: &mut Reader) {
+        let end = match reader.end(replica).filter(|_| self.serves_reads(replica)) {
+            // Only hidden batches follow. The client must not expect more.
+            Some(end) if end == reader.start => reader.asked,
+            end => end.unwrap_or(Offset(-1)),
+        };
+        let partition = reader.partition_mut();
+        (partition.high_watermark, partition.last_stable_offset) = (end, end);
+        partition.log_start_offset = replica.earliest_offset();
     }
 }
 
@@ -341,51 +324,4 @@ pub(super) fn epoch_fault(replica: &Replica, epoch: Epoch) -> Option<ErrorCode> 
     } else {
         Some(ErrorCode::UNKNOWN_LEADER_EPOCH)
     }
-}
-
-fn fill_offsets(replica: &Replica, partition: &mut FetchPartitionResponse, serves_reads: bool) {
-    let high_watermark = replica.raft().high_watermark().filter(|_| serves_reads);
-    partition.high_watermark = high_watermark.unwrap_or(Offset(-1));
-    partition.last_stable_offset = partition.high_watermark;
-    partition.log_start_offset = replica.earliest_offset();
-}
-
-fn list_offset(
-    replica: &Replica,
-    version: i16,
-    is_ours: bool,
-    serves_reads: bool,
-    asked: &ListOffsetsPartition,
-) -> ListOffsetsPartitionResponse {
-    let raft = replica.raft();
-    let found = if !is_ours || asked.partition_index != 0 {
-        Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
-    } else if !serves_reads {
-        Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
-    } else if let Some(fault) = epoch_fault(replica, asked.current_leader_epoch) {
-        Err(fault)
-    } else {
-        match (asked.timestamp, raft.high_watermark()) {
-            (_, None) => Err(ErrorCode::OFFSET_NOT_AVAILABLE),
-            (EARLIEST_TIMESTAMP, Some(_)) => Ok(replica.earliest_offset()),
-            (EARLIEST_LOCAL_TIMESTAMP, Some(_)) => Ok(raft.log_start_offset()),
-            (LATEST_TIMESTAMP, Some(high_watermark)) => Ok(high_watermark),
-            // Look-ups by timestamp are not offered.
-            _ => Err(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT),
-        }
-    };
-    let mut response = ListOffsetsPartitionResponse {
-        partition_index: asked.partition_index,
-        ..Default::default()
-    };
-    match found {
-        Ok(offset) => {
-            response.offset = offset;
-            response.leader_epoch = raft.epoch();
-        }
-        Err(error) => {
-            response.error_code = known_error(ApiKey::ListOffsets, version, error);
-        }
-    }
-    response
 }

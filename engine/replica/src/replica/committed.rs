@@ -37,6 +37,16 @@ impl Replica {
 
     /// Committed records for a consumer, from the first batch that holds `from` or comes later.
     pub fn read_committed(&mut self, from: Offset, bytes_max: usize) -> CommittedRead {
+        self.read_below(from, bytes_max, self.raft.high_watermark())
+    }
+
+    /// The same up to `end`, which is the high watermark at most.
+    pub(crate) fn read_below(
+        &mut self,
+        from: Offset,
+        bytes_max: usize,
+        end: Option<Offset>,
+    ) -> CommittedRead {
         let leads = match self.raft.role() {
             Role::Leader => true,
             Role::Follower => false,
@@ -45,7 +55,7 @@ impl Replica {
         if from < self.earliest_offset() {
             return CommittedRead::OutOfRange;
         }
-        let Some(high_watermark) = self.raft.high_watermark() else {
+        let Some(high_watermark) = end else {
             return CommittedRead::NotAvailable;
         };
         // Who has committed nothing may have been replaced, and its log be the shorter one.
@@ -110,7 +120,7 @@ impl Replica {
                 return self.read_snapshot(id, below, bytes_max);
             }
             Ok(_) => {
-                let (start, end) = (below, self.raft.high_watermark().unwrap_or_default());
+                let (start, end) = (below, self.visible_end().unwrap_or_default());
                 match self.tail.read(start, bytes_max, end) {
                     Some(parts) => Ok(parts.concat().into()),
                     None if !self.may_read_disk() => Err(ErrorCode::KAFKA_STORAGE_ERROR),

@@ -15,6 +15,7 @@ use quorate_storage::{
     sequence_after,
 };
 use std::collections::VecDeque;
+use std::ops::Range;
 
 /// Log that is walked over in one turn while the states are made anew: some milliseconds with the
 /// smallest batches.
@@ -151,12 +152,12 @@ impl Producers {
     pub(super) fn on_append(&mut self, now: Now, batch: &[u8]) {
         if self.behind.is_none() {
             let header = BatchHeader::parse(batch).expect("the log takes whole batches only");
-            self.observe(now, &header);
+            self.observe(now, &header, batch);
         }
     }
 
-    fn observe(&mut self, now: Now, header: &BatchHeader) {
-        self.states.observe(now.instant, header);
+    fn observe(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
+        self.states.observe_batch(now.instant, header, batch);
         self.uncopied += header.size;
         if self.uncopied >= self.copy_interval && self.earlier.len() < 2 {
             self.copy(header.end_offset());
@@ -248,9 +249,9 @@ impl Producers {
     /// Observes the batches in `bytes` from `next` on; where they end.
     fn walk(&mut self, now: Now, next: Offset, bytes: &[u8]) -> Offset {
         let mut end = next;
-        for (header, _) in batches(bytes).map_while(Result::ok) {
+        for (header, range) in batches(bytes).map_while(Result::ok) {
             if header.base_offset == end {
-                self.observe(now, &header);
+                self.observe(now, &header, &bytes[range]);
                 end = header.end_offset();
             }
         }
@@ -282,25 +283,39 @@ impl Replica {
         if let Some(max) = self.used_up_quota() {
             return Err(ProduceError::QuotaUsedUp { max });
         }
+        let placed = self.append_as_leader(now, batch, info.count.unsigned_abs());
+        let placed = placed.map_err(ProduceError::NotLeader)?;
+        self.catch_up.on_append(now.instant, batch.len());
+        Ok(Produced::Appended {
+            base_offset: placed.start,
+            end_offset: placed.end,
+        })
+    }
+
+    /// Gives a batch of `count` records its offsets, and appends it.
+    pub(super) fn append_as_leader(
+        &mut self,
+        now: Now,
+        batch: &[u8],
+        count: u32,
+    ) -> Result<Range<Offset>, LeaderInfo> {
         let appended = self
             .raft
-            .append(now.instant, info.count.unsigned_abs())
-            .map_err(|refused| ProduceError::NotLeader(refused.leader))?;
+            .append(now.instant, count)
+            .map_err(|refused| refused.leader)?;
         let (base_offset, epoch) = (appended.base_offset, appended.epoch);
-        let end_offset = Offset(base_offset.0 + i64::from(info.count));
+        let end_offset = Offset(base_offset.0 + i64::from(count));
         let bytes = self.tail.stamp(batch, base_offset, epoch);
-        let batch = StampedBatch {
-            bytes,
-            base_offset,
-            end_offset,
-            epoch,
-        };
-        self.catch_up.on_append(now.instant, batch.bytes.len());
-        self.append(now, batch);
-        Ok(Produced::Appended {
-            base_offset,
-            end_offset,
-        })
+        self.append(
+            now,
+            StampedBatch {
+                bytes,
+                base_offset,
+                end_offset,
+                epoch,
+            },
+        );
+        Ok(base_offset..end_offset)
     }
 
     /// Where a batch that is there already is; `None` if it is to be appended.
@@ -380,6 +395,14 @@ impl Replica {
             return;
         }
         behind.retry_at = None;
+        // The log may have lost its beginning since the copy was made.
+        if behind.next < self.raft.log_start_offset()
+            && let Some((at, states)) = &self.producers.floor
+        {
+            self.producers.states = states.clone();
+            self.producers.states.seen_all(now.instant);
+            (behind.next, behind.records) = (*at, None);
+        }
         let (next, end) = (behind.next, self.raft.log_end_offset());
         if next == end {
             self.producers.behind = None;

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use quorate_raft::Offset;
 use quorate_storage::{
-    Disk, Download, DownloadError, Pace, ProducerLimits, ProducerStates, SnapshotError,
-    SnapshotInfo, SnapshotPlan, remove_older_snapshots, snapshot_producers,
+    Disk, Download, DownloadError, Pace, ProducerLimits, ProducerStates, ReadError, SnapshotError,
+    SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord, remove_older_snapshots,
+    snapshot_producers,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -26,6 +27,8 @@ pub enum SnapshotTask {
     },
     /// Store a piece of one that the leader sends.
     Store(Piece),
+    /// Search the newest one and the log after it for a timestamp.
+    Search(Box<TimeSearch>, TimeIndex),
     /// Remove those that end before this offset.
     Remove {
         /// Directory of the log.
@@ -71,6 +74,8 @@ pub enum SnapshotDone {
         /// The whole snapshot.
         result: Result<Option<Box<WholeSnapshot>>, DownloadError>,
     },
+    /// A search is over.
+    Searched(Result<Option<TimedRecord>, ReadError>, TimeIndex),
     /// Old snapshots are removed, as far as that was possible.
     Removed,
 }
@@ -106,6 +111,9 @@ impl SnapshotTask {
                 SnapshotDone::Made(made)
             }
             Self::Store(piece) => piece.store(disk),
+            Self::Search(search, mut known) => {
+                SnapshotDone::Searched(search.run(disk, &mut known), known)
+            }
             Self::Remove { dir, below } => {
                 if let Err(error) = remove_older_snapshots(disk, &dir, below) {
                     tracing::warn!(

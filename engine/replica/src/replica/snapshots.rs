@@ -325,6 +325,7 @@ impl Replica {
                 download,
                 result,
             } => self.on_piece_stored(now, number, download, result),
+            SnapshotDone::Searched(found, known) => self.on_searched(found, known),
             SnapshotDone::Removed => {}
         }
     }

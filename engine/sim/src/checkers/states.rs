@@ -3,7 +3,9 @@
 
 use super::{LogCopy, SameMap, Violation};
 use quorate_raft::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
+use quorate_storage::GroupOffsets;
 use quorate_storage::format::{BatchHeader, Decompressor, batches};
+use quorate_storage::format::{CommittedOffset, group_offset_in};
 use quorate_storage::{ProducerBatch, ProducerStates, SequenceCheck};
 use std::collections::BTreeMap;
 
@@ -30,6 +32,8 @@ pub struct States {
     made: Vec<(Offset, i64)>,
     /// The bytes of each snapshot that a node made, as a sum.
     files: BTreeMap<(NodeId, Offset, Epoch), u64>,
+    /// The offsets of consumer groups that any node has appended, by the content of their batch.
+    group_offsets: BTreeMap<u64, (String, Option<CommittedOffset>)>,
 }
 
 fn sum(bytes: &[u8]) -> u64 {
@@ -60,6 +64,24 @@ impl States {
         let records = records_of(batch).into_iter();
         self.sent
             .insert(content, records.map(|(_, record)| record).collect());
+    }
+
+    /// A node appends a control batch.
+    pub fn on_control(&mut self, content: u64, batch: &[u8]) {
+        self.group_offsets
+            .extend(group_offset_in(batch).map(|change| (content, change)));
+    }
+
+    /// The offsets of consumer groups at the end of `log`.
+    #[must_use]
+    pub fn groups_of(&self, log: &LogCopy) -> GroupOffsets {
+        let mut groups = GroupOffsets::default();
+        for entry in log.entries() {
+            if let Some((group, offset)) = self.group_offsets.get(&entry.content) {
+                groups.set(group.clone(), offset.clone());
+            }
+        }
+        groups
     }
 
     /// Takes what was committed since the last call.

@@ -308,7 +308,7 @@ pub enum Violation {
         batch: Entry,
     },
     /// What a replica knows of producers is not what its log says.
-    #[error("the producer states of node {node} do not match its log")]
+    #[error("the producers or group offsets of node {node} do not match its log")]
     ProducersDiffer {
         /// Who.
         node: NodeId,

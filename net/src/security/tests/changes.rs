@@ -168,7 +168,7 @@ fn a_voter_changes_no_rules() {
             ApiKey::CreateAcls | ApiKey::DeleteAcls | ApiKey::AlterUserScramCredentials
         );
         if is_passed_on || is_change {
-            let verdict = judge(&guard, kind, &mut any_request(*api), 1);
+            let verdict = judge(&guard, kind, &mut ApiRequest::empty(*api), 1);
             let passes = matches!(verdict, Verdict::Pass);
             assert_eq!(passes, is_passed_on, "{api}: {verdict:?}");
         }

@@ -163,6 +163,36 @@ withstands! {
     find_coordinator_responses_withstand_harm: find_coordinator::FindCoordinatorResponse;
     join_group_requests_withstand_harm: join_group::JoinGroupRequest;
     join_group_responses_withstand_harm: join_group::JoinGroupResponse;
+    heartbeat_requests_withstand_harm: heartbeat::HeartbeatRequest;
+    heartbeat_responses_withstand_harm: heartbeat::HeartbeatResponse;
+    leave_group_requests_withstand_harm: leave_group::LeaveGroupRequest;
+    leave_group_responses_withstand_harm: leave_group::LeaveGroupResponse;
+    sync_group_requests_withstand_harm: sync_group::SyncGroupRequest;
+    sync_group_responses_withstand_harm: sync_group::SyncGroupResponse;
+    describe_groups_requests_withstand_harm: describe_groups::DescribeGroupsRequest;
+    describe_groups_responses_withstand_harm: describe_groups::DescribeGroupsResponse;
+    list_groups_requests_withstand_harm: list_groups::ListGroupsRequest;
+    list_groups_responses_withstand_harm: list_groups::ListGroupsResponse;
+    create_topics_requests_withstand_harm: create_topics::CreateTopicsRequest;
+    create_topics_responses_withstand_harm: create_topics::CreateTopicsResponse;
+    delete_topics_requests_withstand_harm: delete_topics::DeleteTopicsRequest;
+    delete_topics_responses_withstand_harm: delete_topics::DeleteTopicsResponse;
+    delete_records_requests_withstand_harm: delete_records::DeleteRecordsRequest;
+    delete_records_responses_withstand_harm: delete_records::DeleteRecordsResponse;
+    replace_configs_requests_withstand_harm: alter_configs::AlterConfigsRequest;
+    replace_configs_responses_withstand_harm: alter_configs::AlterConfigsResponse;
+    create_partitions_requests_withstand_harm: create_partitions::CreatePartitionsRequest;
+    create_partitions_responses_withstand_harm: create_partitions::CreatePartitionsResponse;
+    delete_groups_requests_withstand_harm: delete_groups::DeleteGroupsRequest;
+    delete_groups_responses_withstand_harm: delete_groups::DeleteGroupsResponse;
+    elect_leaders_requests_withstand_harm: elect_leaders::ElectLeadersRequest;
+    elect_leaders_responses_withstand_harm: elect_leaders::ElectLeadersResponse;
+    offset_delete_requests_withstand_harm: offset_delete::OffsetDeleteRequest;
+    offset_delete_responses_withstand_harm: offset_delete::OffsetDeleteResponse;
+    describe_topic_partitions_requests_withstand_harm:
+        describe_topic_partitions::DescribeTopicPartitionsRequest;
+    describe_topic_partitions_responses_withstand_harm:
+        describe_topic_partitions::DescribeTopicPartitionsResponse;
     offset_commit_requests_withstand_harm: offset_commit::OffsetCommitRequest;
     offset_commit_responses_withstand_harm: offset_commit::OffsetCommitResponse;
     offset_fetch_requests_withstand_harm: offset_fetch::OffsetFetchRequest;

@@ -114,6 +114,36 @@ agrees! {
     offset_commit_responses_agree: offset_commit::OffsetCommitResponse up_to 9;
     offset_fetch_requests_agree: offset_fetch::OffsetFetchRequest up_to 9;
     offset_fetch_responses_agree: offset_fetch::OffsetFetchResponse up_to 9;
+    heartbeat_requests_agree: heartbeat::HeartbeatRequest up_to 4;
+    heartbeat_responses_agree: heartbeat::HeartbeatResponse up_to 4;
+    leave_group_requests_agree: leave_group::LeaveGroupRequest up_to 5;
+    leave_group_responses_agree: leave_group::LeaveGroupResponse up_to 5;
+    sync_group_requests_agree: sync_group::SyncGroupRequest up_to 5;
+    sync_group_responses_agree: sync_group::SyncGroupResponse up_to 5;
+    describe_groups_requests_agree: describe_groups::DescribeGroupsRequest up_to 6;
+    describe_groups_responses_agree: describe_groups::DescribeGroupsResponse up_to 6;
+    list_groups_requests_agree: list_groups::ListGroupsRequest up_to 5;
+    list_groups_responses_agree: list_groups::ListGroupsResponse up_to 5;
+    create_topics_requests_agree: create_topics::CreateTopicsRequest up_to 7;
+    create_topics_responses_agree: create_topics::CreateTopicsResponse up_to 7;
+    delete_topics_requests_agree: delete_topics::DeleteTopicsRequest up_to 6;
+    delete_topics_responses_agree: delete_topics::DeleteTopicsResponse up_to 6;
+    delete_records_requests_agree: delete_records::DeleteRecordsRequest up_to 2;
+    delete_records_responses_agree: delete_records::DeleteRecordsResponse up_to 2;
+    replace_configs_requests_agree: alter_configs::AlterConfigsRequest up_to 2;
+    replace_configs_responses_agree: alter_configs::AlterConfigsResponse up_to 2;
+    create_partitions_requests_agree: create_partitions::CreatePartitionsRequest up_to 3;
+    create_partitions_responses_agree: create_partitions::CreatePartitionsResponse up_to 3;
+    delete_groups_requests_agree: delete_groups::DeleteGroupsRequest up_to 2;
+    delete_groups_responses_agree: delete_groups::DeleteGroupsResponse up_to 2;
+    elect_leaders_requests_agree: elect_leaders::ElectLeadersRequest up_to 2;
+    elect_leaders_responses_agree: elect_leaders::ElectLeadersResponse up_to 2;
+    offset_delete_requests_agree: offset_delete::OffsetDeleteRequest up_to 0;
+    offset_delete_responses_agree: offset_delete::OffsetDeleteResponse up_to 0;
+    describe_topic_partitions_requests_agree:
+        describe_topic_partitions::DescribeTopicPartitionsRequest up_to 0;
+    describe_topic_partitions_responses_agree:
+        describe_topic_partitions::DescribeTopicPartitionsResponse up_to 0;
     produce_requests_agree: produce::ProduceRequest up_to 13;
     produce_responses_agree: produce::ProduceResponse up_to 13;
     fetch_requests_agree: fetch::FetchRequest up_to 18;

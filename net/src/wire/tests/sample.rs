@@ -152,3 +152,9 @@ impl<T: Sample> Sample for Option<Vec<T>> {
         (!source.is_null()).then(|| Vec::sample(source, layout))
     }
 }
+
+impl Sample for Option<crate::wire::describe_topic_partitions::Cursor> {
+    fn sample(source: &mut Source<'_>, layout: Layout) -> Self {
+        (!source.is_null()).then(|| Sample::sample(source, layout))
+    }
+}

@@ -12,10 +12,14 @@
 //! int32  producers, the one whose last batch is oldest first; of each:
 //!        int64 id, int16 epoch, int64 numbers known, int8 batches, oldest first; of each:
 //!              int32 first sequence number, int32 last, int64 base offset
+//! the committed offset of each consumer group, as in `format/group_offset.rs`, up to the end
 //! ```
+//!
+//! Release 0.2.0 ignores a file with consumer groups, and reads the log instead.
 
 use super::{BATCHES_KEPT, KNOWN_MAX, Kept, Producer, ProducerLimits, ProducerStates};
 use crate::format::crc32c;
+use crate::log::group_offsets::GroupOffsets;
 use bytes::{Buf, BufMut};
 use quorate_raft::{Instant, Offset};
 
@@ -49,6 +53,7 @@ impl ProducerStates {
         for producer in self.producers() {
             put_producer(&mut content, producer);
         }
+        self.groups.encode(&mut content);
         let sum = crc32c(&content[4..]);
         content[..4].copy_from_slice(&sum.to_be_bytes());
         ProducerSnapshot { end, content }
@@ -62,6 +67,7 @@ impl ProducerStates {
             return self.snapshot(end).content;
         }
         let mut newest = Self::new(self.limits, end);
+        newest.groups = self.groups.clone();
         for producer in self.producers().skip(surplus) {
             let index = newest.insert(*producer);
             newest.link_newest(index);
@@ -89,7 +95,8 @@ impl ProducerStates {
             states.slots[index as usize].seen = Instant(0);
             states.link_newest(index);
         }
-        rest.is_empty().then_some(states)
+        states.groups = GroupOffsets::decode(rest)?;
+        Some(states)
     }
 }
 

@@ -388,6 +388,7 @@ fn question(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiReque
         ApiKey::UpdateFeatures => UpdateFeaturesRequest::default().into(),
         ApiKey::AddRaftVoter => AddRaftVoterRequest::default().into(),
         ApiKey::RemoveRaftVoter => RemoveRaftVoterRequest::default().into(),
+        _ => ApiRequest::empty(api),
     }
 }
 

@@ -1,12 +1,17 @@
-//! Responses to those who lack a right. The error stands where Kafka's clients look for it, and
-//! nothing else is said.
+//! Responses that refuse a whole request, for a missing right or another reason. The error stands
+//! where Kafka's clients look for it, and nothing else is said.
 
 use crate::apis::{ApiRequest, ApiResponse, ListenerKind};
+use crate::wire::alter_configs::AlterConfigsResponse;
 use crate::wire::alter_partition_reassignments::AlterPartitionReassignmentsResponse;
 use crate::wire::alter_user_scram_credentials::{AlterUserScramCredentialsResponse, AlteredUser};
 use crate::wire::create_acls::{AclCreationResult, CreateAclsResponse};
 use crate::wire::delete_acls::{DeleteAclsFilterResult, DeleteAclsResponse};
-use crate::wire::describe_configs::{DescribeConfigsResponse, DescribeConfigsResult};
+use crate::wire::delete_records::DeleteRecordsPartitionResponse;
+use crate::wire::describe_configs::{
+    DescribeConfigsResponse, DescribeConfigsResult, TOPIC_RESOURCE,
+};
+use crate::wire::elect_leaders::ElectionPartitionResponse;
 use crate::wire::fetch::{FetchPartitionResponse, FetchResponse, FetchTopicResponse};
 use crate::wire::find_coordinator::{Coordinator, FindCoordinatorResponse};
 use crate::wire::incremental_alter_configs::{
@@ -18,7 +23,10 @@ use crate::wire::list_offsets::{
 use crate::wire::offset_commit::{
     OffsetCommitPartitionResponse, OffsetCommitResponse, OffsetCommitTopicResponse,
 };
-use crate::wire::offset_fetch::{OffsetFetchGroupResponse, OffsetFetchResponse};
+use crate::wire::offset_fetch::{
+    OffsetFetchGroupResponse, OffsetFetchPartitionResponse, OffsetFetchResponse,
+    OffsetFetchTopicResponse,
+};
 use crate::wire::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
@@ -42,10 +50,28 @@ macro_rules! bare {
     };
 }
 
+/// A struct with one list, which has an entry for each item of a list in the request.
+macro_rules! each {
+    ($module:ident::$name:ident.$list:ident, $item:ident in $items:expr => $entry:ident {
+        $($field:ident: $value:expr),* $(,)?
+    }) => {{
+        #[allow(clippy::needless_update)]
+        let entry = $items.iter().map(|$item| crate::wire::$module::$entry {
+            $($field: $value,)*
+            ..Default::default()
+        });
+        crate::wire::$module::$name {
+            $list: entry.collect(),
+            ..Default::default()
+        }
+        .into()
+    }};
+}
+
 /// The response to `request` of somebody who lacks the right. `None`: he waits for no response.
 ///
 /// Metadata is answered without its topics instead: clients need the addresses to see the error.
-pub(super) fn refuse(
+pub(crate) fn refuse(
     kind: ListenerKind,
     request: &ApiRequest,
     version: i16,
@@ -66,22 +92,32 @@ pub(super) fn refuse(
             };
             Some(refused.into())
         }
-        _ => respond(request, None, LACKS_RIGHT),
+        _ => respond(request, version, None, LACKS_RIGHT),
     }
 }
 
-/// The response to a request about users or rules that fails with this error.
-pub(super) fn with_error(
+/// The response to a request that fails with this error. `None`: the client expects no response.
+///
+/// # Panics
+/// For Metadata, ApiVersions and logins, which are never refused as a whole.
+#[must_use]
+pub fn with_error(
     request: &ApiRequest,
+    version: i16,
     error: ErrorCode,
     text: &str,
 ) -> Option<ApiResponse> {
-    respond(request, Some(error), text)
+    respond(request, version, Some(error), text)
 }
 
 /// `error` stands in place of a missing right.
 #[expect(clippy::too_many_lines, reason = "one arm for each request")]
-fn respond(request: &ApiRequest, error: Option<ErrorCode>, text: &str) -> Option<ApiResponse> {
+fn respond(
+    request: &ApiRequest,
+    version: i16,
+    error: Option<ErrorCode>,
+    text: &str,
+) -> Option<ApiResponse> {
     let message = || Some(text.to_owned());
     let topic_error = error.unwrap_or(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     let group_error = error.unwrap_or(ErrorCode::GROUP_AUTHORIZATION_FAILED);
@@ -93,6 +129,7 @@ fn respond(request: &ApiRequest, error: Option<ErrorCode>, text: &str) -> Option
                 index,
                 error_code: topic_error,
                 base_offset: Offset(-1),
+                error_message: message(),
                 ..Default::default()
             };
             let topics = request.topic_data.iter().map(|topic| ProduceTopicResponse {
@@ -193,7 +230,20 @@ fn respond(request: &ApiRequest, error: Option<ErrorCode>, text: &str) -> Option
                 error_code: group_error,
                 ..Default::default()
             });
+            // Version 1 has errors only for partitions.
+            let refused = |index: &i32| OffsetFetchPartitionResponse {
+                partition_index: *index,
+                committed_offset: Offset(-1),
+                error_code: group_error,
+                ..Default::default()
+            };
+            let topics = request.topics.iter().flatten().filter(|_| version < 2);
+            let topics = topics.map(|topic| OffsetFetchTopicResponse {
+                name: topic.name.clone(),
+                partitions: topic.partition_indexes.iter().map(refused).collect(),
+            });
             OffsetFetchResponse {
+                topics: topics.collect(),
                 error_code: if request.groups.is_empty() {
                     group_error
                 } else {
@@ -219,6 +269,115 @@ fn respond(request: &ApiRequest, error: Option<ErrorCode>, text: &str) -> Option
             .into()
         }
         ApiRequest::JoinGroup(_) => bare!(join_group::JoinGroupResponse, group_error),
+        ApiRequest::SyncGroup(_) => bare!(sync_group::SyncGroupResponse, group_error),
+        ApiRequest::Heartbeat(_) => bare!(heartbeat::HeartbeatResponse, group_error),
+        ApiRequest::LeaveGroup(_) => bare!(leave_group::LeaveGroupResponse, group_error),
+        ApiRequest::ListGroups(_) => bare!(list_groups::ListGroupsResponse, group_error),
+        ApiRequest::OffsetDelete(_) => bare!(offset_delete::OffsetDeleteResponse, group_error),
+        ApiRequest::DescribeGroups(request) => each!(
+            describe_groups::DescribeGroupsResponse.groups,
+            group in request.groups => DescribedGroup {
+                group_id: group.clone(),
+                error_code: group_error,
+                error_message: message(),
+            }
+        ),
+        ApiRequest::DeleteGroups(request) => each!(
+            delete_groups::DeleteGroupsResponse.results,
+            group in request.groups_names => DeletedGroup {
+                group_id: group.clone(),
+                error_code: group_error,
+            }
+        ),
+        ApiRequest::DescribeTopicPartitions(request) => each!(
+            describe_topic_partitions::DescribeTopicPartitionsResponse.topics,
+            topic in request.topics => DescribedTopic {
+                name: Some(topic.name.clone()),
+                error_code: topic_error,
+            }
+        ),
+        ApiRequest::CreateTopics(request) => each!(
+            create_topics::CreateTopicsResponse.topics,
+            topic in request.topics => CreatedTopic {
+                name: topic.name.clone(),
+                error_code: topic_error,
+                error_message: message(),
+            }
+        ),
+        ApiRequest::CreatePartitions(request) => each!(
+            create_partitions::CreatePartitionsResponse.results,
+            topic in request.topics => CreatePartitionsResult {
+                name: topic.name.clone(),
+                error_code: topic_error,
+                error_message: message(),
+            }
+        ),
+        ApiRequest::DeleteTopics(request) if request.topics.is_empty() => each!(
+            delete_topics::DeleteTopicsResponse.responses,
+            name in request.topic_names => DeletedTopic {
+                name: Some(name.clone()),
+                error_code: topic_error,
+                error_message: message(),
+            }
+        ),
+        ApiRequest::DeleteTopics(request) => each!(
+            delete_topics::DeleteTopicsResponse.responses,
+            topic in request.topics => DeletedTopic {
+                name: topic.name.clone(),
+                topic_id: topic.topic_id,
+                error_code: topic_error,
+                error_message: message(),
+            }
+        ),
+        ApiRequest::DeleteRecords(request) => {
+            let refused = |partition_index| DeleteRecordsPartitionResponse {
+                partition_index,
+                low_watermark: Offset(-1),
+                error_code: topic_error,
+            };
+            each!(
+                delete_records::DeleteRecordsResponse.topics,
+                topic in request.topics => DeleteRecordsTopicResponse {
+                    name: topic.name.clone(),
+                    partitions: (topic.partitions.iter())
+                        .map(|partition| refused(partition.partition_index))
+                        .collect(),
+                }
+            )
+        }
+        ApiRequest::ElectLeaders(request) => {
+            let Some(topics) = &request.topic_partitions else {
+                return Some(bare!(elect_leaders::ElectLeadersResponse, cluster_error));
+            };
+            let refused = |index: &i32| ElectionPartitionResponse {
+                partition_index: *index,
+                error_code: cluster_error,
+                error_message: message(),
+            };
+            each!(
+                elect_leaders::ElectLeadersResponse.results,
+                topic in topics => ElectionTopicResponse {
+                    topic: topic.topic.clone(),
+                    partitions: topic.partitions.iter().map(refused).collect(),
+                }
+            )
+        }
+        ApiRequest::AlterConfigs(request) => {
+            let responses = request
+                .resources
+                .iter()
+                .map(|resource| AlteredResourceResponse {
+                    error_code: topic_error,
+                    error_message: message(),
+                    resource_type: resource.resource_type,
+                    resource_name: resource.resource_name.clone(),
+                });
+            AlterConfigsResponse {
+                responses: responses.collect(),
+                ..Default::default()
+            }
+            .into()
+        }
         ApiRequest::InitProducerId(_) => {
             bare!(init_producer_id::InitProducerIdResponse, cluster_error)
         }
@@ -253,7 +412,10 @@ fn respond(request: &ApiRequest, error: Option<ErrorCode>, text: &str) -> Option
                 .resources
                 .iter()
                 .map(|resource| DescribeConfigsResult {
-                    error_code: topic_error,
+                    error_code: match resource.resource_type {
+                        TOPIC_RESOURCE => topic_error,
+                        _ => cluster_error,
+                    },
                     error_message: message(),
                     resource_type: resource.resource_type,
                     resource_name: resource.resource_name.clone(),

@@ -1,0 +1,48 @@
+//! The configuration of a node as DescribeConfigs reports it.
+
+use super::keys::{self, Key, Kind};
+use super::values::Values;
+use quorate_net::wire::describe_configs::DescribedConfig;
+
+/// Kafka's numbers for the origin of a value.
+const FILE: i8 = 4;
+const DEFAULT: i8 = 5;
+
+/// Kafka's numbers for the type of a value.
+const BOOLEAN: i8 = 1;
+const STRING: i8 = 2;
+const LONG: i8 = 5;
+const PASSWORD: i8 = 9;
+
+/// Keys with these endings hold secrets, or PEM text that may contain one.
+const SECRETS: [&str; 5] = [
+    ".password",
+    ".key",
+    ".jaas.config",
+    ".certificate.chain",
+    ".certificates",
+];
+
+/// All keys. A secret, and a default that is derived from other keys, has no value.
+pub(super) fn describe(values: &Values) -> Vec<DescribedConfig> {
+    let describe = |key: &&'static Key| {
+        let is_sensitive = SECRETS.iter().any(|ending| key.name.ends_with(ending));
+        let value = values.text(key).ok().flatten().filter(|_| !is_sensitive);
+        DescribedConfig {
+            name: key.name.to_owned(),
+            value: value.map(str::to_owned),
+            read_only: true,
+            config_source: values.entry(key).map_or(DEFAULT, |_| FILE),
+            is_sensitive,
+            synonyms: Vec::new(),
+            config_type: match key.kind {
+                _ if is_sensitive => PASSWORD,
+                Kind::Int { .. } => LONG,
+                Kind::Bool => BOOLEAN,
+                Kind::OneOf(_) | Kind::Text(_) => STRING,
+            },
+            documentation: Some(key.doc.to_owned()),
+        }
+    };
+    keys::ALL.iter().map(describe).collect()
+}

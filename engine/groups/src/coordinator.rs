@@ -1,0 +1,215 @@
+//! All consumer groups of one leader: passes requests to their group, and bounds their memory.
+
+mod listing;
+pub(crate) mod offsets;
+#[cfg(test)]
+mod tests;
+
+use crate::group::{Group, Phase};
+use crate::member::{Responses, join_error, sync_error};
+use quorate_net::throttle::Throttle;
+use quorate_net::wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use quorate_net::wire::join_group::JoinGroupRequest;
+use quorate_net::wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse, LeftMember};
+use quorate_net::wire::sync_group::SyncGroupRequest;
+use quorate_raft::{Epoch, ErrorCode, Instant};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+/// The memory for the members of all groups.
+const MEMORY_MAX: usize = 32 << 20;
+const GROUP_NAME_BYTES: RangeInclusive<usize> = 1..=512;
+/// The upper limit is Kafka's.
+const SESSION_TIMEOUT_MS: RangeInclusive<i32> = 100..=1_800_000;
+const PROTOCOLS: RangeInclusive<usize> = 1..=16;
+/// The part of its `client.id` that the id of a member begins with.
+const CLIENT_ID_CHARS: usize = 64;
+/// The shortest time between two looks at all sessions.
+const SWEEP_MS: u64 = 50;
+/// The shortest time between two warnings.
+const WARNING_MS: u64 = 60_000;
+
+/// The consumer groups of one leader epoch. `T` names a request whose response may come later.
+pub struct Coordinator<T> {
+    epoch: Epoch,
+    topic: String,
+    groups: BTreeMap<String, Group<T>>,
+    memory: usize,
+    joins: u64,
+    sweep_at: Option<Instant>,
+    warnings: Throttle,
+}
+
+fn check_name(group: &str) -> Result<(), ErrorCode> {
+    match GROUP_NAME_BYTES.contains(&group.len()) {
+        true => Ok(()),
+        false => Err(ErrorCode::INVALID_GROUP_ID),
+    }
+}
+
+fn check_join(request: &JoinGroupRequest) -> Result<(), ErrorCode> {
+    check_name(&request.group_id)?;
+    if !SESSION_TIMEOUT_MS.contains(&request.session_timeout_ms) {
+        return Err(ErrorCode::INVALID_SESSION_TIMEOUT);
+    }
+    if request.protocol_type.is_empty() || !PROTOCOLS.contains(&request.protocols.len()) {
+        return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    }
+    Ok(())
+}
+
+fn code(result: Result<(), ErrorCode>) -> ErrorCode {
+    result.err().unwrap_or_default()
+}
+
+impl<T> Coordinator<T> {
+    /// A coordinator without members, for the log that has the name `topic`.
+    #[must_use]
+    pub fn new(epoch: Epoch, topic: &str) -> Self {
+        Self {
+            epoch,
+            topic: topic.to_owned(),
+            groups: BTreeMap::new(),
+            memory: 0,
+            joins: 0,
+            sweep_at: None,
+            warnings: Throttle::new(1, WARNING_MS),
+        }
+    }
+
+    /// When to call [`Self::on_tick`].
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.sweep_at
+    }
+
+    fn with_members(&self, name: &str) -> Option<&Group<T>> {
+        self.groups.get(name).filter(|group| group.has_members())
+    }
+
+    /// Changes a group, and keeps the sums over all groups right.
+    fn change<R>(&mut self, name: &str, change: impl FnOnce(&mut Group<T>) -> R) -> R {
+        let group = self.groups.entry(name.to_owned()).or_default();
+        self.memory -= group.memory();
+        let result = change(group);
+        self.sweep_at = Instant::earliest([self.sweep_at, group.deadline()]);
+        match group.memory() {
+            0 => drop(self.groups.remove(name)),
+            bytes => self.memory += bytes,
+        }
+        result
+    }
+
+    /// Takes a JoinGroup. Its response goes into `out` when the other members have joined.
+    pub fn join(
+        &mut self,
+        now: Instant,
+        token: T,
+        version: i16,
+        request: JoinGroupRequest,
+        out: &mut Responses<T>,
+    ) {
+        if let Err(error) = check_join(&request) {
+            return out.push((token, join_error(error, &request.member_id)));
+        }
+        self.joins += 1;
+        // The epoch keeps members of earlier leaders apart. Assignors sort by id, so the counter
+        // lets the oldest of equal clients keep the partition.
+        let client: String = request.client_id.chars().take(CLIENT_ID_CHARS).collect();
+        let new_id = format!("{client}-{}-{:010}", self.epoch, self.joins);
+        let free_bytes = MEMORY_MAX.saturating_sub(self.memory);
+        self.change(&request.group_id.clone(), |group| {
+            group.join(now, (token, version), request, (new_id, free_bytes), out);
+        });
+    }
+
+    /// Takes a SyncGroup. Its response goes into `out` when the assignment is there.
+    pub fn sync(
+        &mut self,
+        now: Instant,
+        token: T,
+        request: &SyncGroupRequest,
+        out: &mut Responses<T>,
+    ) {
+        // Assignments have as much memory again, so that a full coordinator can still rebalance.
+        if self.memory > 2 * MEMORY_MAX && !request.assignments.is_empty() {
+            return out.push((token, sync_error(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
+        }
+        self.change(&request.group_id, |group| {
+            group.sync(now, token, request, out)
+        });
+    }
+
+    /// Extends the session of a member, and reports a rebalance to it.
+    pub fn heartbeat(&mut self, now: Instant, request: &HeartbeatRequest) -> HeartbeatResponse {
+        let group = self.groups.get_mut(&request.group_id);
+        let heard = group.ok_or(ErrorCode::UNKNOWN_MEMBER_ID).and_then(|group| {
+            let instance = request.group_instance_id.as_deref();
+            group.hear(now, &request.member_id, instance, request.generation_id)?;
+            match group.phase {
+                Phase::Joining(_) => Err(ErrorCode::REBALANCE_IN_PROGRESS),
+                Phase::Syncing(_) | Phase::Stable => Ok(()),
+            }
+        });
+        HeartbeatResponse {
+            error_code: code(heard),
+            ..Default::default()
+        }
+    }
+
+    /// Removes members from their group.
+    pub fn leave(
+        &mut self,
+        now: Instant,
+        request: &LeaveGroupRequest,
+        out: &mut Responses<T>,
+    ) -> LeaveGroupResponse {
+        let mut response = LeaveGroupResponse::default();
+        self.change(&request.group_id, |group| {
+            if request.members.is_empty() {
+                response.error_code = code(group.leave(now, &request.member_id, None, out));
+            }
+            for member in &request.members {
+                let instance = member.group_instance_id.as_deref();
+                response.members.push(LeftMember {
+                    error_code: code(group.leave(now, &member.member_id, instance, out)),
+                    member_id: member.member_id.clone(),
+                    group_instance_id: member.group_instance_id.clone(),
+                });
+            }
+        });
+        response
+    }
+
+    /// Ends sessions and rebalances whose time is over.
+    pub fn on_tick(&mut self, now: Instant, out: &mut Responses<T>) {
+        if self.sweep_at.is_none_or(|at| now < at) {
+            return;
+        }
+        let is_due = |group: &Group<T>| group.deadline().is_some_and(|at| at <= now);
+        let due = self.groups.iter().filter(|(_, group)| is_due(group));
+        for name in due.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.change(&name, |group| group.on_tick(now, out));
+        }
+        let next = self.groups.values().filter_map(Group::deadline).min();
+        self.sweep_at = next.map(|at| at.max(now.plus_ms(SWEEP_MS)));
+    }
+
+    /// Drops waiting requests whose connection is closed.
+    pub fn forget(&mut self, is_gone: impl Fn(&T) -> bool) {
+        for group in self
+            .groups
+            .values_mut()
+            .filter(|one| one.phase != Phase::Stable)
+        {
+            if group.forget(&is_gone) {
+                self.sweep_at = Instant::earliest([self.sweep_at, group.deadline()]);
+            }
+        }
+    }
+
+    /// Sends all waiting members to the next leader.
+    pub fn close(self, out: &mut Responses<T>) {
+        self.groups.into_values().for_each(|group| group.close(out));
+    }
+}

@@ -1,0 +1,102 @@
+//! Lists and describes groups. A group exists while it has members or a committed offset.
+
+use super::Coordinator;
+use crate::group::{Group, Phase};
+use quorate_net::wire::describe_groups::{
+    DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
+};
+use quorate_net::wire::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use quorate_raft::ErrorCode;
+use quorate_storage::GroupOffsets;
+use std::collections::BTreeSet;
+
+/// From this version on, an unknown group is an error (KIP-1043).
+const NOT_FOUND_SINCE: i16 = 6;
+
+impl<T> Coordinator<T> {
+    fn listed(&self, offsets: &GroupOffsets, name: &str) -> Option<ListedGroup> {
+        let group = self.with_members(name);
+        (group.is_some() || offsets.get(name).is_some()).then(|| ListedGroup {
+            group_id: name.to_owned(),
+            protocol_type: group
+                .and_then(Group::protocol_type)
+                .unwrap_or("consumer")
+                .to_owned(),
+            group_state: group.map_or("Empty", Group::state).to_owned(),
+            group_type: "classic".to_owned(),
+        })
+    }
+
+    /// The groups that match the filters of the request.
+    #[must_use]
+    pub fn list(&self, offsets: &GroupOffsets, request: &ListGroupsRequest) -> ListGroupsResponse {
+        let filter = |words: &[String]| {
+            let words: BTreeSet<_> = words
+                .iter()
+                .map(|word| word.trim().to_lowercase())
+                .collect();
+            move |word: &str| words.is_empty() || words.contains(&word.to_lowercase())
+        };
+        let (has_state, has_type) = (
+            filter(&request.states_filter),
+            filter(&request.types_filter),
+        );
+        let names = offsets
+            .iter()
+            .map(|(name, _)| name)
+            .chain(self.groups.keys());
+        let names: BTreeSet<_> = names.collect();
+        let groups = names
+            .into_iter()
+            .filter_map(|name| self.listed(offsets, name));
+        ListGroupsResponse {
+            groups: groups
+                .filter(|one| has_state(&one.group_state) && has_type(&one.group_type))
+                .collect(),
+            ..Default::default()
+        }
+    }
+
+    /// The state and the members of groups.
+    #[must_use]
+    pub fn describe(
+        &self,
+        offsets: &GroupOffsets,
+        version: i16,
+        request: &DescribeGroupsRequest,
+    ) -> DescribeGroupsResponse {
+        let describe = |name: &String| {
+            let mut described = DescribedGroup {
+                group_id: name.clone(),
+                group_state: "Dead".to_owned(),
+                ..Default::default()
+            };
+            if let Some(listed) = self.listed(offsets, name) {
+                described.group_state = listed.group_state;
+                described.protocol_type = listed.protocol_type;
+            } else if version >= NOT_FOUND_SINCE {
+                described.error_code = ErrorCode::GROUP_ID_NOT_FOUND;
+                described.error_message =
+                    Some("the group has neither members nor a committed offset".to_owned());
+            }
+            if let Some(group) = self.with_members(name) {
+                described.members = group.describe_members();
+                if group.phase == Phase::Stable {
+                    described.protocol_data.clone_from(&group.protocol);
+                }
+            }
+            described
+        };
+        // Each group once: a small request must not cause a huge response.
+        let mut seen = BTreeSet::new();
+        DescribeGroupsResponse {
+            groups: request
+                .groups
+                .iter()
+                .filter(|name| seen.insert(*name))
+                .map(describe)
+                .collect(),
+            ..Default::default()
+        }
+    }
+}

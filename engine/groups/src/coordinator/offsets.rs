@@ -1,0 +1,297 @@
+//! Commits, fetches and deletes the offsets of groups.
+//!
+//! Responses describe the end of the log. The caller sends them once that end is committed.
+
+use super::{Coordinator, check_name, code};
+use crate::group::Phase;
+use quorate_net::wire::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup};
+use quorate_net::wire::offset_commit::{
+    OffsetCommitPartition, OffsetCommitPartitionResponse, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetCommitTopicResponse,
+};
+use quorate_net::wire::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
+use quorate_net::wire::offset_fetch::{
+    OffsetFetchGroupResponse, OffsetFetchPartitionResponse, OffsetFetchRequest,
+    OffsetFetchResponse, OffsetFetchTopic, OffsetFetchTopicResponse,
+};
+use quorate_raft::{ErrorCode, Instant, Offset};
+use quorate_storage::GroupOffsets;
+use quorate_storage::format::CommittedOffset;
+use std::collections::BTreeSet;
+
+/// Kafka's default of `offset.metadata.max.bytes`.
+const METADATA_BYTES_MAX: usize = 4096;
+/// A group without members keeps its offset at least this long. It is Kafka's default.
+const RETENTION_MS: i64 = 7 * 24 * 60 * 60 * 1000;
+/// From this version on, an OffsetFetch names several groups.
+const GROUPS_SINCE: i16 = 8;
+
+/// The log of a leader, as far as it holds offsets.
+pub trait OffsetLog {
+    /// The offsets at the end of the log.
+    fn offsets(&self) -> &GroupOffsets;
+
+    /// The time, in ms since 1970.
+    fn time_ms(&self) -> i64;
+
+    /// Appends the record that sets or deletes the offset of `group`.
+    ///
+    /// # Errors
+    /// The error for the client. Nothing was appended.
+    fn append(&mut self, group: &str, offset: Option<&CommittedOffset>) -> Result<(), ErrorCode>;
+}
+
+impl<T> Coordinator<T> {
+    fn check_partition(&self, topic: &str, index: i32) -> Result<(), ErrorCode> {
+        match topic == self.topic && index == 0 {
+            true => Ok(()),
+            false => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        }
+    }
+
+    /// Stores the offset of a group.
+    pub fn commit(
+        &mut self,
+        now: Instant,
+        log: &mut impl OffsetLog,
+        request: &OffsetCommitRequest,
+    ) -> OffsetCommitResponse {
+        let allowed = self.check_committer(now, request);
+        // If the request names the partition twice, the last entry counts.
+        let ours = request
+            .topics
+            .iter()
+            .filter(|topic| topic.name == self.topic);
+        let last = ours
+            .flat_map(|topic| &topic.partitions)
+            .rfind(|one| one.partition_index == 0);
+        let stored = allowed.and_then(|()| {
+            last.map_or(Ok(()), |last| self.store(now, log, &request.group_id, last))
+        });
+        let topics = request.topics.iter().map(|topic| {
+            let indexes = topic.partitions.iter().map(|one| one.partition_index);
+            self.results(&topic.name, indexes, || stored)
+        });
+        OffsetCommitResponse {
+            topics: topics.collect(),
+            ..Default::default()
+        }
+    }
+
+    /// The results for the partitions of a topic. `result` gives that of the log's partition.
+    fn results(
+        &self,
+        topic: &str,
+        indexes: impl Iterator<Item = i32>,
+        mut result: impl FnMut() -> Result<(), ErrorCode>,
+    ) -> OffsetCommitTopicResponse {
+        let partitions = indexes.map(|index| OffsetCommitPartitionResponse {
+            partition_index: index,
+            error_code: code(self.check_partition(topic, index).and_then(|()| result())),
+        });
+        OffsetCommitTopicResponse {
+            name: topic.to_owned(),
+            partitions: partitions.collect(),
+        }
+    }
+
+    /// Members commit for their group. Other clients may do it while the group has no members.
+    fn check_committer(
+        &mut self,
+        now: Instant,
+        request: &OffsetCommitRequest,
+    ) -> Result<(), ErrorCode> {
+        check_name(&request.group_id)?;
+        let generation = request.generation_id_or_member_epoch;
+        if generation < 0 && self.with_members(&request.group_id).is_none() {
+            return Ok(());
+        }
+        let group = self
+            .groups
+            .get_mut(&request.group_id)
+            .ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
+        group.hear(
+            now,
+            &request.member_id,
+            request.group_instance_id.as_deref(),
+            generation,
+        )?;
+        match group.phase {
+            Phase::Syncing(_) => Err(ErrorCode::REBALANCE_IN_PROGRESS),
+            Phase::Joining(_) | Phase::Stable => Ok(()),
+        }
+    }
+
+    fn store(
+        &mut self,
+        now: Instant,
+        log: &mut impl OffsetLog,
+        group: &str,
+        partition: &OffsetCommitPartition,
+    ) -> Result<(), ErrorCode> {
+        let new = CommittedOffset {
+            offset: partition.committed_offset,
+            epoch: partition.committed_leader_epoch,
+            time_ms: log.time_ms(),
+            metadata: partition.committed_metadata.clone().unwrap_or_default(),
+        };
+        if new.metadata.len() > METADATA_BYTES_MAX {
+            return Err(ErrorCode::OFFSET_METADATA_TOO_LARGE);
+        }
+        // Idle consumers repeat their commit every few seconds. One a day shows that they exist.
+        let is_repeated = log.offsets().get(group).is_some_and(|old| {
+            (old.offset, old.epoch, &old.metadata) == (new.offset, new.epoch, &new.metadata)
+                && new.time_ms.saturating_sub(old.time_ms) < RETENTION_MS / 7
+        });
+        if is_repeated {
+            return Ok(());
+        }
+        while !log.offsets().fits(group, &new) {
+            let Some(expired) = self.oldest_expired(log) else {
+                if self.warnings.admit(now).is_some() {
+                    tracing::warn!(
+                        ?group,
+                        "cannot commit the offset of a consumer group: the offsets of all groups \
+                         have reached 1 MiB. Delete unused groups with kafka-consumer-groups.sh"
+                    );
+                }
+                return Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
+            };
+            log.append(&expired, None)?;
+            tracing::info!(group = ?expired, "deleted the offset of an unused consumer group");
+        }
+        log.append(group, Some(&new))
+    }
+
+    fn oldest_expired(&self, log: &impl OffsetLog) -> Option<String> {
+        let expired = log.offsets().iter().filter(|(name, offset)| {
+            offset.time_ms < log.time_ms() - RETENTION_MS && self.with_members(name).is_none()
+        });
+        let (name, _) = expired.min_by_key(|(_, offset)| offset.time_ms)?;
+        Some(name.clone())
+    }
+
+    /// `in_use`: the error for a group with members.
+    fn delete(
+        &self,
+        log: &mut impl OffsetLog,
+        group: &str,
+        in_use: ErrorCode,
+    ) -> Result<(), ErrorCode> {
+        check_name(group)?;
+        if self.with_members(group).is_some() {
+            return Err(in_use);
+        }
+        log.offsets()
+            .get(group)
+            .ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
+        log.append(group, None)
+    }
+
+    /// Deletes groups without members.
+    pub fn delete_groups(
+        &self,
+        log: &mut impl OffsetLog,
+        request: &DeleteGroupsRequest,
+    ) -> DeleteGroupsResponse {
+        let results = request.groups_names.iter().map(|group| DeletedGroup {
+            group_id: group.clone(),
+            error_code: code(self.delete(log, group, ErrorCode::NON_EMPTY_GROUP)),
+        });
+        DeleteGroupsResponse {
+            results: results.collect(),
+            ..Default::default()
+        }
+    }
+
+    /// Deletes the offset of a group without members.
+    pub fn delete_offsets(
+        &self,
+        log: &mut impl OffsetLog,
+        request: &OffsetDeleteRequest,
+    ) -> OffsetDeleteResponse {
+        let group = &request.group_id;
+        let mut response = OffsetDeleteResponse::default();
+        if self.with_members(group).is_none() && log.offsets().get(group).is_none() {
+            response.error_code = ErrorCode::GROUP_ID_NOT_FOUND;
+            return response;
+        }
+        for topic in &request.topics {
+            let indexes = topic.partition_indexes.iter().copied();
+            let delete = || self.delete(log, group, ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC);
+            response
+                .topics
+                .push(self.results(&topic.name, indexes, delete));
+        }
+        response
+    }
+}
+
+/// The committed offsets that a request asks for. `topic`: the name of the log.
+#[must_use]
+pub fn fetch_offsets(
+    offsets: &GroupOffsets,
+    topic: &str,
+    version: i16,
+    request: &OffsetFetchRequest,
+) -> OffsetFetchResponse {
+    let mut response = OffsetFetchResponse::default();
+    if version < GROUPS_SINCE {
+        response.topics = of_group(
+            offsets.get(&request.group_id),
+            topic,
+            request.topics.as_deref(),
+        );
+    }
+    // Each group once: a small request must not cause a huge response.
+    let mut seen = BTreeSet::new();
+    for group in request
+        .groups
+        .iter()
+        .filter(|one| seen.insert(&one.group_id))
+    {
+        response.groups.push(OffsetFetchGroupResponse {
+            group_id: group.group_id.clone(),
+            topics: of_group(offsets.get(&group.group_id), topic, group.topics.as_deref()),
+            ..Default::default()
+        });
+    }
+    response
+}
+
+/// `asked` is `None` for all partitions that have an offset.
+fn of_group(
+    committed: Option<&CommittedOffset>,
+    topic: &str,
+    asked: Option<&[OffsetFetchTopic]>,
+) -> Vec<OffsetFetchTopicResponse> {
+    let all = committed.map(|_| OffsetFetchTopic {
+        name: topic.to_owned(),
+        partition_indexes: vec![0],
+    });
+    // The text once, for the same reason.
+    let mut metadata = committed.map(|one| one.metadata.clone());
+    let topics = asked.unwrap_or(all.as_slice()).iter().map(|asked| {
+        let partitions = asked.partition_indexes.iter().map(|&partition_index| {
+            let mut partition = OffsetFetchPartitionResponse {
+                partition_index,
+                committed_offset: Offset(-1),
+                ..Default::default()
+            };
+            if let Some(committed) = committed
+                && asked.name == topic
+                && partition_index == 0
+            {
+                partition.committed_offset = committed.offset;
+                partition.committed_leader_epoch = committed.epoch;
+                partition.metadata = Some(metadata.take().unwrap_or_default());
+            }
+            partition
+        });
+        OffsetFetchTopicResponse {
+            name: asked.name.clone(),
+            partitions: partitions.collect(),
+        }
+    });
+    topics.collect()
+}

@@ -1,0 +1,457 @@
+//! The members of one consumer group, and their rebalances.
+//!
+//! A rebalance has two steps. First all members send JoinGroup, and one of them receives all
+//! subscriptions. Then that member hands in the assignment, and each receives its part (SyncGroup).
+
+use crate::member::{MEMBER_BYTES, Member, Responses, join_error, memory_of, ms, sync_error};
+use bytes::Bytes;
+use quorate_net::ApiResponse;
+use quorate_net::wire::describe_groups::DescribedMember;
+use quorate_net::wire::join_group::{JoinGroupMember, JoinGroupRequest, JoinGroupResponse};
+use quorate_net::wire::sync_group::{SyncGroupRequest, SyncGroupResponse};
+use quorate_raft::{ErrorCode, Instant};
+use std::collections::BTreeMap;
+
+/// The assignment for all members must fit into one request of 64 KiB.
+pub(crate) const MEMBERS_MAX: usize = 500;
+/// From this version on, a new member first receives its id (KIP-394).
+const ID_REQUIRED_SINCE: i16 = 4;
+/// From this version on, the assigning member can be asked to change nothing (KIP-814).
+const SKIP_ASSIGNMENT_SINCE: i16 = 9;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    /// Waits until then for the JoinGroup of every member.
+    Joining(Instant),
+    /// Waits until then for the assignment.
+    Syncing(Instant),
+    Stable,
+}
+
+pub(crate) struct Group<T> {
+    pub phase: Phase,
+    /// The way to assign partitions in this generation.
+    pub protocol: String,
+    generation: i32,
+    /// The member that assigns. Kafka calls it the leader of the group.
+    assignor: String,
+    members: BTreeMap<String, Member<T>>,
+    /// Ids that new members have received but not used yet, and when they expire.
+    promised: BTreeMap<String, Instant>,
+}
+
+impl<T> Default for Group<T> {
+    fn default() -> Self {
+        Self {
+            phase: Phase::Stable,
+            protocol: String::new(),
+            generation: 0,
+            assignor: String::new(),
+            members: BTreeMap::new(),
+            promised: BTreeMap::new(),
+        }
+    }
+}
+
+impl<T> Group<T> {
+    pub(crate) fn has_members(&self) -> bool {
+        !self.members.is_empty()
+    }
+
+    /// Kafka's name of its state, if it has members.
+    pub(crate) fn state(&self) -> &'static str {
+        match self.phase {
+            Phase::Joining(_) => "PreparingRebalance",
+            Phase::Syncing(_) => "CompletingRebalance",
+            Phase::Stable => "Stable",
+        }
+    }
+
+    pub(crate) fn protocol_type(&self) -> Option<&str> {
+        Some(&self.members.values().next()?.request.protocol_type)
+    }
+
+    /// Its memory in bytes, about; 0 if nothing is left of it.
+    pub(crate) fn memory(&self) -> usize {
+        let members = self
+            .members
+            .values()
+            .map(|one| memory_of(&one.request) + one.assignment.len());
+        members.sum::<usize>() + self.promised.len() * MEMBER_BYTES
+    }
+
+    /// The earliest time at which [`Self::on_tick`] can change something.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        let phase = match self.phase {
+            Phase::Joining(until) | Phase::Syncing(until) => Some(until),
+            Phase::Stable => None,
+        };
+        let sessions = self.members.values().filter_map(Member::expires_at);
+        sessions
+            .chain(self.promised.values().copied())
+            .chain(phase)
+            .min()
+    }
+
+    fn id_of_instance(&self, instance: Option<&str>) -> Option<&String> {
+        instance?;
+        let (id, _) = self
+            .members
+            .iter()
+            .find(|(_, one)| one.instance() == instance)?;
+        Some(id)
+    }
+
+    fn check_id(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
+        let is_it = |one: &Member<T>| instance.is_none() || one.instance() == instance;
+        if self.members.get(id).is_some_and(is_it) {
+            Ok(())
+        } else if self.id_of_instance(instance).is_some() {
+            Err(ErrorCode::FENCED_INSTANCE_ID)
+        } else {
+            Err(ErrorCode::UNKNOWN_MEMBER_ID)
+        }
+    }
+
+    /// Extends the session of a member of this generation.
+    pub(crate) fn hear(
+        &mut self,
+        now: Instant,
+        id: &str,
+        instance: Option<&str>,
+        generation: i32,
+    ) -> Result<(), ErrorCode> {
+        self.check_id(id, instance)?;
+        if generation != self.generation {
+            return Err(ErrorCode::ILLEGAL_GENERATION);
+        }
+        self.members.get_mut(id).expect("it was checked").heard_at = now;
+        Ok(())
+    }
+
+    /// `new_id` is for a member that has none. `free_bytes`: the memory that the group may add.
+    pub(crate) fn join(
+        &mut self,
+        now: Instant,
+        (token, version): (T, i16),
+        mut request: JoinGroupRequest,
+        (new_id, free_bytes): (String, usize),
+        out: &mut Responses<T>,
+    ) {
+        let old_id = match self.admit(&request, free_bytes) {
+            Ok(old_id) => old_id,
+            Err(error) => return out.push((token, join_error(error, &request.member_id))),
+        };
+        let is_new = request.member_id.is_empty();
+        if is_new && request.group_instance_id.is_none() && version >= ID_REQUIRED_SINCE {
+            out.push((token, join_error(ErrorCode::MEMBER_ID_REQUIRED, &new_id)));
+            self.promised
+                .insert(new_id, now.plus_ms(ms(request.session_timeout_ms)));
+            return;
+        }
+        if is_new {
+            request.member_id = new_id;
+        }
+        let id = request.member_id.clone();
+        self.promised.remove(&id);
+        let old = self.members.remove(&old_id);
+        let assignment = old.as_ref().map(|old| old.assignment.clone());
+        let member = Member::new(now, request, assignment.unwrap_or_default());
+        let assigns = old_id == self.assignor;
+        let changes_nothing = old.as_ref().is_some_and(|old| {
+            let is_same = old.request.protocols == member.request.protocols;
+            match self.phase {
+                // A restarted member with a fixed id gets its partitions back (KIP-345).
+                Phase::Stable if is_new => member.metadata(&self.protocol).is_some(),
+                Phase::Stable => is_same && !assigns,
+                Phase::Syncing(_) => is_same && !is_new,
+                Phase::Joining(_) => false,
+            }
+        });
+        if let Some(old) = old {
+            let error = match is_new {
+                true => ErrorCode::FENCED_INSTANCE_ID,
+                false => ErrorCode::REBALANCE_IN_PROGRESS,
+            };
+            old.dismiss(error, out);
+        }
+        if assigns {
+            self.assignor.clone_from(&id);
+        }
+        let member = self.members.entry(id.clone()).or_insert(member);
+        if !changes_nothing {
+            member.joining = Some(token);
+            return self.rebalance(now, out);
+        }
+        let mut response = self.joined(&id);
+        if assigns && is_new && version >= SKIP_ASSIGNMENT_SINCE {
+            response.skip_assignment = true;
+        } else if assigns && is_new {
+            // An older client assigns unless another member seems to do it.
+            (response.leader, response.members) = (old_id, Vec::new());
+        }
+        out.push((token, response.into()));
+    }
+
+    /// Checks a JoinGroup. Returns the id that its sender has had so far, which may be empty.
+    fn admit(&self, request: &JoinGroupRequest, free_bytes: usize) -> Result<String, ErrorCode> {
+        let instance = request.group_instance_id.as_deref();
+        let mut id = &request.member_id;
+        if id.is_empty() {
+            id = self.id_of_instance(instance).unwrap_or(id);
+        } else if instance.is_some() || !self.promised.contains_key(id) {
+            self.check_id(id, instance)?;
+        }
+        let others = self.members.iter().filter(|(other, _)| *other != id);
+        let is_common = |name: &str| {
+            others.clone().all(|(_, other)| {
+                other.request.protocol_type == request.protocol_type
+                    && other.metadata(name).is_some()
+            })
+        };
+        if !request.protocols.iter().any(|one| is_common(&one.name)) {
+            return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+        }
+        let own_bytes = self
+            .members
+            .get(id)
+            .map_or(0, |old| memory_of(&old.request));
+        let is_full = id.is_empty() && self.members.len() + self.promised.len() >= MEMBERS_MAX;
+        if is_full || memory_of(request) > own_bytes + free_bytes {
+            return Err(ErrorCode::GROUP_MAX_SIZE_REACHED);
+        }
+        Ok(id.clone())
+    }
+
+    fn joined(&self, id: &str) -> JoinGroupResponse {
+        let shown = if id == self.assignor {
+            self.members.len()
+        } else {
+            0
+        };
+        let members = self
+            .members
+            .iter()
+            .take(shown)
+            .map(|(id, member)| JoinGroupMember {
+                member_id: id.clone(),
+                group_instance_id: member.request.group_instance_id.clone(),
+                metadata: member.metadata(&self.protocol).cloned(),
+            });
+        JoinGroupResponse {
+            generation_id: self.generation,
+            protocol_type: self.protocol_type().map(str::to_owned),
+            protocol_name: Some(self.protocol.clone()),
+            leader: self.assignor.clone(),
+            member_id: id.to_owned(),
+            members: members.collect(),
+            ..Default::default()
+        }
+    }
+
+    fn end_of_step(&self, now: Instant) -> Instant {
+        let longest = self
+            .members
+            .values()
+            .map(Member::rebalance_timeout_ms)
+            .max();
+        now.plus_ms(longest.unwrap_or(0))
+    }
+
+    /// Starts a rebalance, or continues it after a change of the members.
+    fn rebalance(&mut self, now: Instant, out: &mut Responses<T>) {
+        if !matches!(self.phase, Phase::Joining(_)) {
+            self.phase = Phase::Joining(self.end_of_step(now));
+            for member in self.members.values_mut() {
+                member.end_sync(now, sync_error(ErrorCode::REBALANCE_IN_PROGRESS), out);
+            }
+        }
+        let have_joined = self.members.values().all(|one| one.joining.is_some());
+        if self.members.is_empty() || have_joined && self.promised.is_empty() {
+            self.begin_generation(now, out);
+        }
+    }
+
+    /// Ends the first step. Absent members with a fixed id stay until their session ends.
+    fn begin_generation(&mut self, now: Instant, out: &mut Responses<T>) {
+        self.members
+            .retain(|_, one| one.joining.is_some() || one.instance().is_some());
+        let present = self.members.iter().filter(|(_, one)| one.joining.is_some());
+        let Some((assignor, _)) = present.min_by_key(|(id, _)| **id != self.assignor) else {
+            self.phase = match self.has_members() {
+                true => Phase::Joining(self.end_of_step(now)),
+                false => Phase::Stable,
+            };
+            return;
+        };
+        self.assignor = assignor.clone();
+        self.protocol = self.choose_protocol();
+        self.generation = self.generation % i32::MAX + 1;
+        self.phase = Phase::Syncing(self.end_of_step(now));
+        let mut waiting = Vec::new();
+        for (id, member) in &mut self.members {
+            member.assignment = Bytes::new();
+            if let Some(token) = member.joining.take() {
+                member.heard_at = now;
+                waiting.push((token, id.clone()));
+            }
+        }
+        out.extend(
+            waiting
+                .into_iter()
+                .map(|(token, id)| (token, self.joined(&id).into())),
+        );
+    }
+
+    /// Each member votes for the first of its protocols that all members know.
+    fn choose_protocol(&self) -> String {
+        let known = self.members[&self.assignor].request.protocols.iter();
+        let common = known.filter(|one| {
+            self.members
+                .values()
+                .all(|member| member.metadata(&one.name).is_some())
+        });
+        let mut votes: Vec<(&String, usize)> = common.map(|one| (&one.name, 0)).collect();
+        for member in self.members.values() {
+            let mut wishes = member.request.protocols.iter();
+            let first =
+                wishes.find_map(|wish| votes.iter().position(|(name, _)| **name == wish.name));
+            votes[first.expect("only members with a common protocol are admitted")].1 += 1;
+        }
+        let winner = votes.into_iter().rev().max_by_key(|(_, count)| *count);
+        winner.expect("the assigning member has voted").0.clone()
+    }
+
+    pub(crate) fn sync(
+        &mut self,
+        now: Instant,
+        token: T,
+        request: &SyncGroupRequest,
+        out: &mut Responses<T>,
+    ) {
+        if let Err(error) = self.check_sync(now, request) {
+            return out.push((token, sync_error(error)));
+        }
+        let member = self
+            .members
+            .get_mut(&request.member_id)
+            .expect("it was checked");
+        member.end_sync(now, sync_error(ErrorCode::REBALANCE_IN_PROGRESS), out);
+        member.syncing = Some(token);
+        if self.phase != Phase::Stable {
+            if request.member_id != self.assignor {
+                return;
+            }
+            self.phase = Phase::Stable;
+            for part in &request.assignments {
+                if let Some(member) = self.members.get_mut(&part.member_id) {
+                    member.assignment =
+                        Bytes::copy_from_slice(part.assignment.as_deref().unwrap_or_default());
+                }
+            }
+        }
+        for member in self
+            .members
+            .values_mut()
+            .filter(|one| one.syncing.is_some())
+        {
+            let response = ApiResponse::SyncGroup(SyncGroupResponse {
+                protocol_type: Some(member.request.protocol_type.clone()),
+                protocol_name: Some(self.protocol.clone()),
+                assignment: Some(member.assignment.clone()),
+                ..Default::default()
+            });
+            member.end_sync(now, response, out);
+        }
+    }
+
+    fn check_sync(&mut self, now: Instant, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
+        let instance = request.group_instance_id.as_deref();
+        self.hear(now, &request.member_id, instance, request.generation_id)?;
+        let differs = |named: &Option<String>, own| named.is_some() && named.as_deref() != own;
+        if let Phase::Joining(_) = self.phase {
+            Err(ErrorCode::REBALANCE_IN_PROGRESS)
+        } else if differs(&request.protocol_type, self.protocol_type())
+            || differs(&request.protocol_name, Some(&self.protocol))
+        {
+            Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// An administrator names only the fixed id of the member.
+    pub(crate) fn leave(
+        &mut self,
+        now: Instant,
+        id: &str,
+        instance: Option<&str>,
+        out: &mut Responses<T>,
+    ) -> Result<(), ErrorCode> {
+        if self.promised.remove(id).is_some() {
+            self.on_tick(now, out);
+            return Ok(());
+        }
+        let named = self.id_of_instance(instance).filter(|_| id.is_empty());
+        let id = named.map_or(id, String::as_str).to_owned();
+        self.check_id(&id, instance)?;
+        let member = self.members.remove(&id).expect("it was checked");
+        member.dismiss(ErrorCode::UNKNOWN_MEMBER_ID, out);
+        self.rebalance(now, out);
+        Ok(())
+    }
+
+    /// Removes members whose session has ended, or that hold up a rebalance for too long.
+    pub(crate) fn on_tick(&mut self, now: Instant, out: &mut Responses<T>) {
+        self.promised.retain(|_, until| now < *until);
+        let is_sync_late = matches!(self.phase, Phase::Syncing(until) if until <= now);
+        let before = self.members.len();
+        self.members
+            .retain(|_, one| one.expires_at().is_none_or(|at| now < at && !is_sync_late));
+        match self.phase {
+            Phase::Joining(until) if until <= now => self.begin_generation(now, out),
+            Phase::Joining(_) => self.rebalance(now, out),
+            _ if self.members.len() < before => self.rebalance(now, out),
+            _ => {}
+        }
+    }
+
+    /// Drops the waiting requests of closed connections. The sessions of their members run again.
+    pub(crate) fn forget(&mut self, is_gone: &impl Fn(&T) -> bool) -> bool {
+        let waiting = self
+            .members
+            .values_mut()
+            .flat_map(|one| [&mut one.joining, &mut one.syncing]);
+        waiting
+            .filter_map(|token| token.take_if(|token| is_gone(token)))
+            .count()
+            > 0
+    }
+
+    pub(crate) fn close(self, out: &mut Responses<T>) {
+        for member in self.members.into_values() {
+            member.dismiss(ErrorCode::NOT_COORDINATOR, out);
+        }
+    }
+
+    /// Subscriptions and partitions are shown only between rebalances, as in Kafka.
+    pub(crate) fn describe_members(&self) -> Vec<DescribedMember> {
+        let shown = |bytes: Option<&Bytes>| {
+            Some(
+                bytes
+                    .filter(|_| self.phase == Phase::Stable)
+                    .cloned()
+                    .unwrap_or_default(),
+            )
+        };
+        let members = self.members.iter().map(|(id, member)| DescribedMember {
+            member_id: id.clone(),
+            group_instance_id: member.request.group_instance_id.clone(),
+            client_id: member.request.client_id.clone(),
+            client_host: member.request.client_host.clone(),
+            member_metadata: shown(member.metadata(&self.protocol)),
+            member_assignment: shown(Some(&member.assignment)),
+        });
+        members.collect()
+    }
+}

@@ -1,0 +1,61 @@
+//! Single typed requests in their newest version, without retries.
+
+use super::{TOPIC, s, wait_for};
+use quorate_net::client::blocking_client::BlockingClient;
+use quorate_net::wire::offset_commit::{
+    OffsetCommitPartition, OffsetCommitRequest, OffsetCommitResponse, OffsetCommitTopic,
+};
+use quorate_net::wire::offset_fetch::{OffsetFetchGroup, OffsetFetchRequest, OffsetFetchResponse};
+use quorate_net::{ApiRequest, ApiResponse};
+use quorate_raft::{ErrorCode, Offset};
+use quorate_testbed::Voters;
+
+/// The response of the client listener at `port`.
+pub fn call<R: TryFrom<ApiResponse>>(port: u16, request: impl Into<ApiRequest>) -> R {
+    let mut client = BlockingClient::open("127.0.0.1", port, "typed", s(40)).expect("a node");
+    let response = client.ask(&request.into()).expect("a response");
+    response
+        .try_into()
+        .ok()
+        .expect("a response of the same API")
+}
+
+/// Commits the offset of a group without members.
+pub fn commit_offset(port: u16, group: &str, offset: i64) -> ErrorCode {
+    let partition = OffsetCommitPartition {
+        committed_offset: Offset(offset),
+        ..Default::default()
+    };
+    let topic = OffsetCommitTopic {
+        name: TOPIC.into(),
+        partitions: vec![partition],
+    };
+    let request = OffsetCommitRequest {
+        group_id: group.into(),
+        topics: vec![topic],
+        ..Default::default()
+    };
+    call::<OffsetCommitResponse>(port, request).topics[0].partitions[0].error_code
+}
+
+/// The offset of a group, as the leader reports it.
+pub fn committed_offset(voters: &Voters, group: &str) -> Option<i64> {
+    let group = OffsetFetchGroup {
+        group_id: group.into(),
+        topics: None,
+        ..Default::default()
+    };
+    let request = OffsetFetchRequest {
+        groups: vec![group],
+        ..Default::default()
+    };
+    let found = wait_for("a coordinator", s(60), || {
+        let port = voters.port(voters.try_leader()?.leader_id);
+        let mut response: OffsetFetchResponse = call(port, request.clone());
+        response
+            .groups
+            .pop()
+            .filter(|group| group.error_code.is_none())
+    });
+    Some(found.topics.first()?.partitions[0].committed_offset.0)
+}

@@ -1,0 +1,161 @@
+//! Answers ListOffsets: both ends of the log at once, and a timestamp after a search on the disk.
+
+use super::known_errors::known_error;
+use super::reads::epoch_fault;
+use super::{Answer, Asker, ClientService};
+use crate::replica::Replica;
+use quorate_net::ApiKey;
+use quorate_net::wire::list_offsets::{
+    EARLIEST_LOCAL_TIMESTAMP, EARLIEST_PENDING_UPLOAD_TIMESTAMP, EARLIEST_TIMESTAMP,
+    FIRST_SEGMENT_TIMESTAMP, LATEST_TIERED_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
+    ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
+    ListOffsetsTopicResponse, MAX_TIMESTAMP,
+};
+use quorate_raft::{ErrorCode, Offset};
+use quorate_storage::TimeQuery;
+use std::collections::VecDeque;
+
+/// Searches that may wait. Further clients retry.
+const SEARCHES_MAX: usize = 1024;
+
+struct Search {
+    asker: Asker,
+    query: TimeQuery,
+    response: ListOffsetsResponse,
+    /// The positions of the topic and the partition in the response.
+    at: (usize, usize),
+}
+
+#[derive(Default)]
+pub(super) struct Searches {
+    waiting: VecDeque<Search>,
+    is_running: bool,
+    /// The one that runs, unless its client has disconnected.
+    running: Option<Search>,
+}
+
+impl Searches {
+    pub(super) fn forget(&mut self, is_gone: &impl Fn(Asker) -> bool) {
+        self.waiting.retain(|search| !is_gone(search.asker));
+        self.running.take_if(|search| is_gone(search.asker));
+    }
+
+    /// Answers a finished search, and starts the next one.
+    pub(super) fn advance(&mut self, replica: &mut Replica, answers: &mut Vec<Answer>) {
+        loop {
+            if !self.is_running {
+                let Some(next) = self.waiting.pop_front() else {
+                    return;
+                };
+                replica.search_by_time(next.query);
+                (self.is_running, self.running) = (true, Some(next));
+            }
+            let Some(found) = replica.take_found() else {
+                return;
+            };
+            self.is_running = false;
+            let Some(mut search) = self.running.take() else {
+                continue;
+            };
+            let partition = &mut search.response.topics[search.at.0].partitions[search.at.1];
+            match found {
+                Ok(Some(record)) => {
+                    (partition.offset, partition.timestamp) = (record.offset, record.timestamp);
+                    partition.leader_epoch = record.epoch;
+                }
+                Ok(None) => {}
+                Err(error) => partition.error_code = for_client(search.asker, error),
+            }
+            answers.push(search.asker.answer(search.response.into()));
+        }
+    }
+}
+
+fn for_client(asker: Asker, error: ErrorCode) -> ErrorCode {
+    known_error(ApiKey::ListOffsets, asker.origin.version, error)
+}
+
+enum Listed {
+    At(Offset),
+    Nothing,
+    ByTime(TimeQuery),
+}
+
+impl ClientService {
+    pub(super) fn list_offsets(
+        &mut self,
+        replica: &Replica,
+        asker: Asker,
+        request: &ListOffsetsRequest,
+        answers: &mut Vec<Answer>,
+    ) {
+        let mut response = ListOffsetsResponse::default();
+        let mut search = None;
+        for topic in &request.topics {
+            let mut partitions = Vec::new();
+            for asked in &topic.partitions {
+                let mut listed = ListOffsetsPartitionResponse {
+                    partition_index: asked.partition_index,
+                    ..Default::default()
+                };
+                match self.list_offset(replica, &topic.name, asked) {
+                    Ok(Listed::At(offset)) => {
+                        (listed.offset, listed.leader_epoch) = (offset, replica.raft().epoch())
+                    }
+                    Ok(Listed::Nothing) => {}
+                    Ok(Listed::ByTime(query)) if search.is_none() => {
+                        search = Some((query, (response.topics.len(), partitions.len())))
+                    }
+                    // Kafka refuses a repeated partition too.
+                    Ok(Listed::ByTime(_)) => listed.error_code = ErrorCode::INVALID_REQUEST,
+                    Err(error) => listed.error_code = for_client(asker, error),
+                }
+                partitions.push(listed);
+            }
+            let name = topic.name.clone();
+            response
+                .topics
+                .push(ListOffsetsTopicResponse { name, partitions });
+        }
+        match search {
+            Some((query, at)) => self.searches.waiting.push_back(Search {
+                asker,
+                query,
+                response,
+                at,
+            }),
+            None => answers.push(asker.answer(response.into())),
+        }
+    }
+
+    fn list_offset(
+        &self,
+        replica: &Replica,
+        topic: &str,
+        asked: &ListOffsetsPartition,
+    ) -> Result<Listed, ErrorCode> {
+        if topic != self.identity.topic_name || asked.partition_index != 0 {
+            return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        }
+        if !self.serves_reads(replica) {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
+        epoch_fault(replica, asked.current_leader_epoch).map_or(Ok(()), Err)?;
+        let end = replica
+            .visible_end()
+            .ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
+        Ok(match asked.timestamp {
+            LATEST_TIMESTAMP => Listed::At(end),
+            EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP => Listed::At(replica.earliest_offset()),
+            FIRST_SEGMENT_TIMESTAMP => Listed::At(replica.raft().log_start_offset()),
+            // There is no remote storage.
+            LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => Listed::Nothing,
+            _ if self.searches.waiting.len() >= SEARCHES_MAX => {
+                return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
+            }
+            MAX_TIMESTAMP => Listed::ByTime(TimeQuery::Latest),
+            time @ 0.. => Listed::ByTime(TimeQuery::AtOrAfter(time)),
+            _ => return Err(ErrorCode::UNSUPPORTED_VERSION),
+        })
+    }
+}

@@ -1,0 +1,98 @@
+//! One Fetch of a consumer: decides whether the records that were read are enough for its response.
+
+use super::{Asker, Lane};
+use crate::replica::{Replica, end_of_batches};
+use bytes::Bytes;
+use quorate_net::wire::fetch::{FetchPartitionResponse, FetchRequest, FetchResponse};
+use quorate_raft::{Instant, Offset};
+use quorate_storage::format::BatchHeader;
+
+/// A Fetch with too little to read yet, or whose records are being read from the disk.
+pub(super) struct Reader {
+    pub asker: Asker,
+    pub response: FetchResponse,
+    /// The positions of the topic and the partition in the response.
+    pub at: (usize, usize),
+    /// The offset in the request.
+    pub asked: Offset,
+    /// The start of the response. Only hidden control batches are between `asked` and here.
+    pub start: Offset,
+    /// The start of the next read. The records from `start` to here were counted and dropped, so
+    /// that a waiting Fetch holds no memory.
+    pub next: Offset,
+    /// The part of `fetch.min.bytes` that is still missing.
+    pub lacking: usize,
+    pub bytes_max: usize,
+    pub hides_control: bool,
+    pub deadline: Instant,
+}
+
+/// Whether the client may be the `Reader` of segmentio/kafka-go, which shows control records as
+/// messages. Empty batches are no way out: it starts again at offset 1 after one.
+pub(super) fn shows_control_records(asker: Asker, request: &FetchRequest) -> bool {
+    asker.lane != Lane::Controllers && asker.origin.version == 10 && request.session_epoch == -1
+}
+
+impl Reader {
+    pub(super) fn partition_mut(&mut self) -> &mut FetchPartitionResponse {
+        &mut self.response.responses[self.at.0].partitions[self.at.1]
+    }
+
+    /// The end of the log for this reader. Repairs, on controller listeners, need all records.
+    pub(super) fn end(&self, replica: &Replica) -> Option<Offset> {
+        let committed = replica.raft().high_watermark()?;
+        match self.asker.lane {
+            Lane::Controllers => Some(committed),
+            _ => Some(replica.visible_end()?.max(self.asked.min(committed))),
+        }
+    }
+
+    /// Stops waiting for `fetch.min.bytes`. Returns whether counted records must be read again.
+    pub(super) fn rewind(&mut self) -> bool {
+        self.lacking = 0;
+        std::mem::replace(&mut self.next, self.start) != self.start
+    }
+
+    /// Takes the batches from `next` on. Returns those for the response; `None`: read again.
+    pub(super) fn take(
+        &mut self,
+        replica: &Replica,
+        mut records: Vec<Bytes>,
+    ) -> Option<Vec<Bytes>> {
+        if !self.hides_control && self.lacking <= 1 && self.next == self.start {
+            return Some(records);
+        }
+        let Some(end) = records.last().and_then(|last| end_of_batches(last)) else {
+            return Some(records);
+        };
+        if self.hides_control {
+            records = without_control(&records);
+        }
+        let bytes: usize = records.iter().map(Bytes::len).sum();
+        if bytes == 0 && self.next == self.start {
+            (self.start, self.next) = (end, end);
+        } else if bytes < self.lacking && Some(end) >= self.end(replica) {
+            (self.lacking, self.next) = (self.lacking - bytes, end);
+        } else if !self.rewind() {
+            return Some(records);
+        }
+        None
+    }
+}
+
+fn without_control(parts: &[Bytes]) -> Vec<Bytes> {
+    let mut kept = Vec::new();
+    for part in parts {
+        let (mut from, mut at) = (0, 0);
+        while let Ok(header) = BatchHeader::parse(&part[at..]) {
+            if header.is_control() {
+                kept.push(part.slice(from..at));
+                from = at + header.size;
+            }
+            at += header.size;
+        }
+        kept.push(part.slice(from..));
+    }
+    kept.retain(|part| !part.is_empty());
+    kept
+}

@@ -1,0 +1,39 @@
+//! Refuses Kafka's administration of topics, and names the command that does the job here.
+
+use super::{Asker, ClientService};
+use quorate_net::wire::elect_leaders::ElectionTopic;
+use quorate_net::{ApiRequest, ApiResponse};
+use quorate_raft::ErrorCode;
+
+impl ClientService {
+    pub(super) fn refuse_unsupported(&self, asker: Asker, mut request: ApiRequest) -> ApiResponse {
+        let own = &self.identity.topic_name;
+        let text = match &mut request {
+            ApiRequest::AlterConfigs(_) => {
+                "Quorate changes single keys only. Use kafka-configs.sh or IncrementalAlterConfigs"
+            }
+            ApiRequest::ElectLeaders(request) => {
+                // Only a partition has a field for the text.
+                let all = vec![ElectionTopic {
+                    topic: own.clone(),
+                    partitions: vec![0],
+                }];
+                request.topic_partitions.get_or_insert(all);
+                "the voters elect the leader. Move leadership with quorate quorum transfer"
+            }
+            ApiRequest::DeleteTopics(_) | ApiRequest::DeleteRecords(_) => {
+                "the topic of a quorum cannot be deleted. Set cleanup.policy to remove records"
+            }
+            _ => &format!("a quorum has one topic with one partition. Use the topic {own}"),
+        };
+        let mut response = asker.refusal(&request, ErrorCode::POLICY_VIOLATION, text);
+        // Programs create their topic at each start, and expect this error.
+        if let ApiResponse::CreateTopics(created) = &mut response {
+            for topic in created.topics.iter_mut().filter(|topic| topic.name == *own) {
+                topic.error_code = ErrorCode::TOPIC_ALREADY_EXISTS;
+                topic.error_message = Some(format!("the topic {own} exists already"));
+            }
+        }
+        response
+    }
+}

@@ -1,0 +1,58 @@
+//! Searches by timestamp, one at a time, on a background thread.
+
+use super::{Effect, Replica, SnapshotTask};
+use quorate_raft::ErrorCode;
+use quorate_storage::{ReadError, TimeIndex, TimeQuery, TimeSearch, TimedRecord};
+
+#[derive(Debug, Default)]
+pub(super) struct Times {
+    /// A search borrows it.
+    known: TimeIndex,
+    found: Option<Result<Option<TimedRecord>, ErrorCode>>,
+}
+
+impl Replica {
+    /// Starts a search. [`Self::take_found`] gives its result, before the next one may start.
+    pub(crate) fn search_by_time(&mut self, query: TimeQuery) {
+        let Some(end) = self.visible_end().filter(|_| self.may_read_disk()) else {
+            self.times.found = Some(Err(ErrorCode::OFFSET_NOT_AVAILABLE));
+            return;
+        };
+        let unflushed = self.tail.read(self.index.flushed_end(), usize::MAX, end);
+        let search = TimeSearch {
+            query,
+            index: self.index.clone(),
+            snapshot: self.snapshots.newest().cloned(),
+            readable: self.earliest_offset()..end,
+            unflushed: unflushed.unwrap_or_default(),
+        };
+        let known = std::mem::take(&mut self.times.known);
+        self.effects.push(Effect::Snapshot(SnapshotTask::Search(
+            Box::new(search),
+            known,
+        )));
+    }
+
+    pub(super) fn on_searched(
+        &mut self,
+        found: Result<Option<TimedRecord>, ReadError>,
+        known: TimeIndex,
+    ) {
+        let found = found.map_err(|error| {
+            if !matches!(error, ReadError::Gone { .. }) {
+                self.unreadable = self.unreadable.or(self.index.unreadable(&error));
+                self.effects.push(Effect::ReadFault(error));
+            }
+            // Clients retry. By then the records are repaired, or a new snapshot has them.
+            ErrorCode::OFFSET_NOT_AVAILABLE
+        });
+        self.times = Times {
+            known,
+            found: Some(found),
+        };
+    }
+
+    pub(crate) fn take_found(&mut self) -> Option<Result<Option<TimedRecord>, ErrorCode>> {
+        self.times.found.take()
+    }
+}

@@ -1,0 +1,73 @@
+//! Answers a Produce above the limit with MESSAGE_TOO_LARGE, without keeping it in memory. After a
+//! closed connection, a producer would send the same request again until its time is over.
+
+use super::{Connection, ConnectionError};
+use crate::apis::{ApiResponse, ListenerKind, check_served, refusals};
+use crate::frame::FrameError;
+use crate::wire::produce::ProduceRequest;
+use crate::wire::{ApiKey, Reader, RequestHeader};
+use bytes::Bytes;
+use quorate_raft::ErrorCode;
+
+/// A larger frame ends its connection. Kafka's default limit is the same.
+const DISCARDED_BYTES_MAX: usize = 100 << 20;
+/// The bytes of a frame in which its records must begin.
+const START_BYTES: usize = 1024;
+
+impl Connection {
+    /// Starts to discard the frame that caused `error`. False: too little of it has arrived.
+    ///
+    /// # Errors
+    /// `error`, unless the frame is a Produce that expects a response.
+    pub(super) fn discard_produce(&mut self, error: FrameError) -> Result<bool, ConnectionError> {
+        let FrameError::TooLarge { length, bytes_max } = error else {
+            return Err(error.into());
+        };
+        let arrived = self.input.arrived();
+        let key = ApiKey::Produce.code().to_be_bytes();
+        let may_be_produce = self.kind == ListenerKind::Client
+            && !self.waits_for_login()
+            && arrived
+                .iter()
+                .zip(key)
+                .all(|(byte, expected)| *byte == expected);
+        if !may_be_produce || length > DISCARDED_BYTES_MAX {
+            return Err(error.into());
+        }
+        let Some(start) = arrived.get(..START_BYTES.min(length)) else {
+            return Ok(false);
+        };
+        let text = format!(
+            "the request has {length} bytes, but quorate.frame.max.bytes is {bytes_max}. Send \
+             smaller batches"
+        );
+        let (header, response) = refusal(&Bytes::copy_from_slice(start), &text).ok_or(error)?;
+        self.too_large = Some(Box::new((header, response)));
+        self.input.discard(length);
+        Ok(true)
+    }
+
+    /// Responds after the last byte of the frame: clients do not expect a response earlier.
+    pub(super) fn answer_discarded(&mut self) -> Result<(), ConnectionError> {
+        match self.too_large.take_if(|_| !self.input.is_discarding()) {
+            Some(refusal) => {
+                let (header, response) = *refusal;
+                let slot =
+                    self.open_slot(ApiKey::Produce, header.api_version, header.correlation_id);
+                self.say(slot, &response)
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+fn refusal(start: &Bytes, text: &str) -> Option<(RequestHeader, ApiResponse)> {
+    let mut reader = Reader::new(start);
+    let mut header = RequestHeader::decode_start(&mut reader).ok()?;
+    let api = check_served(ListenerKind::Client, &header).ok()?;
+    header.decode_rest(api, &mut reader).ok()?;
+    let version = header.api_version;
+    let request = ProduceRequest::decode_start(version, &mut reader)?.into();
+    let response = refusals::with_error(&request, version, ErrorCode::MESSAGE_TOO_LARGE, text)?;
+    Some((header, response))
+}

@@ -1,0 +1,31 @@
+//! Heartbeat (api key 12): a member stays in its consumer group.
+
+use super::message::{message, whole_messages};
+use quorate_raft::ErrorCode;
+
+whole_messages! {
+    HeartbeatRequest: Heartbeat 0 - 4;
+    HeartbeatResponse: Heartbeat 0 - 4;
+}
+
+message! {
+    /// The request.
+    pub struct HeartbeatRequest {
+        /// The group.
+        group_id: String [0 +];
+        /// The group's generation.
+        generation_id: i32 [0 +];
+        /// The member.
+        member_id: String [0 +];
+        /// The member's fixed id; null for none.
+        group_instance_id: Option<String> [3 +] [nullable 3];
+    }
+
+    /// The response.
+    pub struct HeartbeatResponse {
+        /// How long the client was held back, in ms.
+        throttle_time_ms: i32 [1 +] [ignorable];
+        /// NONE, or the reason for the refusal.
+        error_code: ErrorCode [0 +];
+    }
+}

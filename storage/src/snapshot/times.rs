@@ -1,0 +1,260 @@
+//! Finds a committed record by its timestamp, in the snapshot and in the log after it. Blocks.
+//!
+//! Timestamps need not rise. So each part has bounds: offsets, and the largest timestamp before
+//! each. A search reads only records whose bound allows a match. Appends do no work for this.
+//!
+//! | part | source of its bounds |
+//! |---|---|
+//! | the snapshot | its footer |
+//! | a sealed segment | its `.timeindex` |
+//! | the newest two segments, or one with a damaged index | a search reads what is new, once |
+
+use crate::disk::{Disk, read_file};
+use crate::error::ReadError;
+use crate::format::{BatchHeader, Decompressor, batches};
+use crate::log::index_file::decode_times;
+use crate::log::segment_index::SegmentIndex;
+use crate::segment::{SegmentFile, segment_path};
+use crate::snapshot::info::SnapshotInfo;
+use crate::snapshot::read::SnapshotRead;
+use bytes::Bytes;
+use quorate_raft::{Epoch, Offset};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Bytes that are read at once.
+const READ_BYTES: usize = 240 * 1024;
+/// A larger `.timeindex` is not read.
+const INDEX_BYTES_MAX: usize = 64 << 20;
+
+/// Offsets, ascending, and the largest timestamp of the part before each.
+type Bounds = Vec<(Offset, i64)>;
+
+/// The record that a search looks for. Control records never match.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimeQuery {
+    /// The first one with this timestamp or a later one, in ms.
+    AtOrAfter(i64),
+    /// The first one with the largest timestamp.
+    Latest,
+}
+
+/// The result of a search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimedRecord {
+    /// Its offset.
+    pub offset: Offset,
+    /// Its timestamp, in ms.
+    pub timestamp: i64,
+    /// The epoch of its batch.
+    pub epoch: Epoch,
+}
+
+/// The findings of earlier searches, by the base offsets of segments. They cover only committed
+/// records, so no truncation outdates them.
+#[derive(Debug, Default)]
+pub struct TimeIndex {
+    /// The largest timestamp of each segment with a sound `.timeindex`.
+    largest: BTreeMap<Offset, i64>,
+    /// The bounds of the other segments, as far as they were read.
+    scanned: BTreeMap<Offset, Bounds>,
+}
+
+/// One search.
+#[derive(Debug)]
+pub struct TimeSearch {
+    /// The record to find.
+    pub query: TimeQuery,
+    /// The log.
+    pub index: SegmentIndex,
+    /// The newest snapshot.
+    pub snapshot: Option<SnapshotInfo>,
+    /// The offsets that consumers can read.
+    pub readable: Range<Offset>,
+    /// The committed batches after the flushed end of the log.
+    pub unflushed: Vec<Bytes>,
+}
+
+/// The best record so far.
+struct Best {
+    query: TimeQuery,
+    record: Option<TimedRecord>,
+    decompressor: Decompressor,
+}
+
+impl Best {
+    fn is_beaten_by(&self, offset: Offset, timestamp: i64) -> bool {
+        match (self.query, self.record) {
+            (TimeQuery::AtOrAfter(time), best) => {
+                timestamp >= time && best.is_none_or(|best| offset < best.offset)
+            }
+            (TimeQuery::Latest, None) => timestamp >= 0,
+            (TimeQuery::Latest, Some(best)) => {
+                (timestamp, Reverse(offset)) > (best.timestamp, Reverse(best.offset))
+            }
+        }
+    }
+
+    /// Looks at whole batches, and returns their end.
+    fn see(&mut self, bytes: &[u8]) -> Option<Offset> {
+        let mut decompressor = std::mem::take(&mut self.decompressor);
+        let mut end = None;
+        for (header, range) in batches(bytes).flatten() {
+            end = Some(header.end_offset());
+            if header.is_control() || !self.is_beaten_by(header.base_offset, header.max_timestamp) {
+                continue;
+            }
+            // The leader has checked each record before the append.
+            for record in decompressor
+                .records(&bytes[range])
+                .into_iter()
+                .flatten()
+                .flatten()
+            {
+                if self.is_beaten_by(record.offset, record.timestamp) {
+                    self.record = Some(TimedRecord {
+                        offset: record.offset,
+                        timestamp: record.timestamp,
+                        epoch: header.epoch,
+                    });
+                }
+            }
+        }
+        self.decompressor = decompressor;
+        end
+    }
+}
+
+impl TimeSearch {
+    /// Carries the search out. `None`: no record matches.
+    ///
+    /// # Errors
+    /// Those of the reads.
+    pub fn run<D: Disk>(
+        &self,
+        disk: &D,
+        known: &mut TimeIndex,
+    ) -> Result<Option<TimedRecord>, ReadError> {
+        let start = self.index.log_start();
+        known.largest = known.largest.split_off(&start);
+        known.scanned = known.scanned.split_off(&start);
+        let mut best = Best {
+            query: self.query,
+            record: None,
+            decompressor: Decompressor::new(),
+        };
+        for bytes in &self.unflushed {
+            best.see(bytes);
+        }
+        for (part, is_sealed) in self.likeliest_first(self.parts()) {
+            let largest = known.largest.get(&part.start).copied();
+            if !best.is_beaten_by(part.start, largest.unwrap_or(i64::MAX)) {
+                continue;
+            }
+            let mut from = part.start;
+            let span = |(end, bound): (Offset, i64)| {
+                let end = end.clamp(part.start, part.end);
+                (std::mem::replace(&mut from, end)..end, bound)
+            };
+            let bounds = self.bounds(disk, known, &part, is_sealed)?;
+            for (mut span, bound) in self.likeliest_first(bounds.into_iter().map(span).collect()) {
+                while !span.is_empty() && best.is_beaten_by(span.start, bound) {
+                    let bytes = self.read(disk, &span, READ_BYTES)?;
+                    span.start = best.see(&bytes).unwrap_or(span.end);
+                }
+            }
+        }
+        Ok(best.record)
+    }
+
+    /// An early match lets the search skip the rest.
+    fn likeliest_first<T>(&self, mut ascending: Vec<T>) -> Vec<T> {
+        if self.query == TimeQuery::Latest {
+            ascending.reverse();
+        }
+        ascending
+    }
+
+    /// The readable offsets of each part, and whether it is a segment with a finished index.
+    fn parts(&self) -> Vec<(Range<Offset>, bool)> {
+        let end = self.readable.end.min(self.index.flushed_end());
+        let start = self.index.log_start();
+        let last = self.index.segment_of(Offset(i64::MAX)).unwrap_or(end);
+        let mut parts = vec![(self.readable.start..start, false)];
+        for (base, next, _) in self.index.followed_segments() {
+            parts.push((base..next.min(end), next < last && next <= end));
+        }
+        parts.push((last..end, false));
+        parts.retain(|(part, _)| !part.is_empty());
+        parts
+    }
+
+    fn snapshot_of(&self, offset: Offset) -> Option<&SnapshotInfo> {
+        self.snapshot
+            .as_ref()
+            .filter(|_| offset < self.index.log_start())
+    }
+
+    fn bounds<D: Disk>(
+        &self,
+        disk: &D,
+        known: &mut TimeIndex,
+        part: &Range<Offset>,
+        is_sealed: bool,
+    ) -> Result<Bounds, ReadError> {
+        if let Some(snapshot) = self.snapshot_of(part.start) {
+            return Ok(snapshot.times.to_vec());
+        }
+        if is_sealed && let Some((bounds, largest)) = self.stored_bounds(disk, part) {
+            known.largest.insert(part.start, largest);
+            known.scanned.remove(&part.start);
+            return Ok(bounds);
+        }
+        let bounds = known.scanned.entry(part.start).or_default();
+        let (mut end, mut largest) = bounds.last().copied().unwrap_or((part.start, -1));
+        while end < part.end {
+            let bytes = self.read(disk, &(end..part.end), READ_BYTES)?;
+            end = part.end;
+            for (header, _) in batches(&bytes).flatten() {
+                end = header.end_offset();
+                if !header.is_control() {
+                    largest = largest.max(header.max_timestamp);
+                }
+            }
+            bounds.push((end, largest));
+        }
+        Ok(bounds.clone())
+    }
+
+    /// The bounds in a `.timeindex` and the largest one, if its batch has that timestamp.
+    fn stored_bounds<D: Disk>(&self, disk: &D, part: &Range<Offset>) -> Option<(Bounds, i64)> {
+        let path = segment_path(self.index.dir(), part.start, SegmentFile::TimeIndex);
+        let content = read_file(disk, &path, INDEX_BYTES_MAX).ok()?;
+        let mut bounds = decode_times(&content, part.start)?;
+        let time_before = |end: Offset| {
+            let batch = self.read(disk, &(Offset(end.0 - 1)..part.end), 1).ok()?;
+            Some(BatchHeader::parse(&batch).ok()?.max_timestamp)
+        };
+        let &(end, largest) = bounds.last()?;
+        bounds.push((part.end, largest));
+        // The last batch reveals an index that has lost its end.
+        let is_sound = time_before(end)? == largest && time_before(part.end)? <= largest;
+        is_sound.then_some((bounds, largest))
+    }
+
+    /// The first batches of `span`.
+    fn read<D: Disk>(
+        &self,
+        disk: &D,
+        span: &Range<Offset>,
+        bytes: usize,
+    ) -> Result<Bytes, ReadError> {
+        if let Some(snapshot) = self.snapshot_of(span.start) {
+            return SnapshotRead::records(self.index.dir(), snapshot, span.start, span.end, bytes)
+                .run(disk);
+        }
+        let plan = self.index.plan(span.start, bytes, span.end);
+        plan.map_or(Ok(Bytes::new()), |plan| plan.run(disk))
+    }
+}
