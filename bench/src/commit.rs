@@ -80,6 +80,21 @@ pub(crate) struct Plan {
     pub(crate) spin: Duration,
 }
 
+impl Plan {
+    /// One client with records of 256 bytes, after a short warm-up.
+    pub(crate) fn one_client(seconds: f64) -> Self {
+        Self {
+            key: None,
+            clients: 1,
+            rate: None,
+            record_size: 256,
+            warm_up: Duration::from_millis(300),
+            duration: Duration::from_secs_f64(seconds),
+            spin: Duration::ZERO,
+        }
+    }
+}
+
 /// What one number of clients came to. Times in microseconds.
 #[derive(Debug, Serialize)]
 struct Figures {

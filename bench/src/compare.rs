@@ -33,7 +33,7 @@ pub(crate) struct Arguments {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "echo,etcd,kafka,kafka-raft"
+        default_value = "echo,etcd,nats,kafka,kafka-raft"
     )]
     peers: Vec<Peer>,
     /// Numbers of commits in flight (closed loop), over at most 16 connections
@@ -52,7 +52,7 @@ pub(crate) struct Arguments {
     /// Number of blocks of each cell
     #[arg(long, default_value_t = 2)]
     rounds: usize,
-    /// Directory in which `bench/peers/get` stored etcd and Kafka
+    /// Directory in which `bench/peers/get` stored the other systems
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     /// Directory for the data of all systems, on the disk to measure
@@ -73,6 +73,8 @@ enum Peer {
     Echo,
     /// Three members of etcd, over gRPC
     Etcd,
+    /// Three servers of NATS JetStream that fsync every write
+    Nats,
     /// Three brokers of Kafka, with a default topic and one that flushes every message
     Kafka,
     /// Three raft servers of Kafka, which create their own load
@@ -130,6 +132,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         match peer {
             Peer::Echo => field.add_echo()?,
             Peer::Etcd => peers::add_etcd(&mut field, arguments)?,
+            Peer::Nats => peers::add_nats(&mut field, arguments)?,
             Peer::Kafka => peers::add_kafka(&mut field, arguments)?,
             // Its servers bring their load themselves.
             Peer::KafkaRaft => {}

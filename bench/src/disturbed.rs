@@ -135,13 +135,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
 
 fn plan(seconds: f64, record_size: usize) -> Plan {
     Plan {
-        key: None,
-        clients: 1,
-        rate: None,
         record_size,
-        warm_up: Duration::from_millis(300),
-        duration: Duration::from_secs_f64(seconds),
-        spin: Duration::ZERO,
+        ..Plan::one_client(seconds)
     }
 }
 

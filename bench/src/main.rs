@@ -8,6 +8,8 @@
 mod bare_ring;
 mod commit;
 mod compare;
+mod consumer;
+mod costs;
 mod disturbed;
 mod echo;
 mod failover;
@@ -17,7 +19,9 @@ mod log;
 mod meter;
 mod open;
 mod quorum;
+mod reading;
 mod report;
+mod scale;
 mod secured;
 mod settings;
 mod snapshot;
@@ -56,6 +60,15 @@ enum Command {
     /// Each client has one Produce (acks=all) with one record in flight. All clients share at most
     /// 16 connections. The command starts three voters, unless you name the servers of a quorum.
     Commit(commit::Arguments),
+    /// Count system calls, context switches, allocations and instructions per commit
+    ///
+    /// One client commits. The counts are those of the raft thread of the leader and of a follower.
+    /// Allocations and instructions need valgrind.
+    Costs(costs::Arguments),
+    /// Measure a consumer that reads a cold log at full speed, and commits beside it
+    Reading(reading::Arguments),
+    /// Measure commits while connections, consumers, nodes, records, the log or its keys grow
+    Scale(scale::Arguments),
     /// Measure commits during a segment roll, a full read, and the catch-up of a follower
     Disturbed(disturbed::Arguments),
     /// Measure the same clients with a server that only responds, without consensus and disk
@@ -63,7 +76,7 @@ enum Command {
     /// Connections, requests and codecs are those of `commit`. The difference between both results
     /// is the cost of consensus and three disks.
     Echo(echo::Arguments),
-    /// Compare Quorate with etcd and Kafka in one run: latency, rate, CPU and disk
+    /// Compare Quorate with etcd, Kafka and NATS in one run: latency, rate, CPU and disk
     ///
     /// Run `bench/peers/get` first, and build with `--features peers`. The command starts the nodes
     /// of all systems on this machine and measures the systems in turn.
@@ -115,6 +128,9 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
     match command {
         Command::Commit(arguments) => commit::run(&arguments),
         Command::Compare(arguments) => compare::run(&arguments),
+        Command::Costs(arguments) => costs::run(&arguments),
+        Command::Reading(arguments) => reading::run(&arguments),
+        Command::Scale(arguments) => scale::run(&arguments),
         Command::Disturbed(arguments) => disturbed::run(&arguments),
         Command::Echo(arguments) => echo::run(&arguments),
         Command::EchoServer => echo::serve(),

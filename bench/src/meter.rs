@@ -89,8 +89,15 @@ pub(crate) fn bytes_written(processes: impl Iterator<Item = u32>) -> io::Result<
     processes.map(of_one).sum()
 }
 
+/// The number after `name` in the first line of `text` that starts with it.
+pub(crate) fn number_after(text: &str, name: &str) -> io::Result<f64> {
+    let rest = text.lines().find_map(|line| line.strip_prefix(name));
+    let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
+    number.ok_or_else(|| io::Error::other(format!("the figure {name} is missing")))
+}
+
 /// What a process has used in user and kernel mode, in all its threads.
-fn cpu_s(process: &str) -> io::Result<f64> {
+pub(crate) fn cpu_s(process: &str) -> io::Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
     // The name before it may have spaces in it.
     let fields = stat.rsplit_once(')').map_or("", |(_, fields)| fields);

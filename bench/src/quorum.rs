@@ -82,6 +82,9 @@ pub(crate) struct Setup<'a> {
     pub(crate) is_kept: bool,
     /// Whether the scheduler places the voters, also where there are few CPUs.
     pub(crate) is_unpinned: bool,
+    /// Nodes that run from the start.
+    pub(crate) voters: u16,
+    pub(crate) observers: u16,
     /// Whether there is a fourth node, [`NEWCOMER`], that does not run yet.
     pub(crate) has_newcomer: bool,
     /// Whether each voter has an encrypted listener, too.
@@ -98,6 +101,8 @@ impl<'a> Setup<'a> {
             is_relayed: false,
             is_kept: false,
             is_unpinned: false,
+            voters: VOTERS,
+            observers: 0,
             has_newcomer: false,
             is_encrypted: false,
         }
@@ -119,14 +124,14 @@ pub(crate) struct Quorum {
 }
 
 impl Quorum {
-    /// Starts three voters. They have no leader yet.
+    /// Starts the nodes. They have no leader yet.
     pub(crate) fn start(setup: &Setup<'_>) -> Result<Quorum, Box<dyn Error>> {
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
         let name = format!("quorate-bench-{}-{number}", std::process::id());
         let directory = setup.parent.join(name);
         let _ = fs::remove_dir_all(&directory);
-        let mut voters = Voters::of(VOTERS)
-            .observers(setup.has_newcomer.into())
+        let mut voters = Voters::of(setup.voters)
+            .observers(setup.observers + u16::from(setup.has_newcomer))
             .directory(&directory)
             .flush_method(flush_method(setup.parent)?)
             .setting(setup.settings.join("\n"));
@@ -149,7 +154,7 @@ impl Quorum {
             order: None,
             is_told_to_end: false,
         };
-        for id in 1..=i32::from(VOTERS) {
+        for id in 1..=i32::from(setup.voters + setup.observers) {
             quorum.run(id)?;
         }
         Ok(quorum)
@@ -217,6 +222,16 @@ impl Quorum {
         let mut answer = String::new();
         stream.read_to_string(&mut answer)?;
         Ok(answer)
+    }
+
+    /// The process of a node.
+    pub(crate) fn process(&self, id: i32) -> Result<u32, Box<dyn Error>> {
+        Ok(self.voters().process(id).ok_or("a voter has stopped")?)
+    }
+
+    /// The directory of a node's log.
+    pub(crate) fn log_dir(&self, id: i32) -> PathBuf {
+        self.voters().log_dir(id)
     }
 
     /// First offsets of a voter's segments.

@@ -13,28 +13,33 @@ use crate::quorum::{Home, Quorum, Setup};
 use crate::told;
 use serde::Serialize;
 use std::error::Error;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Commits under way when the most that a quorum can do is looked for, and in an open loop.
 const MANY: usize = 1024;
 
 const DEFAULTS: &str = "defaults";
+const BEFORE: &str = "before";
 const NO_RELAY: &str = "defaults, no relay";
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// Settings to compare with the defaults, joined by commas. Can be repeated
-    #[arg(long, value_name = "KEY=VALUE", required = true)]
+    #[arg(long, value_name = "KEY=VALUE", required_unless_present = "before")]
     set: Vec<String>,
+    /// An earlier program to compare with, with its defaults
+    #[arg(long, value_name = "PATH")]
+    before: Option<PathBuf>,
     /// One-way delays between the voters, measured in turn
     #[arg(long, value_delimiter = ',', value_name = "MILLISECONDS")]
     delay_ms: Vec<f64>,
     /// Numbers of commits in flight (closed loop), measured in turn
     #[arg(long, value_delimiter = ',', default_value = "1,64")]
     clients: Vec<usize>,
-    /// Also measure at a fixed rate (open loop): this share of the highest rate of the defaults
-    #[arg(long, value_name = "PART")]
-    load: Option<f64>,
+    /// Also measure at fixed rates (open loop): these shares of the highest rate that all reach
+    #[arg(long, value_delimiter = ',', value_name = "PART")]
+    load: Vec<f64>,
     /// Size of a record's value, in bytes
     #[arg(long, default_value_t = 256, value_name = "BYTES")]
     record_size: usize,
@@ -87,6 +92,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     for setting in &arguments.set {
         trials.push(Trial::start(arguments, setting, is_relayed)?);
     }
+    if arguments.before.is_some() {
+        trials.push(Trial::start(arguments, BEFORE, is_relayed)?);
+    }
     let mut rows = Vec::new();
     if is_relayed {
         let direct = Trial::start(arguments, NO_RELAY, false)?;
@@ -99,6 +107,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     for &delay_ms in &arguments.delay_ms {
         let delay = Duration::from_secs_f64(delay_ms / 1e3);
         trials.iter().for_each(|trial| trial.quorum.delay(delay));
+        // Followers measure the new round trip first.
+        std::thread::sleep(Duration::from_millis(2500));
         measure(arguments, &trials, Some(delay_ms), &mut rows)?;
     }
     if !is_relayed {
@@ -115,10 +125,13 @@ impl Trial {
     ) -> Result<Trial, Box<dyn Error>> {
         let settings = setting.split(',').filter(|one| one.contains('='));
         let settings: Vec<String> = settings.map(str::to_owned).collect();
+        let setup = arguments.home.setup();
+        let before = arguments.before.as_deref().filter(|_| setting == BEFORE);
         let quorum = Quorum::start(&Setup {
+            program: before.or(setup.program),
             settings: &settings,
             is_relayed,
-            ..arguments.home.setup()
+            ..setup
         });
         let quorum = quorum.map_err(|error| format!("{setting}: {error}"))?;
         quorum
@@ -155,10 +168,17 @@ fn measure(
     let mut plans: Vec<Plan> = (arguments.clients.iter())
         .map(|&clients| plan(clients, None))
         .collect();
-    if let Some(part) = arguments.load {
-        let most = plan(MANY, None);
-        let most = trials[0].run(&most)?.count() as f64 / arguments.seconds;
-        plans.push(plan(MANY, Some((most * part).round())));
+    if !arguments.load.is_empty() {
+        let mut most = f64::INFINITY;
+        for trial in trials {
+            most = most.min(trial.run(&plan(MANY, None))?.count() as f64 / arguments.seconds);
+        }
+        plans.extend(
+            arguments
+                .load
+                .iter()
+                .map(|part| plan(MANY, Some((most * part).round()))),
+        );
     }
     for plan in &plans {
         for row in in_turn(arguments.rounds, trials, plan)? {

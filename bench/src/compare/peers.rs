@@ -8,6 +8,7 @@ mod grpc;
 mod kafka;
 mod kafka_raft;
 mod librdkafka;
+mod nats;
 mod processes;
 
 use super::Arguments;
@@ -32,6 +33,18 @@ pub(super) fn add_etcd(field: &mut Field, arguments: &Arguments) -> Result<(), B
         processes: processes.ids(),
         run: Box::new(move |plan| grpc::run(&endpoints, plan)),
         is_brief: false,
+    });
+    field.others.push(Box::new(processes));
+    Ok(())
+}
+
+pub(super) fn add_nats(field: &mut Field, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    let processes = nats::start(&arguments.peers_dir, &arguments.dir)?;
+    field.contestants.push(Contestant {
+        name: "nats (sync always)",
+        processes: processes.ids(),
+        run: Box::new(nats::run),
+        is_brief: true,
     });
     field.others.push(Box::new(processes));
     Ok(())

@@ -61,7 +61,7 @@ pub(crate) fn fill(
 }
 
 /// Appends a record for each of these keys.
-pub(super) fn fill_keys(
+pub(crate) fn fill_keys(
     servers: &[String],
     topic: &str,
     keys: std::ops::Range<u64>,

@@ -64,7 +64,7 @@ pub(super) fn brought(peers: &Path, name: &str) -> Result<PathBuf, Box<dyn Error
     match path.exists() {
         true => Ok(path.canonicalize()?),
         false => Err(format!(
-            "{} does not exist. Run `bench/peers/get {}` to get etcd and Kafka (it needs Go, Maven \
+            "{} does not exist. Run `bench/peers/get {}` to get it (it needs Go, Maven \
              and Java)",
             path.display(),
             peers.display()

@@ -1,0 +1,184 @@
+//! Three servers of NATS JetStream that fsync every write, one stream with three replicas, and a
+//! client for it.
+
+use super::processes::{Processes, brought};
+use crate::commit::{CONNECTIONS_MAX, Plan};
+use crate::latency::Latencies;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use serde_json::Value;
+use std::error::Error;
+use std::io::{BufRead, BufReader, BufWriter, Write};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+/// The ports for clients. A server has its port as its name.
+const PORTS: [u16; 3] = [32_422, 32_423, 32_424];
+const PEER_PORT_DISTANCE: u16 = 10;
+const STREAM: &str = r#"{"name":"log","subjects":["log"],"storage":"file","num_replicas":3}"#;
+const PATIENCE: Duration = Duration::from_secs(30);
+
+type Outcome<T> = Result<T, Box<dyn Error>>;
+
+pub(super) fn start(peers: &Path, parent: &Path) -> Outcome<Processes> {
+    let program = brought(peers, "nats-server")?;
+    let mut processes = Processes::new(parent, "nats")?;
+    let peer = |port| format!("127.0.0.1:{}", port + PEER_PORT_DISTANCE);
+    let routes = PORTS.map(|port| format!("nats://{}", peer(port)));
+    for port in PORTS {
+        let store = processes.directory.join(port.to_string());
+        let config = store.with_extension("conf");
+        fs::write(
+            &config,
+            format!(
+                "server_name: \"{port}\"\nlisten: 127.0.0.1:{port}\n\
+             jetstream {{ store_dir: {store:?}, sync_interval: always }}\n\
+             cluster {{ name: bench, listen: {:?}, routes: {routes:?} }}\n",
+                peer(port)
+            ),
+        )?;
+        let mut command = Command::new(&program);
+        command.arg("-c").arg(config);
+        processes.start(&port.to_string(), command)?;
+    }
+    leader()?;
+    Ok(processes)
+}
+
+/// The port of the stream's leader. The first call creates the stream.
+fn leader() -> Outcome<u16> {
+    let create = || -> Outcome<u16> {
+        let mut connection = Connection::open(PORTS[0], Duration::from_secs(2))?;
+        connection.publish("$JS.API.STREAM.CREATE.log", 0, STREAM.as_bytes())?;
+        let info: Value = loop {
+            connection.output.flush()?;
+            if let Some((_, text)) = connection.next_reply()? {
+                break serde_json::from_str(&text)?;
+            }
+        };
+        let name = info["cluster"]["leader"].as_str();
+        Ok(name
+            .ok_or_else(|| format!("NATS has no leader: {info}"))?
+            .parse()?)
+    };
+    let end = Instant::now() + PATIENCE;
+    loop {
+        match create() {
+            Err(_) if Instant::now() < end => thread::sleep(Duration::from_millis(200)),
+            found => return found,
+        }
+    }
+}
+
+struct Connection {
+    input: BufReader<TcpStream>,
+    output: BufWriter<TcpStream>,
+    /// The subject of its replies.
+    inbox: String,
+}
+
+impl Connection {
+    fn open(port: u16, patience: Duration) -> Outcome<Self> {
+        let stream = TcpStream::connect(("127.0.0.1", port))?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(patience))?;
+        let inbox = format!("inbox{}", stream.local_addr()?.port());
+        let mut output = BufWriter::with_capacity(64 << 10, stream.try_clone()?);
+        write!(
+            output,
+            "CONNECT {{\"verbose\":false}}\r\nSUB {inbox}.* 1\r\n"
+        )?;
+        Ok(Self {
+            input: BufReader::new(stream),
+            output,
+            inbox,
+        })
+    }
+
+    fn publish(&mut self, subject: &str, client: usize, value: &[u8]) -> Outcome<()> {
+        write!(
+            self.output,
+            "PUB {subject} {}.{client} {}\r\n",
+            self.inbox,
+            value.len()
+        )?;
+        self.output.write_all(value)?;
+        Ok(self.output.write_all(b"\r\n")?)
+    }
+
+    fn line(&mut self) -> Outcome<String> {
+        let mut line = String::new();
+        match self.input.read_line(&mut line)? {
+            0 => Err("NATS closed the connection".into()),
+            _ => Ok(line),
+        }
+    }
+
+    /// Reads one message. Returns its client and its text if it is a reply.
+    fn next_reply(&mut self) -> Outcome<Option<(usize, String)>> {
+        let line = self.line()?;
+        let mut words = line.trim_end().split([' ', '.']);
+        match (words.next(), words.nth(1)) {
+            (Some("MSG"), Some(client)) => return Ok(Some((client.parse()?, self.line()?))),
+            (Some("PING"), _) => self.output.write_all(b"PONG\r\n")?,
+            (Some("-ERR"), _) => return Err(line.into()),
+            _ => {}
+        }
+        Ok(None)
+    }
+}
+
+/// Runs a closed loop at the leader of the stream.
+pub(super) fn run(plan: &Plan) -> Outcome<Latencies> {
+    let (port, count) = (leader()?, plan.clients.min(CONNECTIONS_MAX));
+    let mut connections = (0..count)
+        .map(|_| Connection::open(port, PATIENCE))
+        .collect::<Outcome<Vec<_>>>()?;
+    let (value, begin) = (vec![b'v'; plan.record_size], Instant::now());
+    let measured = begin + plan.warm_up..begin + plan.warm_up + plan.duration;
+    let (mut started, mut in_flight) = (vec![begin; plan.clients], plan.clients);
+    for client in 0..plan.clients {
+        connections[client % count].publish("log", client, &value)?;
+    }
+    let mut latencies = Latencies::new();
+    while in_flight > 0 {
+        connections
+            .iter_mut()
+            .try_for_each(|one| one.output.flush())?;
+        let mut sockets: Vec<_> = connections
+            .iter()
+            .map(|one| PollFd::new(one.input.get_ref(), PollFlags::IN))
+            .collect();
+        if poll(&mut sockets, Some(&Timespec::try_from(PATIENCE)?))? == 0 {
+            return Err("NATS does not respond".into());
+        }
+        let ready: Vec<_> = sockets
+            .iter()
+            .map(|one| !one.revents().is_empty())
+            .collect();
+        for (connection, mut has_more) in connections.iter_mut().zip(ready) {
+            while has_more {
+                let reply = connection.next_reply()?;
+                has_more = !connection.input.buffer().is_empty();
+                let Some((client, text)) = reply else {
+                    continue;
+                };
+                if text.contains("error") || !text.contains("seq") {
+                    return Err(format!("NATS refused a record: {text}").into());
+                }
+                let now = Instant::now();
+                let start = std::mem::replace(&mut started[client], now);
+                if measured.contains(&start) {
+                    latencies.record(now - start);
+                }
+                match now < measured.end {
+                    true => connection.publish("log", client, &value)?,
+                    false => in_flight -= 1,
+                }
+            }
+        }
+    }
+    Ok(latencies)
+}

@@ -1,0 +1,228 @@
+//! Counts what one commit costs the raft threads. Counts are steadier than any latency.
+//!
+//! Calls, switches and CPU time come from an ordinary run. Instructions and allocations come from a
+//! second run under callgrind, because virtual machines often have no hardware counters.
+
+use crate::commit::{Plan, load};
+use crate::meter::number_after;
+use crate::quorum::{Home, Quorum, Setup};
+use crate::told;
+use quorate_testbed::own_quorate;
+use serde::Serialize;
+use std::error::Error;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{self, Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+/// Runs nodes under callgrind, with the link `program` beside it.
+const WRAPPER: &str = r#"#!/bin/sh
+cd "$(dirname "$0")"
+[ "$1" = server ] || exec ./program "$@"
+exec valgrind -q --tool=callgrind --separate-threads=yes --compress-strings=no --fair-sched=yes \
+  --callgrind-out-file=%p ./program "$@"
+"#;
+
+/// Everything is slower under callgrind. Timers must not add work that an ordinary commit lacks.
+const SLOW_SETTINGS: [&str; 4] = [
+    "fetch.hw.linger.ms=400",
+    "fetch.pipeline.depth=1",
+    "commit.slow.ms=0",
+    "metadata.log.segment.bytes=8388608",
+];
+
+const ALLOCATORS: [&str; 4] = ["malloc", "calloc", "realloc", "posix_memalign"];
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Duration of each of both runs
+    #[arg(long, default_value_t = 3.0)]
+    seconds: f64,
+    /// Keep the profiles in this directory, for callgrind_annotate
+    #[arg(long, value_name = "DIRECTORY")]
+    profiles: Option<PathBuf>,
+    #[command(flatten)]
+    home: Home,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+/// Figures per commit.
+#[derive(Serialize)]
+struct Row {
+    role: &'static str,
+    /// Of io_uring_enter.
+    calls: f64,
+    switches: f64,
+    cpu_us: f64,
+    /// In user space.
+    instructions: Option<f64>,
+    allocations: Option<f64>,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    let plan = Plan {
+        warm_up: Duration::ZERO,
+        ..Plan::one_client(arguments.seconds)
+    };
+    let setup = arguments.home.setup();
+    let mut rows = count(&setup, &plan)?;
+    if Command::new("valgrind").arg("--version").output().is_ok() {
+        let own = setup
+            .parent
+            .join(format!("quorate-bench-{}-profiles", std::process::id()));
+        let dir = path::absolute(arguments.profiles.as_ref().unwrap_or(&own))?;
+        let profiled = profile(&setup, &plan, &dir, &mut rows);
+        let _ = fs::remove_dir_all(own);
+        profiled?;
+    } else {
+        eprintln!("instructions and allocations are not counted. Install valgrind for them");
+    }
+    for row in &rows {
+        let known =
+            |count: Option<f64>| count.map_or("-".to_owned(), |count| format!("{count:.1}"));
+        let (instructions, allocations) = (known(row.instructions), known(row.allocations));
+        let Row {
+            role,
+            calls,
+            switches,
+            cpu_us,
+            ..
+        } = row;
+        told::tell(
+            arguments.json,
+            format!(
+                "{role:8}: {calls:.2} calls, {switches:.2} switches, {cpu_us:.0} us of CPU, \
+             {allocations} allocations, {instructions} instructions"
+            ),
+        );
+    }
+    told::finish(arguments.json, &rows)
+}
+
+/// A warm quorum, its leader and a follower.
+fn start(setup: &Setup<'_>) -> Result<(Quorum, [i32; 2]), Box<dyn Error>> {
+    let quorum = Quorum::start(setup)?;
+    let leader = quorum.wait_until_quiet()?;
+    load::run(&quorum.leader()?, &Plan::one_client(0.5))?;
+    Ok((quorum, [leader, leader % 3 + 1]))
+}
+
+fn count(setup: &Setup<'_>, plan: &Plan) -> Result<Vec<Row>, Box<dyn Error>> {
+    let (quorum, ids) = start(setup)?;
+    let before = ids.map(|id| counters(&quorum, id));
+    let commits = load::run(&quorum.leader()?, plan)?.count() as f64;
+    let roles = ["leader", "follower"].into_iter().zip(ids).zip(before);
+    let rows = roles.map(|((role, id), before)| {
+        let (before, after) = (before?, counters(&quorum, id)?);
+        let [calls, switches, cpu_us] = [0, 1, 2].map(|at| (after[at] - before[at]) / commits);
+        Ok(Row {
+            role,
+            calls,
+            switches,
+            cpu_us,
+            instructions: None,
+            allocations: None,
+        })
+    });
+    rows.collect()
+}
+
+/// Calls, switches and microseconds of the raft thread so far.
+fn counters(quorum: &Quorum, id: i32) -> Result<[f64; 3], Box<dyn Error>> {
+    let calls = number_after(
+        &quorum.metrics(id)?,
+        "quorate_ring_enters_total{loop=\"raft\"}",
+    )?;
+    let mut threads = fs::read_dir(format!("/proc/{}/task", quorum.process(id)?))?
+        .flatten()
+        .map(|one| one.path());
+    let is_raft =
+        |thread: &PathBuf| fs::read(thread.join("comm")).is_ok_and(|name| name == b"raft\n");
+    let thread = threads.find(is_raft).ok_or("the node has no raft thread")?;
+    let status = fs::read_to_string(thread.join("status"))?;
+    let switches = number_after(&status, "voluntary_ctxt_switches:")?
+        + number_after(&status, "nonvoluntary_ctxt_switches:")?;
+    let cpu_ns = number_after(&fs::read_to_string(thread.join("schedstat"))?, "")?;
+    Ok([calls, switches, cpu_ns / 1e3])
+}
+
+fn profile(
+    setup: &Setup<'_>,
+    plan: &Plan,
+    dir: &Path,
+    rows: &mut [Row],
+) -> Result<(), Box<dyn Error>> {
+    fs::create_dir_all(dir)?;
+    let program = setup
+        .program
+        .map_or_else(own_quorate, |path| Ok(path.into()))?;
+    let (link, wrapper) = (dir.join("program"), dir.join("wrapper"));
+    let _ = fs::remove_file(&link);
+    std::os::unix::fs::symlink(path::absolute(program)?, link)?;
+    fs::write(&wrapper, WRAPPER)?;
+    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755))?;
+    let settings = &SLOW_SETTINGS.map(str::to_owned);
+    let (quorum, ids) = start(&Setup {
+        program: Some(&wrapper),
+        settings,
+        ..*setup
+    })?;
+    let processes = [quorum.process(ids[0])?, quorum.process(ids[1])?];
+    let order = |what: &str| {
+        processes.iter().try_for_each(|process| {
+            let done = Command::new("vgdb")
+                .arg(format!("--pid={process}"))
+                .arg(what)
+                .output()?;
+            let error = || {
+                format!(
+                    "vgdb {what} failed: {}",
+                    String::from_utf8_lossy(&done.stderr)
+                )
+            };
+            done.status
+                .success()
+                .then_some(())
+                .ok_or_else(|| std::io::Error::other(error()))
+        })
+    };
+    let leader = quorum.leader()?;
+    order("zero")?;
+    let commits = load::run(&leader, plan)?.count() as f64;
+    order("dump")?;
+    for (row, process) in rows.iter_mut().zip(processes) {
+        let mut files = fs::read_dir(dir)?.flatten().filter(|file| {
+            file.file_name()
+                .to_string_lossy()
+                .starts_with(&format!("{process}."))
+        });
+        let of_raft = |file: fs::DirEntry| {
+            fs::read_to_string(file.path())
+                .ok()
+                .filter(|text| text.contains("RaftLoop"))
+        };
+        let text = files
+            .find_map(of_raft)
+            .ok_or("callgrind wrote no profile of the raft thread")?;
+        row.instructions = Some(number_after(&text, "totals:")? / commits);
+        row.allocations = Some(allocations(&text) / commits);
+        fs::write(dir.join(row.role), text)?;
+    }
+    Ok(())
+}
+
+/// The calls of the allocator in a profile of callgrind.
+fn allocations(profile: &str) -> f64 {
+    let pairs = profile.lines().zip(profile.lines().skip(1));
+    let calls = pairs.filter(|(callee, _)| {
+        callee
+            .strip_prefix("cfn=")
+            .is_some_and(|name| ALLOCATORS.contains(&name))
+    });
+    calls
+        .flat_map(|(_, count)| number_after(count, "calls="))
+        .sum()
+}
