@@ -48,7 +48,7 @@ pub use account::{Account, ClientLogin};
 pub use channel::{Channel, Speaker};
 pub use client::ClientSecurity;
 pub use error::SecurityError;
-pub use files::{Files, text_of};
+pub use files::{Files, text_of, with_home};
 pub use login::{Login, LoginAnswer, Mechanism};
 pub use scram::{Credential, Hash, ITERATIONS, random};
 pub use settings::{LOGIN_KEYS, ListenerSettings, NodeSettings, Protocol};

@@ -6,13 +6,17 @@ use std::fmt::Write as _;
 const HEAD: &str = "\
 # Configuration
 
-`quorate server --config FILE` reads one file in Java's `.properties` format, encoded in UTF-8. Keys
-that Kafka has too keep Kafka's meaning, unless their row says otherwise. All other keys are
-Quorate's own.
+`quorate server --config FILE` reads one file in Java's `.properties` format. The file may be in
+UTF-8, in Latin-1, or in UTF-16 with a byte-order mark. Keys that Kafka has too keep Kafka's
+meaning, unless their row says otherwise. All other keys are Quorate's own.
 
-A node refuses to start with an unknown key or an invalid value. The message names the line, and for
-an unknown key the most similar known one. Remove Kafka's keys for brokers and threads, such as
-`num.network.threads`. An empty value counts as absent.
+A node refuses to start with an unknown key or an invalid value. One message lists the faults of
+the file with their lines. For a file of Kafka, it lists the keys to remove, such as
+`num.network.threads`.
+
+- An empty value counts as absent. Quotes and a `#` behind a value are part of the value.
+- A path may begin with `~/` for `$HOME`.
+- A relative path begins in the working directory, as in Kafka. The node warns of it.
 
 The smallest file for voter 1 of three:
 

@@ -123,7 +123,8 @@ keys! {
     PROCESS_ROLES = "process.roles", Kind::OneOf(&["controller"]), Required,
         "The role of this process. Quorate runs metadata quorums only and has no brokers.";
     LISTENERS = "listeners", Kind::Text("NAME://host:port, separated by commas"), Required,
-        "The addresses on which this node listens. An empty host means all interfaces. IPv6 \
+        "The addresses on which this node listens. An empty host means all interfaces. A host \
+         name, such as `localhost`, means all of its addresses that this machine has. IPv6 \
          addresses need brackets. The listeners in `controller.listener.names` serve other nodes. \
          All others serve clients (Produce, Fetch as a consumer); without one, this node serves \
          no clients.";
@@ -495,6 +496,13 @@ pub fn nearest(name: &str) -> &'static str {
         .flat_map(|key| std::iter::once(key.name).chain(key.aliases.iter().copied()))
         .min_by_key(|known| edit_distance(&name.to_lowercase(), known))
         .expect("the table is not empty")
+}
+
+/// The nearest name, if `name` differs from it in at most three letters, or only lacks its start.
+pub(crate) fn misspelt(name: &str) -> Option<&'static str> {
+    let (near, name) = (nearest(name), name.to_lowercase());
+    let is_slip = edit_distance(&name.replace(['_', '-'], "."), near) <= 3;
+    (is_slip || near.ends_with(&format!(".{name}"))).then_some(near)
 }
 
 /// Insertions, deletions and substitutions that turn `a` into `b` (Levenshtein).

@@ -11,30 +11,31 @@
 
 pub mod docs;
 mod endpoints;
+mod error;
 pub mod format;
 pub mod keys;
 mod listeners;
 pub mod meta_properties;
+mod unknown;
 pub mod uuid;
 mod values;
 
 pub use endpoints::{ValueFault, parse_endpoint, parse_first_voters, parse_remote, parse_remotes};
+pub use error::ConfigError;
 pub use listeners::Listener;
 pub use quorate_net::security::properties;
 
-use crate::properties::{PropertiesError, Property};
+use error::Faults;
 use listeners::WildcardHosts;
 use quorate_net::ListenerKind;
-use quorate_net::security::{NodeSettings, text_of};
+use quorate_net::security::{NodeSettings, text_of, with_home};
 use quorate_raft::{Endpoint, HandOver, NodeId, SlowDisk, VoterSet};
 use quorate_replica::client_service::BatchRules;
 use quorate_ring::Facility;
 use quorate_storage::ProducerLimits;
 use quorate_storage::disk_io::FlushMethod;
-use std::fmt::Write as _;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
-use thiserror::Error;
 use values::Values;
 
 /// Everything a node is told. Times are in milliseconds, sizes in bytes; the meaning, default and
@@ -139,9 +140,10 @@ pub struct ServerConfig {
 }
 
 /// `io.engine`: what carries I/O out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum IoEngine {
     /// io_uring where the host offers it, else threads.
+    #[default]
     Auto,
     /// io_uring or nothing.
     Uring,
@@ -150,9 +152,10 @@ pub enum IoEngine {
 }
 
 /// `quorate.cores`: how raft loop and log writer are placed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Cores {
     /// As the machine suggests.
+    #[default]
     Auto,
     /// One thread for both.
     Fused,
@@ -161,9 +164,10 @@ pub enum Cores {
 }
 
 /// `quorate.wait`: how a loop waits for work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Wait {
     /// As the placement suggests.
+    #[default]
     Auto,
     /// In the kernel, at once.
     Block,
@@ -171,128 +175,27 @@ pub enum Wait {
     Adaptive,
 }
 
-/// Why a file is no configuration. Every message names the file and, where there is one, the line.
-#[derive(Debug, Error)]
-pub enum ConfigError {
-    /// The file cannot be read (or is not UTF-8).
-    #[error("cannot read the configuration file {}: {source}", path.display())]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// The file is no properties file.
-    #[error("{}:{}: {source}", path.display(), source.line())]
-    Syntax {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong, with its line.
-        source: PropertiesError,
-    },
-    /// A key that does not exist.
-    #[error(
-        "{}:{line}: unknown key {key:?} (value {}). The most similar key is {nearest:?}",
-        path.display(), shown(key, value)
-    )]
-    UnknownKey {
-        /// The file.
-        path: PathBuf,
-        /// Where.
-        line: usize,
-        /// The key.
-        key: String,
-        /// Its value.
-        value: String,
-        /// The key that is spelt most like it.
-        nearest: &'static str,
-    },
-    /// A value that its key does not take.
-    #[error(
-        "{}:{}: {}",
-        path.display(), entry.line, invalid_value(entry, *allowed, fault.as_deref())
-    )]
-    InvalidValue {
-        /// The file.
-        path: PathBuf,
-        /// The entry.
-        entry: Box<Property>,
-        /// What the key takes.
-        allowed: keys::Kind,
-        /// What exactly is wrong, if more can be said.
-        fault: Option<Box<ValueFault>>,
-    },
-    /// A key that must be given.
-    #[error("{}: {key} is missing. Allowed: {allowed}", path.display())]
-    MissingKey {
-        /// The file.
-        path: PathBuf,
-        /// The key.
-        key: &'static str,
-        /// What it takes.
-        allowed: keys::Kind,
-    },
-    /// Neither of two keys of which one is needed.
-    #[error("{}: {key} and {or} are both missing. Set one of them", path.display())]
-    MissingEither {
-        /// The file.
-        path: PathBuf,
-        /// One.
-        key: &'static str,
-        /// The other.
-        or: &'static str,
-    },
-    /// A key under two names, with two values.
-    #[error(
-        "{}: {} (line {}, {:?}) and {} (line {}, {:?}) are two names of the same key, but their \
-         values differ. Remove one of them",
-        path.display(), first.key, first.line, first.value, second.key, second.line, second.value
-    )]
-    AliasConflict {
-        /// The file.
-        path: PathBuf,
-        /// The earlier one.
-        first: Box<Property>,
-        /// The later one.
-        second: Box<Property>,
-    },
-}
-
-/// The value of a key for a message, unless it may be a secret.
-fn shown(key: &str, value: &str) -> String {
-    let key = key.to_lowercase();
-    match ["password", "jaas", "secret", "keystore.key"]
-        .iter()
-        .any(|word| key.contains(word))
-    {
-        true => "(hidden)".to_owned(),
-        false => format!("{value:?}"),
-    }
-}
-
-fn invalid_value(entry: &Property, allowed: keys::Kind, fault: Option<&ValueFault>) -> String {
-    let value = shown(&entry.key, &entry.value);
-    let mut text = format!("{} = {value} is not allowed", entry.key);
-    if let Some(fault) = fault {
-        write!(text, ": {fault}").expect("a String takes everything");
-    }
-    write!(text, ". Allowed: {allowed}").expect("a String takes everything");
-    text
-}
-
 impl ServerConfig {
     /// Reads and checks the configuration file at `path`.
     ///
     /// # Errors
-    /// The first fault found, in words an operator can act on.
+    /// All faults of the file, in words an operator can act on.
     pub fn from_file(path: &Path) -> Result<Self, ConfigError> {
+        Self::with_warnings(path).map(|(config, _)| config)
+    }
+
+    /// The same, and a warning for each value that may not mean what the operator expects.
+    ///
+    /// # Errors
+    /// As [`ServerConfig::from_file`].
+    pub fn with_warnings(path: &Path) -> Result<(Self, Vec<String>), ConfigError> {
         let read = |source| ConfigError::Read {
             path: path.to_owned(),
             source,
         };
         let text = text_of(&fs::read(path).map_err(read)?);
         let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        Self::from_text(path, &text, host_name.trim())
+        Self::read(path, &text, host_name.trim())
     }
 
     /// The configuration that `text` says. `path` is for messages; `host_name` is advertised for
@@ -301,94 +204,128 @@ impl ServerConfig {
     /// # Errors
     /// As [`ServerConfig::from_file`].
     pub fn from_text(path: &Path, text: &str, host_name: &str) -> Result<Self, ConfigError> {
-        let values = Values::new(path, text)?;
-        check_roles(&values)?;
-        let node_id = values.set_int(&keys::NODE_ID)?;
-        let voters = read_voters(&values)?;
-        let bootstrap_servers = read_bootstrap_servers(&values)?;
-        if voters.is_empty() && bootstrap_servers.is_empty() {
-            return Err(missing_either(
-                &values,
-                &keys::VOTERS,
-                &keys::BOOTSTRAP_SERVERS,
-            ));
+        Self::read(path, text, host_name).map(|(config, _)| config)
+    }
+
+    fn read(path: &Path, text: &str, host_name: &str) -> Result<(Self, Vec<String>), ConfigError> {
+        let mut faults = Faults::default();
+        let values = Values::new(path, text, &mut faults);
+        // Each required key is named, also one that is read only after another.
+        for key in keys::ALL {
+            faults.note(values.text(key));
+        }
+        faults.note(check_roles(&values));
+        let node_id = faults.take(values.set_int(&keys::NODE_ID));
+        let voters = faults.take(read_voters(&values));
+        let bootstrap_servers = faults.take(read_bootstrap_servers(&values));
+        let (key, or) = (&keys::VOTERS, &keys::BOOTSTRAP_SERVERS);
+        if values.entry(key).is_none() && values.entry(or).is_none() {
+            faults.add(missing_either(&values, key, or));
         }
         let hosts = WildcardHosts::new(node_id, &voters, host_name);
-        let (controller_listeners, client_listeners) = listeners::read(&values, &hosts)?;
-        let security = read_security(&values, node_id, &controller_listeners, &client_listeners)?;
+        let (controller_listeners, client_listeners) =
+            faults.take(listeners::read(&values, &hosts));
+        let security = read_security(
+            &values,
+            node_id,
+            &controller_listeners,
+            &client_listeners,
+            &mut faults,
+        );
         // Accepted for Kafka's sake; the number is checked and has no effect.
-        values.set_int::<u64>(&keys::APPEND_LINGER)?;
+        faults.take(values.set_int::<u64>(&keys::APPEND_LINGER));
         let config = Self {
             path: values.path().to_owned(),
             node_id,
             controller_listeners,
             client_listeners,
-            log_dir: read_log_dir(&values)?,
+            log_dir: faults.take(read_log_dir(&values)),
             voters,
             bootstrap_servers,
-            election_timeout_ms: values.set_int(&keys::ELECTION_TIMEOUT)?,
-            fetch_timeout_ms: values.set_int(&keys::FETCH_TIMEOUT)?,
-            progress_timeout_ms: read_progress_timeout(&values)?,
-            observer_lag_max_ms: Some(values.set_int(&keys::OBSERVER_LAG_MAX)?)
+            election_timeout_ms: faults.take(values.set_int(&keys::ELECTION_TIMEOUT)),
+            fetch_timeout_ms: faults.take(values.set_int(&keys::FETCH_TIMEOUT)),
+            progress_timeout_ms: faults.take(read_progress_timeout(&values)),
+            observer_lag_max_ms: Some(faults.take(values.set_int(&keys::OBSERVER_LAG_MAX)))
                 .filter(|ms: &u64| *ms > 0),
-            election_backoff_max_ms: values.set_int(&keys::ELECTION_BACKOFF_MAX)?,
-            election_early_jitter_ms: values.set_int(&keys::ELECTION_EARLY_JITTER)?,
+            election_backoff_max_ms: faults.take(values.set_int(&keys::ELECTION_BACKOFF_MAX)),
+            election_early_jitter_ms: faults.take(values.set_int(&keys::ELECTION_EARLY_JITTER)),
             hand_over: HandOver {
-                priorities: read_priorities(&values)?,
-                term_min_ms: values.set_int(&keys::LEADER_TERM_MIN)?,
+                priorities: faults.take(read_priorities(&values)),
+                term_min_ms: faults.take(values.set_int(&keys::LEADER_TERM_MIN)),
                 slow_disk: SlowDisk {
-                    late_ms: values.set_int(&keys::SLOW_DISK_MS)?,
-                    late_groups: values.set_int(&keys::SLOW_DISK_GROUPS)?,
-                    window: values.set_int(&keys::SLOW_DISK_WINDOW)?,
+                    late_ms: faults.take(values.set_int(&keys::SLOW_DISK_MS)),
+                    late_groups: faults.take(values.set_int(&keys::SLOW_DISK_GROUPS)),
+                    window: faults.take(values.set_int(&keys::SLOW_DISK_WINDOW)),
                 },
             },
-            request_timeout_ms: values.set_int(&keys::REQUEST_TIMEOUT)?,
-            retry_backoff_ms: values.set_int(&keys::RETRY_BACKOFF)?,
-            retry_backoff_max_ms: values.set_int(&keys::RETRY_BACKOFF_MAX)?,
-            fetch_bytes_max: values.set_int(&keys::FETCH_MAX_BYTES)?,
-            fetch_pipeline_depth: values.set_int(&keys::FETCH_PIPELINE_DEPTH)?,
-            fetch_hw_linger_ms: values.set_int(&keys::FETCH_HW_LINGER)?,
-            topic_name: read_topic_name(&values)?,
-            topic_id: read_topic_id(&values)?,
-            cluster_id_strict: values.bool(&keys::CLUSTER_ID_STRICT)?,
-            segment_bytes: read_segment_bytes(&values)?,
-            snapshot_interval_bytes: values.set_int(&keys::SNAPSHOT_INTERVAL)?,
-            group_bytes_max: values.set_int(&keys::GROUP_BYTES_MAX)?,
-            flush_method: values.one_of(&keys::FLUSH_METHOD, FLUSH_METHODS)?,
-            unflushed_bytes_max: values.set_int(&keys::UNFLUSHED_BYTES_MAX)?,
-            log_bytes_max: u64::try_from(values.set_int::<i64>(&keys::LOG_BYTES_MAX)?).ok(),
-            catch_up_bytes_per_s: values.set_int(&keys::CATCH_UP_BYTES)?,
-            tail_bytes: values.set_int(&keys::TAIL_BYTES)?,
+            request_timeout_ms: faults.take(values.set_int(&keys::REQUEST_TIMEOUT)),
+            retry_backoff_ms: faults.take(values.set_int(&keys::RETRY_BACKOFF)),
+            retry_backoff_max_ms: faults.take(values.set_int(&keys::RETRY_BACKOFF_MAX)),
+            fetch_bytes_max: faults.take(values.set_int(&keys::FETCH_MAX_BYTES)),
+            fetch_pipeline_depth: faults.take(values.set_int(&keys::FETCH_PIPELINE_DEPTH)),
+            fetch_hw_linger_ms: faults.take(values.set_int(&keys::FETCH_HW_LINGER)),
+            topic_name: faults.take(read_topic_name(&values)),
+            topic_id: faults.take(read_topic_id(&values)),
+            cluster_id_strict: faults.take(values.bool(&keys::CLUSTER_ID_STRICT)),
+            segment_bytes: faults.take(read_segment_bytes(&values)),
+            snapshot_interval_bytes: faults.take(values.set_int(&keys::SNAPSHOT_INTERVAL)),
+            group_bytes_max: faults.take(values.set_int(&keys::GROUP_BYTES_MAX)),
+            flush_method: faults.take(values.one_of(&keys::FLUSH_METHOD, FLUSH_METHODS)),
+            unflushed_bytes_max: faults.take(values.set_int(&keys::UNFLUSHED_BYTES_MAX)),
+            log_bytes_max: u64::try_from(faults.take(values.set_int::<i64>(&keys::LOG_BYTES_MAX)))
+                .ok(),
+            catch_up_bytes_per_s: faults.take(values.set_int(&keys::CATCH_UP_BYTES)),
+            tail_bytes: faults.take(values.set_int(&keys::TAIL_BYTES)),
             batch_rules: BatchRules {
-                bytes_max: values.set_int(&keys::DECOMPRESSED_BYTES_MAX)?,
-                for_kraft: values.one_of(&keys::RECORDS, &[("any", false), ("kraft", true)])?,
+                bytes_max: faults.take(values.set_int(&keys::DECOMPRESSED_BYTES_MAX)),
+                for_kraft: faults
+                    .take(values.one_of(&keys::RECORDS, &[("any", false), ("kraft", true)])),
             },
             producers: ProducerLimits {
-                ids_max: values.set_int(&keys::PRODUCER_IDS_MAX)?,
-                expiration_ms: values.set_int(&keys::PRODUCER_ID_EXPIRATION)?,
+                ids_max: faults.take(values.set_int(&keys::PRODUCER_IDS_MAX)),
+                expiration_ms: faults.take(values.set_int(&keys::PRODUCER_ID_EXPIRATION)),
             },
-            io_engine: values.one_of(&keys::IO_ENGINE, IO_ENGINES)?,
-            io_uring_without: values.one_of(&keys::IO_URING_WITHOUT, FACILITIES)?,
-            cores: values.one_of(&keys::CORES, CORES)?,
-            wait: values.one_of(&keys::WAIT, WAITS)?,
-            pin_cpus: read_pin_cpus(&values)?,
-            client_loops: values.set_int(&keys::CLIENT_LOOPS)?,
-            frame_bytes_max: values.set_int(&keys::FRAME_BYTES_MAX)?,
-            connections_max: values.set_int(&keys::CONNECTIONS_MAX)?,
-            in_flight_bytes_max: values.set_int(&keys::IN_FLIGHT_BYTES_MAX)?,
-            answers_bytes_max: values.set_int(&keys::ANSWERS_BYTES_MAX)?,
-            connection_idle_ms: values.set_int(&keys::CONNECTION_IDLE)?,
-            admin_listener: parsed(
-                &values,
-                &keys::ADMIN_LISTENER,
-                endpoints::parse_admin_listener,
-            )?
-            .flatten(),
-            commit_slow_ms: values.set_int(&keys::COMMIT_SLOW)?,
+            io_engine: faults.take(values.one_of(&keys::IO_ENGINE, IO_ENGINES)),
+            io_uring_without: faults.take(values.one_of(&keys::IO_URING_WITHOUT, FACILITIES)),
+            cores: faults.take(values.one_of(&keys::CORES, CORES)),
+            wait: faults.take(values.one_of(&keys::WAIT, WAITS)),
+            pin_cpus: faults.take(read_pin_cpus(&values)),
+            client_loops: faults.take(values.set_int(&keys::CLIENT_LOOPS)),
+            frame_bytes_max: faults.take(values.set_int(&keys::FRAME_BYTES_MAX)),
+            connections_max: faults.take(values.set_int(&keys::CONNECTIONS_MAX)),
+            in_flight_bytes_max: faults.take(values.set_int(&keys::IN_FLIGHT_BYTES_MAX)),
+            answers_bytes_max: faults.take(values.set_int(&keys::ANSWERS_BYTES_MAX)),
+            connection_idle_ms: faults.take(values.set_int(&keys::CONNECTION_IDLE)),
+            admin_listener: faults
+                .take(parsed(
+                    &values,
+                    &keys::ADMIN_LISTENER,
+                    endpoints::parse_admin_listener,
+                ))
+                .flatten(),
+            commit_slow_ms: faults.take(values.set_int(&keys::COMMIT_SLOW)),
             security,
         };
-        check_order_of_limits(&values)?;
-        Ok(config)
+        check_order_of_limits(&values, &mut faults);
+        faults.finish(path, config.next_steps())?;
+        Ok((config, values.warnings))
+    }
+
+    /// The steps that a file for a controller of Kafka needs after its faults are corrected.
+    fn next_steps(&self) -> Vec<&'static str> {
+        let mut steps = Vec::new();
+        if self.controller_listeners.is_empty() {
+            return steps;
+        }
+        if self.client_listeners.is_empty() {
+            steps.push(
+                "To serve clients, add a listener such as CLIENT://localhost:9092 to listeners",
+            );
+        }
+        if !self.bootstrap_servers.is_empty() && self.knows_only_itself() {
+            steps.push("The file names no other node, so `quorate format` needs --standalone");
+        }
+        steps
     }
 
     /// Whether this node is one of the voters that the configuration names.
@@ -498,37 +435,42 @@ fn read_security(
     node_id: NodeId,
     controllers: &[Listener],
     clients: &[Listener],
-) -> Result<NodeSettings, ConfigError> {
-    let mut listeners = listeners::secured(values, ListenerKind::Controller, controllers)?;
-    listeners.extend(listeners::secured(values, ListenerKind::Client, clients)?);
-    let log_dir = read_log_dir(values)?;
-    let path = |key, name: &str| -> Result<PathBuf, ConfigError> {
-        let given = values.text(key)?.map(PathBuf::from);
-        Ok(given.unwrap_or_else(|| log_dir.join(name)))
+    faults: &mut Faults,
+) -> NodeSettings {
+    let mut listeners = faults.take(listeners::secured(
+        values,
+        ListenerKind::Controller,
+        controllers,
+    ));
+    listeners.extend(faults.take(listeners::secured(values, ListenerKind::Client, clients)));
+    let log_dir = faults.take(read_log_dir(values));
+    let path = |key, name: &str| match values.entry(key) {
+        Some(given) => with_home(Path::new(&given.value)),
+        None => log_dir.join(name),
     };
-    let super_users = values
-        .text(&keys::SUPER_USERS)?
+    let super_users = faults
+        .take(values.text(&keys::SUPER_USERS))
         .unwrap_or_default()
         .split(';');
     let super_users = super_users.map(str::trim).filter(|user| !user.is_empty());
-    let rules_file = path(&keys::ACLS_FILE, "acls.txt")?;
-    let has_rules = match values.text(&keys::AUTHORIZER)? {
+    let rules_file = path(&keys::ACLS_FILE, "acls.txt");
+    let has_rules = match faults.take(values.text(&keys::AUTHORIZER)) {
         None => false,
-        Some(_) => values.one_of(&keys::AUTHORIZER, AUTHORIZERS)?,
+        Some(_) => faults.take(values.one_of(&keys::AUTHORIZER, AUTHORIZERS)),
     };
     // Its range is checked here, and its value for each listener where it is used.
-    values.set_int::<u64>(&keys::MAX_REAUTH)?;
-    Ok(NodeSettings {
+    faults.take(values.set_int::<u64>(&keys::MAX_REAUTH));
+    NodeSettings {
         node_id,
-        topic: read_topic_name(values)?,
+        topic: faults.take(read_topic_name(values)),
         listeners,
         values: values.security(),
-        users_file: path(&keys::USERS_FILE, "users.txt")?,
+        users_file: path(&keys::USERS_FILE, "users.txt"),
         rules_file: has_rules.then_some(rules_file),
         super_users: super_users.map(str::to_owned).collect(),
-        allows_without_rule: values.bool(&keys::ALLOW_EVERYONE)?,
-        takes_plain_peers: values.bool(&keys::PLAINTEXT_PEERS)?,
-    })
+        allows_without_rule: faults.take(values.bool(&keys::ALLOW_EVERYONE)),
+        takes_plain_peers: faults.take(values.bool(&keys::PLAINTEXT_PEERS)),
+    }
 }
 
 fn read_priorities(values: &Values) -> Result<Vec<(NodeId, u32)>, ConfigError> {
@@ -559,11 +501,11 @@ fn read_bootstrap_servers(values: &Values) -> Result<Vec<Endpoint>, ConfigError>
 
 fn read_log_dir(values: &Values) -> Result<PathBuf, ConfigError> {
     if let Some(dir) = values.text(&keys::METADATA_LOG_DIR)? {
-        return Ok(dir.into());
+        return Ok(with_home(Path::new(dir)));
     }
     match values.text(&keys::LOG_DIRS)? {
         Some(dirs) if dirs.contains(',') => Err(values.invalid(&keys::LOG_DIRS, None)),
-        Some(dir) => Ok(dir.into()),
+        Some(dir) => Ok(with_home(Path::new(dir))),
         None => Err(missing_either(
             values,
             &keys::LOG_DIRS,
@@ -616,7 +558,7 @@ fn read_pin_cpus(values: &Values) -> Result<Vec<usize>, ConfigError> {
 }
 
 /// Limits of which one must fit into another.
-fn check_order_of_limits(values: &Values) -> Result<(), ConfigError> {
+fn check_order_of_limits(values: &Values, faults: &mut Faults) {
     let pairs: [(&'static keys::Key, &'static keys::Key); 5] = [
         (&keys::RETRY_BACKOFF, &keys::RETRY_BACKOFF_MAX),
         (&keys::SLOW_DISK_GROUPS, &keys::SLOW_DISK_WINDOW),
@@ -625,12 +567,12 @@ fn check_order_of_limits(values: &Values) -> Result<(), ConfigError> {
         (&keys::FRAME_BYTES_MAX, &keys::IN_FLIGHT_BYTES_MAX),
     ];
     for (small, large) in pairs {
-        let (least, most): (i64, i64) = (values.set_int(small)?, values.set_int(large)?);
-        if least > most {
-            return Err(limits_out_of_order(values, (small, least), (large, most)));
+        if let (Ok(least), Ok(most)) = (values.set_int::<i64>(small), values.set_int(large))
+            && least > most
+        {
+            faults.add(limits_out_of_order(values, (small, least), (large, most)));
         }
     }
-    Ok(())
 }
 
 /// Blames the larger limit if the file sets it, else the smaller one.

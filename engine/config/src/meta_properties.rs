@@ -8,6 +8,7 @@ pub use quorate_net::raft_wire::CLUSTER_FROM_QUORUM as FROM_QUORUM;
 
 use crate::properties::{self, PropertiesError};
 use crate::uuid;
+use quorate_net::security::text_of;
 use quorate_raft::NodeId;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -155,8 +156,8 @@ impl Meta {
     /// The file is there and cannot be read or used.
     pub fn read(dir: &Path) -> Result<Option<Self>, MetaError> {
         let path = dir.join(FILE_NAME);
-        match fs::read_to_string(&path) {
-            Ok(text) => Self::parse(&path, &text).map(Some),
+        match fs::read(&path) {
+            Ok(bytes) => Self::parse(&path, &text_of(&bytes)).map(Some),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(source) => Err(MetaError::Read { path, source }),
         }

@@ -391,3 +391,42 @@ fn a_file_reads_alike_however_it_was_saved() {
         assert_eq!(ServerConfig::from_file(&path).unwrap().node_id, 1);
     }
 }
+
+#[test]
+fn one_message_lists_each_fault_once() {
+    let text = MINIMAL
+        .replace("node.id=1", "node.id=1 # first")
+        .replace("log.dirs", "log.dir");
+    let more = "quorum.fetch.timeout.ms=\"5\"\nnum.io.threads=8\nio.engine=x\nio.engine=y";
+    let message = message(read(&format!("{text}{more}")));
+    for part in [
+        "Line 1: node.id",
+        "move a comment",
+        "Line 6: unknown key",
+        "similar key is \"log.dirs\"",
+        "are both missing",
+        "Line 7: ",
+        "Quotes are part",
+        "num.io.threads (line 8)",
+        "Line 9: io.engine",
+        "Line 10: io.engine is already set",
+    ] {
+        assert_eq!(message.matches(part).count(), 1, "{part}: {message}");
+    }
+}
+
+#[test]
+fn a_key_with_another_meaning_is_not_suggested() {
+    for key in [
+        "log.segment.bytes",
+        "log.retention.bytes",
+        "fetch.max.bytes",
+        "colour",
+    ] {
+        let message = message(with(&format!("{key}=1")));
+        assert!(
+            !message.contains("similar") && !message.contains("log.max.bytes"),
+            "{message}"
+        );
+    }
+}

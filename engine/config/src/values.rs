@@ -3,10 +3,11 @@
 //! Older names are resolved here, unknown ones refused. What values mean together is
 //! [`super::ServerConfig`]'s matter.
 
+use super::error::{Faults, stray_text};
 use super::keys::{self, Absent, Key, Kind};
 use super::{ConfigError, ValueFault};
 use crate::properties::{self, Property};
-use quorate_net::security::{LOGIN_KEYS, STORE_KEYS};
+use quorate_net::security::{LOGIN_KEYS, STORE_KEYS, with_home};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -16,6 +17,30 @@ pub(super) struct Values {
     entries: BTreeMap<&'static str, Property>,
     /// Keys behind `listener.name.NAME.`, in small letters.
     of_listeners: BTreeMap<String, String>,
+    /// Values that are allowed, but may not mean what the operator expects.
+    pub(super) warnings: Vec<String>,
+}
+
+/// Any text is a path, so a mistake in one is no fault. The warning names the path that counts.
+fn path_warning(file: &Path, Property { key, value, line }: &Property) -> Option<String> {
+    let paths = [
+        &keys::LOG_DIRS,
+        &keys::METADATA_LOG_DIR,
+        &keys::USERS_FILE,
+        &keys::ACLS_FILE,
+        &keys::SSL_KEYSTORE_LOCATION,
+        &keys::SSL_TRUSTSTORE_LOCATION,
+    ];
+    paths.iter().find(|path| key.ends_with(path.name))?;
+    let path = with_home(Path::new(value));
+    let relative = "A relative path begins in the working directory: write an absolute path to \
+                    run the node from any directory";
+    let cause = stray_text(value).or(path.is_relative().then_some(relative))?;
+    let (file, path) = (file.display(), std::path::absolute(path).ok()?);
+    Some(format!(
+        "{file}:{line}: {key} = {value:?} means {}. {cause}",
+        path.display()
+    ))
 }
 
 /// The key of a listener as it is kept, if it is one of those that listeners have.
@@ -31,12 +56,8 @@ fn listener_key(name: &str) -> Option<String> {
 }
 
 impl Values {
-    /// Matches the entries of `text` with the table.
-    ///
-    /// # Errors
-    /// Text that is no properties text, a key that is not in the table, a key given under two names
-    /// with different values.
-    pub(super) fn new(path: &Path, text: &str) -> Result<Self, ConfigError> {
+    /// Matches the entries of `text` with the table. Lines that do not match go to `faults`.
+    pub(super) fn new(path: &Path, text: &str, faults: &mut Faults) -> Self {
         let syntax = |source| ConfigError::Syntax {
             path: path.to_owned(),
             source,
@@ -45,13 +66,18 @@ impl Values {
             path: path.to_owned(),
             entries: BTreeMap::new(),
             of_listeners: BTreeMap::new(),
+            warnings: Vec::new(),
         };
-        for mut property in properties::parse(text).map_err(syntax)? {
+        for entry in properties::entries(text) {
+            let Some(mut property) = faults.note(entry.map_err(syntax)) else {
+                continue;
+            };
             let trimmed = property.value.trim_end();
             property.value.truncate(trimmed.len());
-            values.add(property)?;
+            values.warnings.extend(path_warning(path, &property));
+            faults.note(values.add(property));
         }
-        Ok(values)
+        values
     }
 
     fn add(&mut self, property: Property) -> Result<(), ConfigError> {
@@ -162,7 +188,7 @@ impl Values {
         }
     }
 
-    /// The value that `choices` pairs with the word of `key`.
+    /// The value that `choices` pairs with the word of `key`, in any case of letters.
     ///
     /// # Errors
     /// Another word.
@@ -171,8 +197,10 @@ impl Values {
         key: &'static Key,
         choices: &[(&str, T)],
     ) -> Result<T, ConfigError> {
-        let text = self.text(key)?;
-        let choice = choices.iter().find(|(word, _)| Some(*word) == text);
+        let text = self.text(key)?.unwrap_or_default();
+        let choice = choices
+            .iter()
+            .find(|(word, _)| word.eq_ignore_ascii_case(text));
         choice
             .map(|(_, choice)| *choice)
             .ok_or_else(|| self.invalid(key, None))

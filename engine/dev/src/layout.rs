@@ -10,6 +10,7 @@ use super::{DevError, DevOptions, secure};
 use quorate_config::format::{self, FirstVoters, FormatError, FormatRequest};
 use quorate_config::meta_properties;
 use quorate_config::{ServerConfig, uuid};
+use quorate_net::security::text_of;
 use quorate_raft::{DirectoryId, Endpoint, NodeId, ReplicaKey, Voter, VoterSet};
 use quorate_storage::{LockError, check_trial_dir, lock_dir, switch_copy_on_write_off};
 use std::collections::BTreeSet;
@@ -342,7 +343,7 @@ fn follow_changes(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Result<
     for id in ids {
         let config = read_config(dir, *id)?;
         let path = properties_path(dir, *id);
-        let text = fs::read_to_string(&path).map_err(DevError::io("read", &path))?;
+        let text = text_of(&fs::read(&path).map_err(DevError::io("read", &path))?);
         let made = Plan::of(&config);
         let made = made.filter(|plan| plan.has_made(*id, &text).unwrap_or(false));
         let Some(made) = made else {

@@ -49,7 +49,7 @@ impl Files {
     /// As [`Self::bytes`].
     pub fn text_if_any(&self, path: &Path) -> Result<Option<String>, SecurityError> {
         match self.text(path) {
-            Err(_) if !path.exists() => Ok(None),
+            Err(_) if !with_home(path).exists() => Ok(None),
             text => text.map(Some),
         }
     }
@@ -70,8 +70,22 @@ impl Contents {
     }
 }
 
+/// The path with `$HOME` in the place of a leading `~`, as a shell reads it.
+///
+/// A path that exists as it is written stays: release 0.2.0 put data into a folder named `~`.
+#[must_use]
+pub fn with_home(path: &Path) -> PathBuf {
+    let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
+    match (path.strip_prefix("~"), home) {
+        (Ok(rest), Some(home)) if !path.exists() => Path::new(&home).join(rest),
+        _ => path.to_owned(),
+    }
+}
+
 fn read(path: &Path) -> Result<Vec<u8>, SecurityError> {
+    let path = &with_home(path);
     let fault = |why: &dyn std::fmt::Display| {
+        let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
         SecurityError::new(format!("cannot read {}: {why}", path.display()))
     };
     let length = fs::metadata(path).map_err(|error| fault(&error))?.len();

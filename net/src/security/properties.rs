@@ -64,9 +64,13 @@ impl PropertiesError {
 /// # Errors
 /// The first fault, with its line. Any text gets an answer; nothing panics.
 pub fn parse(text: &str) -> Result<Vec<Property>, PropertiesError> {
-    let mut properties = Vec::new();
+    entries(text).collect()
+}
+
+/// Each entry of `text`, or its fault. The entries behind a fault follow it.
+pub fn entries(text: &str) -> impl Iterator<Item = Result<Property, PropertiesError>> {
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
-    for (line, logical) in logical_lines(text) {
+    logical_lines(text).into_iter().map(move |(line, logical)| {
         let property = parse_entry(line, &logical)?;
         if let Some(first_line) = seen.insert(property.key.clone(), line) {
             let key = property.key;
@@ -76,9 +80,8 @@ pub fn parse(text: &str) -> Result<Vec<Property>, PropertiesError> {
                 line,
             });
         }
-        properties.push(property);
-    }
-    Ok(properties)
+        Ok(property)
+    })
 }
 
 /// `entries` as text that [`parse`] and Java read back, one a line, after `comments`.
