@@ -9,8 +9,11 @@ mod announcement;
 mod event;
 mod link;
 mod reach;
+mod sockets;
+mod traffic;
 
 pub use event::PeerEvent;
+pub use traffic::{Total, Traffic};
 
 use crate::problems::Problems;
 use crate::raft_wire::{self, Identity};
@@ -65,6 +68,7 @@ pub struct Peers {
     events: Vec<PeerEvent>,
     directory_complete: bool,
     reach: Reach,
+    traffic: Arc<Traffic>,
     now: Instant,
     /// What this process says of itself.
     own: Option<PeerProcess>,
@@ -93,6 +97,7 @@ impl Peers {
             events: Vec::new(),
             directory_complete: false,
             reach: Reach::default(),
+            traffic: Arc::default(),
             now: Instant(0),
             own: None,
             announcement: None,
@@ -119,6 +124,11 @@ impl Peers {
     /// Reports to `problems` the peers that cannot be reached.
     pub fn report_to(&mut self, problems: Problems) {
         self.reach = Reach::new(problems);
+    }
+
+    /// Counts bytes and messages in `traffic`.
+    pub fn count_in(&mut self, traffic: Arc<Traffic>) {
+        self.traffic = traffic;
     }
 
     /// Has this process introduce itself to its peers.
@@ -408,6 +418,7 @@ impl Peers {
             return;
         }
         link.waiting_since = now;
+        self.traffic.received_bytes.add(buf.len());
         if let Err(error) = link.channel.received(&buf, &mut link.outbound) {
             self.reach
                 .on_unreachable(now, &link.peer, error.to_string());
@@ -422,6 +433,7 @@ impl Peers {
             let link = self.links[index].as_mut().expect("still there");
             match link.outbound.next_response() {
                 Ok(Some((correlation, response))) => {
+                    self.traffic.responses.add(1);
                     if !self.on_response(now, index, correlation, response) {
                         return;
                     }
@@ -517,26 +529,6 @@ impl Peers {
                 self.fail(index, RequestFailure::Disconnected);
                 false
             }
-        }
-    }
-
-    fn on_sent(&mut self, ring: &mut Ring, index: usize, buf: Vec<u8>, result: io::Result<usize>) {
-        let user = self.tag | SEND << OP_SHIFT | index as u64;
-        let link = self.links[index].as_mut().expect("checked by the caller");
-        match result {
-            Ok(count) if count > 0 => {
-                link.sent += count;
-                if link.sent < buf.len() {
-                    let socket = link.socket.as_ref().expect("it is connected");
-                    ring.send(socket, buf, link.sent, user);
-                    link.sending = true;
-                    link.busy += 1;
-                } else {
-                    link.channel.recycle(buf, &mut link.outbound);
-                    self.mark_dirty(index);
-                }
-            }
-            _ => self.fail(index, RequestFailure::Disconnected),
         }
     }
 
@@ -643,6 +635,7 @@ impl Peers {
                     link.waiting_since = now;
                 }
                 link.on_the_wire.push_back((correlation, id));
+                self.traffic.requests.add(1);
             } else {
                 let from = link.peer.id;
                 let failure = RequestFailure::UnsupportedVersion;
@@ -664,30 +657,8 @@ impl Peers {
             });
             if link.outbound.enqueue(&wire, correlation).is_ok() {
                 link.directory_request = Some(correlation);
+                self.traffic.requests.add(1);
             }
-        }
-    }
-
-    fn start_io(&mut self, ring: &mut Ring, index: usize) {
-        let tag = self.tag;
-        let Some(link) = self.links[index].as_mut() else {
-            return;
-        };
-        let socket = link.socket.as_ref().expect("it is connected");
-        if !link.sending
-            && let Some(output) = link.channel.take_output(&mut link.outbound)
-        {
-            link.sent = 0;
-            link.sending = true;
-            link.busy += 1;
-            ring.send_quietly(socket, output, tag | SEND << OP_SHIFT | index as u64);
-        }
-        if !link.receiving
-            && let Some(buf) = link.spare.take()
-        {
-            link.receiving = true;
-            link.busy += 1;
-            ring.recv(socket, buf, tag | RECEIVE << OP_SHIFT | index as u64);
         }
     }
 }

@@ -67,6 +67,7 @@ impl Peers {
         announcement.sent_at = Some(now);
         if link.outbound.enqueue(&request, correlation).is_ok() {
             announcement.waits_for = Some((link.peer.id, correlation));
+            self.traffic.requests.add(1);
         }
     }
 

@@ -1,0 +1,35 @@
+//! Counts of what passes the links to peers. The raft loop writes them, and any thread reads them.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The totals of all links since the start.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+#[non_exhaustive]
+pub struct Traffic {
+    /// Bytes that the sockets received.
+    pub received_bytes: Total,
+    /// Bytes that the sockets sent.
+    pub sent_bytes: Total,
+    /// Requests, without those that set a link up.
+    pub requests: Total,
+    /// Responses to these requests.
+    pub responses: Total,
+}
+
+/// A count with one writer, which therefore needs no locked instruction.
+#[derive(Debug, Default)]
+pub struct Total(AtomicU64);
+
+impl Total {
+    pub(super) fn add(&self, count: usize) {
+        self.0
+            .store(self.get().wrapping_add(count as u64), Ordering::Relaxed);
+    }
+
+    /// The count.
+    #[must_use]
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
