@@ -30,6 +30,7 @@
 mod buffer;
 mod completion;
 mod cpu;
+mod names;
 mod op;
 mod ring;
 mod setup;
@@ -42,6 +43,7 @@ mod waker;
 pub use buffer::{AlignedBuf, BUFFER_ALIGNMENT};
 pub use completion::{Completion, CompletionKind, Counters, Wait};
 pub use cpu::{give_way_to_loops, pin_to_cpu};
+pub use names::{bind_all, use_built_in_resolver};
 pub use ring::{Ring, probe};
 pub use setup::{Engine, Facility, RingConfig, RingError};
 pub use tcp::{Delivered, delivered};

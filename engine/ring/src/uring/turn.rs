@@ -280,12 +280,16 @@ impl Uring {
             return Err(io::Error::from_raw_os_error(errno));
         }
         let to_submit = self.uring.submission().len() as u32;
-        let flags = EnterFlags::GETEVENTS.bits();
+        let mut flags = EnterFlags::GETEVENTS;
+        // The kernel counts each wait on a ring as iowait, also one for sockets and timers.
+        if self.bounded_in_flight == 0 && self.uring.params().is_feature_no_iowait() {
+            flags |= EnterFlags::NO_IOWAIT;
+        }
         // SAFETY: no argument is passed. What the entries point to is kept by their slots.
         unsafe {
             self.uring
                 .submitter()
-                .enter::<()>(to_submit, want, flags, None)
+                .enter::<()>(to_submit, want, flags.bits(), None)
         }
     }
 

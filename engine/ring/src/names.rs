@@ -1,0 +1,84 @@
+//! Host names: how the C library resolves them, and sockets for all of their addresses.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
+
+/// Listens on each address of `host` that this machine has. The list is never empty. An empty host
+/// means all interfaces. With port 0, all sockets get the same free port.
+///
+/// # Errors
+/// The name cannot be resolved, none of its addresses can be bound, or the port is in use at one of
+/// them. Some clients would reach another process then.
+pub fn bind_all(host: &str, port: u16) -> io::Result<Vec<TcpListener>> {
+    if !host.is_empty() {
+        return bind_each((host, port).to_socket_addrs()?.collect());
+    }
+    match bind_all("::", port) {
+        // A host without IPv6: all interfaces means all of IPv4.
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => bind_all("0.0.0.0", port),
+        bound => bound,
+    }
+}
+
+fn bind_each(addresses: Vec<SocketAddr>) -> io::Result<Vec<TcpListener>> {
+    let mut sockets: Vec<TcpListener> = Vec::new();
+    let mut failure = io::ErrorKind::AddrNotAvailable.into();
+    for (index, mut address) in addresses.iter().copied().enumerate() {
+        // A hosts file may list an address twice.
+        if addresses[..index].contains(&address) {
+            continue;
+        }
+        if let Some(first) = sockets.first() {
+            address.set_port(first.local_addr()?.port());
+        }
+        match TcpListener::bind(address) {
+            Ok(socket) => sockets.push(socket),
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
+            Err(error) => failure = error,
+        }
+    }
+    match sockets.is_empty() {
+        true => Err(failure),
+        false => Ok(sockets),
+    }
+}
+
+/// Limits a static program to `/etc/hosts` and DNS. Other programs are not affected.
+///
+/// glibc would load the host's modules of `nsswitch.conf`, which need the host's release of glibc.
+pub fn use_built_in_resolver() {
+    #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+    {
+        use std::ffi::{c_char, c_int};
+        unsafe extern "C" {
+            fn __nss_configure_lookup(database: *const c_char, services: *const c_char) -> c_int;
+        }
+        // SAFETY: the declaration is that of <nss.h>. Both strings are static and end with a zero.
+        unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(last_bytes: &[u8], port: u16) -> Vec<SocketAddr> {
+        last_bytes
+            .iter()
+            .map(|last| ([127, 0, 0, *last], port).into())
+            .collect()
+    }
+
+    #[test]
+    fn each_address_is_bound_once_and_a_busy_one_fails_all() {
+        let sockets = bind_each(at(&[71, 72, 71], 0)).unwrap();
+        let bound: Vec<_> = sockets
+            .iter()
+            .map(|one| one.local_addr().unwrap())
+            .collect();
+        let port = bound[0].port();
+        assert_eq!(bound, at(&[71, 72], port));
+        let busy = bind_each(at(&[73, 72], port)).unwrap_err();
+        assert_eq!(busy.kind(), io::ErrorKind::AddrInUse);
+    }
+}
