@@ -35,13 +35,14 @@ use inquiry::{Inquirer, NodeStatus, Silence};
 use leader_view::LeaderView;
 use process::{FileCounter, LogFiles};
 use prometheus::Scrape;
+use quorate_net::peers::Traffic;
 use quorate_net::problems::{Problem, Problems};
 use quorate_net::security::Guard;
 use quorate_raft::{Endpoint, NodeId};
 use quorate_replica::Now;
 use serde::Serialize;
 use std::io;
-use std::net::{TcpListener, ToSocketAddrs};
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
@@ -111,30 +112,18 @@ pub fn is_request(bytes: &[u8]) -> Option<bool> {
             Some(true)
         }
         http::Parsed::Refused(response) => {
-            assert!(!response.into_bytes().is_empty());
+            assert!(!response.into_bytes(false).is_empty());
             Some(false)
         }
     }
 }
 
-/// Binds the listener; a busy port is the caller's to tell.
+/// Binds the first address of `endpoint`; a busy port is the caller's to tell.
 ///
 /// # Errors
 /// The name cannot be resolved or the address cannot be bound.
 pub fn bind(endpoint: &Endpoint) -> io::Result<TcpListener> {
-    if endpoint.host.is_empty() {
-        // A host without IPv6: all interfaces means all of IPv4.
-        return match TcpListener::bind(("::", endpoint.port)) {
-            Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
-                TcpListener::bind(("0.0.0.0", endpoint.port))
-            }
-            bound => bound,
-        };
-    }
-    let addresses: Vec<_> = (&*endpoint.host, endpoint.port)
-        .to_socket_addrs()?
-        .collect();
-    TcpListener::bind(&addresses[..])
+    Ok(quorate_ring::bind_all(&endpoint.host, endpoint.port)?.swap_remove(0))
 }
 
 /// Starts the thread. It ends with the process.
@@ -142,11 +131,20 @@ pub fn bind(endpoint: &Endpoint) -> io::Result<TcpListener> {
 /// # Errors
 /// If it cannot be started.
 pub fn start(listener: TcpListener, admin: Admin) -> io::Result<()> {
-    let connections = Connections::new(listener)?;
+    start_on(vec![listener], admin, Arc::default())
+}
+
+/// The same on several sockets, and with the counts of the links to peers.
+///
+/// # Errors
+/// As [`start`].
+pub fn start_on(sockets: Vec<TcpListener>, admin: Admin, traffic: Arc<Traffic>) -> io::Result<()> {
+    let connections = Connections::new(sockets)?;
     let eyes = Eyes {
         leader_view: LeaderView::start(admin.facts.topic.clone(), admin.shared.guard.clone())?,
         files: FileCounter::start(admin.facts.log_dir.clone())?,
         admin,
+        traffic,
         history: History::default(),
         asked: None,
     };
@@ -157,6 +155,7 @@ pub fn start(listener: TcpListener, admin: Admin) -> io::Result<()> {
 /// The thread.
 struct Eyes {
     admin: Admin,
+    traffic: Arc<Traffic>,
     leader_view: LeaderView,
     files: FileCounter,
     history: History,
@@ -258,6 +257,7 @@ impl Eyes {
             facts: &self.admin.facts,
             metrics: &self.admin.metrics,
             shared: &self.admin.shared,
+            traffic: &self.traffic,
             status: self.known(),
             last: self.admin.inquirer.last(),
             files,

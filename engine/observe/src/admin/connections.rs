@@ -28,7 +28,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// All connections of the listener.
 pub(super) struct Connections {
-    listener: TcpListener,
+    listeners: Vec<TcpListener>,
     /// Oldest first.
     open: Vec<Connection>,
     accept_after: Option<Instant>,
@@ -54,14 +54,16 @@ enum State {
 }
 
 impl Connections {
-    /// Serves `listener`.
+    /// Serves `listeners`.
     ///
     /// # Errors
-    /// If it cannot be made non-blocking.
-    pub(super) fn new(listener: TcpListener) -> io::Result<Self> {
-        listener.set_nonblocking(true)?;
+    /// If they cannot be made non-blocking.
+    pub(super) fn new(listeners: Vec<TcpListener>) -> io::Result<Self> {
+        for listener in &listeners {
+            listener.set_nonblocking(true)?;
+        }
         Ok(Self {
-            listener,
+            listeners,
             open: Vec::new(),
             accept_after: None,
         })
@@ -96,7 +98,9 @@ impl Connections {
             !matches!(connection.state, State::Done) && connection.deadline > moment
         });
         if may_accept {
-            self.accept(now, &mut answer);
+            for index in 0..self.listeners.len() {
+                self.accept(index, &now, &mut answer);
+            }
         }
         Ok(())
     }
@@ -116,8 +120,8 @@ impl Connections {
             None => PollFlags::IN,
             Some(_) => PollFlags::empty(),
         };
-        let mut fds = Vec::with_capacity(self.open.len() + 1);
-        fds.push(PollFd::new(&self.listener, accepts));
+        let mut fds = Vec::with_capacity(self.open.len() + self.listeners.len());
+        fds.extend(self.listeners.iter().map(|one| PollFd::new(one, accepts)));
         for connection in &self.open {
             let wanted = match connection.state {
                 State::Writing { .. } => PollFlags::OUT,
@@ -135,13 +139,18 @@ impl Connections {
         }
         let ready = fds.iter().map(|fd| !fd.revents().is_empty());
         let mut ready: Vec<bool> = ready.collect();
-        let may_accept = ready.remove(0);
+        let may_accept = ready.drain(..self.listeners.len()).any(|ready| ready);
         Ok((may_accept, ready))
     }
 
-    fn accept(&mut self, now: impl Fn() -> Instant, answer: &mut impl FnMut(&Request) -> Response) {
+    fn accept(
+        &mut self,
+        index: usize,
+        now: impl Fn() -> Instant,
+        answer: &mut impl FnMut(&Request) -> Response,
+    ) {
         for _ in 0..ACCEPTS_PER_ROUND {
-            let stream = match self.listener.accept() {
+            let stream = match self.listeners[index].accept() {
                 Ok((stream, _)) => stream,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
@@ -272,7 +281,7 @@ mod tests {
         let open_max = Arc::<AtomicUsize>::default();
         let (stopped, most) = (Arc::clone(&stop), Arc::clone(&open_max));
         let run = move || {
-            let mut connections = Connections::new(listener).unwrap();
+            let mut connections = Connections::new(vec![listener]).unwrap();
             while !stopped.load(Ordering::Acquire) {
                 let until = Instant::now() + Duration::from_millis(50);
                 let answer = |_: &Request| Response::text(200, "x".repeat(body_bytes));

@@ -81,7 +81,7 @@ impl Exposition {
         for bound in scale.bounds() {
             let shown = scale.show(bound);
             let labels: Vec<_> = labels.iter().copied().chain([("le", &*shown)]).collect();
-            self.sample(&bucket, &labels, counts.below(bound));
+            self.sample(&bucket, &labels, counts.at_most(bound));
         }
         let all = counts.count();
         let labels_inf: Vec<_> = labels.iter().copied().chain([("le", "+Inf")]).collect();
@@ -99,8 +99,7 @@ impl Exposition {
 /// Which buckets of a histogram are shown, and in which unit.
 ///
 /// The bounds are powers of two and the middles between them, since those are exact in the
-/// histograms (see [`Counts::below`]). A bucket holds values below its bound; as they are whole
-/// numbers of the recorded unit, that Prometheus says "not above" makes no difference that matters.
+/// histograms (see [`Counts::at_most`]). A bucket includes its bound, as in Prometheus.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Scale {
     /// The least bound is 2 to this.
@@ -196,7 +195,7 @@ mod tests {
         page.histogram("h", &[("s", "t")], &scale, &histogram);
         assert_eq!(
             page.into_text(),
-            "h_bucket{s=\"t\",le=\"2\"} 2\nh_bucket{s=\"t\",le=\"4\"} 4\n\
+            "h_bucket{s=\"t\",le=\"2\"} 3\nh_bucket{s=\"t\",le=\"4\"} 4\n\
              h_bucket{s=\"t\",le=\"8\"} 4\nh_bucket{s=\"t\",le=\"+Inf\"} 5\n\
              h_sum{s=\"t\"} 40006\nh_count{s=\"t\"} 5\n"
         );

@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn an_answer_says_how_long_it_is() {
-        let bytes = Response::text(405, "no\n").into_bytes();
+        let bytes = Response::text(405, "no\n").into_bytes(false);
         let text = String::from_utf8(bytes).unwrap();
         assert!(
             text.starts_with("HTTP/1.1 405 Method Not Allowed\r\n"),

@@ -13,6 +13,7 @@ use super::{Facts, Shared};
 use crate::metrics::{
     CommitStages, Histogram, Metrics, ROLES, RaftMetrics, ReplicationStages, SetMetrics,
 };
+use quorate_net::peers::Traffic;
 use quorate_raft::{Instant, ReplicaDescription, Role};
 use std::sync::atomic::Ordering;
 
@@ -23,6 +24,7 @@ pub(super) struct Scrape<'a> {
     pub facts: &'a Facts,
     pub metrics: &'a Metrics,
     pub shared: &'a Shared,
+    pub traffic: &'a Traffic,
     /// The node's state, or that its loop does not answer.
     pub status: Result<&'a NodeStatus, Silence>,
     /// The last state that is known.
@@ -51,6 +53,7 @@ impl Scrape<'_> {
             write_replicas(&mut page, status);
         }
         write_kafka_sensors(&mut page, self.now, self.metrics);
+        write_channel(&mut page, self.traffic);
         write_commits(&mut page, &self.metrics.commits);
         write_replication(&mut page, &self.metrics.replication);
         write_raft(&mut page, &self.metrics.raft);
@@ -495,6 +498,20 @@ fn write_kafka_sensors(page: &mut Exposition, now: Instant, metrics: &Metrics) {
         ),
     ] {
         page.one(name, Kind::Gauge, help, value);
+    }
+}
+
+/// Kafka's group raft-channel-metrics.
+fn write_channel(page: &mut Exposition, traffic: &Traffic) {
+    for (name, what, total) in [
+        ("incoming_byte", "Bytes received", &traffic.received_bytes),
+        ("outgoing_byte", "Bytes sent", &traffic.sent_bytes),
+        ("request", "Requests sent", &traffic.requests),
+        ("response", "Responses received", &traffic.responses),
+    ] {
+        let name = format!("kafka_server_raftchannelmetrics_{name}_total");
+        let help = format!("{what} on the connections that this node opens to other nodes.");
+        page.one(&name, Kind::Counter, &help, total.get());
     }
 }
 

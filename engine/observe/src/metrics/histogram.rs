@@ -15,7 +15,8 @@ const BUCKETS: usize = ((OCTAVES - STEP_BITS + 1) * STEPS as u32) as usize;
 /// How often which value came.
 #[derive(Debug)]
 pub struct Histogram {
-    buckets: [Counter; BUCKETS],
+    /// See [`place_of`].
+    buckets: [Counter; 2 * BUCKETS],
     sum: Counter,
 }
 
@@ -38,6 +39,20 @@ fn bucket_of(value: u64) -> usize {
     usize::try_from(bucket).map_or(BUCKETS - 1, |bucket| bucket.min(BUCKETS - 1))
 }
 
+/// The counter of a value. Each bucket has two: one for its least value, and one for all others.
+/// Counts and sizes often equal a bound, so "below" and "at most" differ for them.
+fn place_of(value: u64) -> usize {
+    let is_least = value.leading_zeros() + value.trailing_zeros() + STEP_BITS + 1 >= u64::BITS;
+    2 * bucket_of(value) + usize::from(!is_least || value >> OCTAVES > 0)
+}
+
+/// A value that no value of the counter at `place` is above.
+fn limit_of(place: usize) -> u64 {
+    place
+        .checked_sub(1)
+        .map_or(0, |before| bound_of(before / 2))
+}
+
 /// The least value that is above all values of `bucket`.
 fn bound_of(bucket: usize) -> u64 {
     let bucket = bucket as u64 + 1;
@@ -55,7 +70,7 @@ impl Histogram {
 
     /// Counts a value `count` times.
     pub fn record_many(&self, value: u64, count: u64) {
-        self.buckets[bucket_of(value)].add(count);
+        self.buckets[place_of(value)].add(count);
         self.sum.add(value.saturating_mul(count));
     }
 
@@ -104,8 +119,13 @@ impl Counts {
     /// halves together.
     #[must_use]
     pub fn below(&self, bound: u64) -> u64 {
-        let below = bucket_of(bound).min(self.buckets.len());
-        self.buckets[..below].iter().sum()
+        self.buckets.iter().take(2 * bucket_of(bound)).sum()
+    }
+
+    /// How many values are not above `bound`. It is exact for the same bounds as [`Self::below`].
+    #[must_use]
+    pub fn at_most(&self, bound: u64) -> u64 {
+        self.buckets.iter().take(2 * bucket_of(bound) + 1).sum()
     }
 
     /// The value that a share of `per_mille` is not above, too high by an eighth at most; `None`
@@ -119,7 +139,7 @@ impl Counts {
             seen += values;
             seen >= wanted
         });
-        found.filter(|_| count > 0).map(bound_of)
+        found.filter(|_| count > 0).map(limit_of)
     }
 }
 
@@ -151,6 +171,17 @@ mod tests {
         }
         assert_eq!(counts.below(1 << 39), 4096);
         assert_eq!((counts.count(), counts.sum()), (4096, 4095 * 2048));
+    }
+
+    #[test]
+    fn a_value_that_equals_a_bound_counts_for_that_bound() {
+        for bound in [1, 2, 16, 64, 4096, 3 << 20] {
+            let histogram = Histogram::default();
+            (bound - 1..=bound + 1).for_each(|value| histogram.record(value));
+            let counts = histogram.read();
+            assert_eq!((counts.below(bound), counts.at_most(bound)), (1, 2));
+            assert_eq!(counts.quantile(500), Some(bound));
+        }
     }
 
     #[test]
