@@ -24,11 +24,11 @@ mod voters;
 
 pub use error::{CliError, RecoverError};
 
-use crate::signals;
 use args::{Cli, Command, LogCommand, LogFormat, LogLevel, QuorumCommand, SnapshotCommand};
 use clap::Parser;
 use clap::error::ErrorKind;
 use quorate_dev::VoterLogging;
+use quorate_host::signals;
 use quorate_observe::logging;
 use std::process::ExitCode;
 use tracing_subscriber::EnvFilter;
@@ -40,6 +40,7 @@ pub fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return explain(&error),
     };
+    quorate_ring::use_built_in_resolver();
     start_logging(&cli);
     if let Err(error) = signals::survive_file_size_limit() {
         tracing::warn!(
@@ -70,6 +71,10 @@ fn end(outcome: Result<(), CliError>) -> ExitCode {
 }
 
 fn run(command: Command, logging: VoterLogging) -> Result<(), CliError> {
+    // The supervisor of `quorate dev` must stop its voters first.
+    if !matches!(command, Command::Dev(_)) {
+        signals::end_also_as_process_1()?;
+    }
     if let Some(access) = command.access() {
         connect::use_access(access)?;
     }

@@ -2,9 +2,8 @@
 
 mod error;
 pub mod flush_probe;
-pub mod io_engine;
-mod own_address;
 mod placement;
 mod ports;
 mod security;
 pub mod server;
+mod warnings;

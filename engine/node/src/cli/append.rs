@@ -161,13 +161,33 @@ fn read_lines() -> io::Result<Receiver<io::Result<Vec<u8>>>> {
 }
 
 fn send_lines(input: &mut impl BufRead, lines: &SyncSender<io::Result<Vec<u8>>>) {
-    loop {
+    let mut has_warned = false;
+    for number in 1u64.. {
         let line = next_line(input).transpose();
         let Some(line) = line else { return };
+        if !has_warned && let Some((found, tool)) = line.as_deref().ok().and_then(foreign_text) {
+            has_warned = true;
+            tracing::warn!(
+                "line {number} of the input has {found}. The records keep these bytes. If the \
+                 input is text, convert it with {tool} first"
+            );
+        }
         let failed = line.is_err();
         if lines.send(line).is_err() || failed {
             return;
         }
+    }
+}
+
+/// Bytes that editors of other systems add to a line, and the tool that removes them. They are not
+/// removed here, because a record need not be text.
+fn foreign_text(line: &[u8]) -> Option<(&'static str, &'static str)> {
+    match line {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some(("the byte-order mark of UTF-16", "dos2unix")),
+        [0xef, 0xbb, 0xbf, ..] => Some(("a byte-order mark", "dos2unix")),
+        [text @ .., _] if text.contains(&b'\r') => Some(("a carriage return inside", "mac2unix")),
+        [.., b'\r'] => Some(("a carriage return at its end", "dos2unix")),
+        _ => None,
     }
 }
 

@@ -258,6 +258,7 @@ pub(super) struct FormatArgs {
     /// With from-quorum, the node takes the id from its quorum, and a new quorum agrees on a random
     /// one.
     #[arg(long, short = 't', value_name = "ID")]
+    #[arg(allow_hyphen_values = true, value_parser = cluster_id)]
     pub cluster_id: Option<String>,
     /// Begin a quorum with this node as its only voter. Others can be added
     #[arg(long, short = 's', conflicts_with = "initial_controllers")]
@@ -302,6 +303,23 @@ pub(super) struct ServerArgs {
     /// Accept a file system that may lose records, for `quorate dev`
     #[arg(long, hide = true)]
     pub for_trial: bool,
+}
+
+/// An id may begin with a dash. But an empty shell variable must not make the next option the id.
+fn cluster_id(text: &str) -> Result<String, &'static str> {
+    let name = text.split('=').next().unwrap_or_default();
+    let is_named = |option: &clap::Arg| {
+        let long = option.get_long().map(|long| format!("--{long}"));
+        let short = option.get_short().map(|short| format!("-{short}"));
+        [long, short].iter().flatten().any(|known| known == name)
+    };
+    let mut program = <Cli as clap::CommandFactory>::command();
+    program.build();
+    let format = program.find_subcommand("format");
+    match format.is_some_and(|format| format.get_arguments().any(is_named)) {
+        true => Err("this is an option, so the id is missing"),
+        false => Ok(text.to_owned()),
+    }
 }
 
 /// Bootstrap addresses in one argument.
@@ -488,6 +506,8 @@ pub(super) struct RecoverArgs {
 The command prints a line as soon as its record is committed, which means that a majority of the
 voters has flushed it. From a pipe or a file, it sends several lines at a time. If the leader fails
 meanwhile, these lines may be appended twice or out of order.
+
+A record has all bytes of its line except the line feed. Convert text from Windows with dos2unix.
 
 Examples:
   echo hello | quorate append --bootstrap-server 127.0.0.1:9092

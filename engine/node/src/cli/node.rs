@@ -8,7 +8,6 @@ use super::connect::use_access;
 use super::output::Output;
 use super::voters::{LOOK_INTERVAL, change, pause, print_voters};
 use crate::start::flush_probe::{self, Choice};
-use crate::start::io_engine;
 use crate::start::server;
 use quorate_config::format::{
     self, BackupSource, FirstVoters, FormatError, FormatRequest, Formatted, Meta,
@@ -16,6 +15,7 @@ use quorate_config::format::{
 use quorate_config::meta_properties;
 use quorate_config::{ServerConfig, uuid};
 use quorate_dev::{self as dev, DevOptions, RunningQuorum, VoterLogging};
+use quorate_host::{io_engine, mount};
 use quorate_net::client::ClientError;
 use quorate_observe::progress::Meter;
 use quorate_raft::{ErrorCode, NodeId};
@@ -24,21 +24,31 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, getpid, getppid, kill_process, pidfd_open};
 use std::fs;
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// How long a running `quorate dev` may take to start a new voter.
 const START_WAIT: Duration = Duration::from_secs(10);
 
+fn read_config(path: &Path) -> Result<ServerConfig, CliError> {
+    let (config, warnings) = ServerConfig::with_warnings(path)?;
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    Ok(config)
+}
+
 /// Formats the data directory that the configuration names and says what it has become.
 pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
-    let config = ServerConfig::from_file(&args.config)?;
+    let config = read_config(&args.config)?;
     let request = FormatRequest {
         cluster_id: args.cluster_id.as_deref(),
         ignore_formatted: args.ignore_formatted,
         now_s: unix_s(),
     };
     check_file_system(&config)?;
+    mount::warn_of_barriers(&[&config.log_dir, &config.topic_dir()]);
     let first = match &args.initial_controllers {
         Some(InitialControllers(voters)) => FirstVoters::These(voters.clone()),
         None if args.standalone => FirstVoters::OnlyThis,
@@ -150,10 +160,11 @@ pub(super) fn server(args: &ServerArgs) -> Result<(), CliError> {
     if let Some(parent) = args.die_with_parent {
         die_with(parent)?;
     }
-    let config = ServerConfig::from_file(&args.config)?;
     match args.for_trial {
-        true => Ok(server::run_for_trial(config)?),
-        false => Ok(server::run(config)?),
+        true => Ok(server::run_for_trial(ServerConfig::from_file(
+            &args.config,
+        )?)?),
+        false => Ok(server::run(read_config(&args.config)?)?),
     }
 }
 

@@ -22,7 +22,7 @@ use crate::loops::client_loop::ClientLane;
 use crate::loops::log_loop::{LogCommand, LogDone, LogDriver, LogReport};
 use crate::loops::raft_service::{RaftService, Routed};
 use crate::loops::repair::RepairTask;
-use crate::signals::StopRequest;
+use quorate_host::signals::StopRequest;
 use quorate_net::ApiRequest;
 use quorate_net::connection_set::{AnswerBudget, ConnectionId, ConnectionSet, Origin};
 use quorate_net::peers::{PeerEvent, Peers};

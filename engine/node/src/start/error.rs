@@ -1,9 +1,9 @@
 //! Why a node could not start, or had to stop.
 
 use crate::loops::raft_loop::LoopError;
-use crate::signals;
-use crate::start::io_engine::NoUring;
 use quorate_config::format::FormatError;
+use quorate_host::io_engine::NoUring;
+use quorate_host::signals;
 use quorate_net::security::SecurityError;
 use quorate_raft::Offset;
 use quorate_ring::RingError;

@@ -2,9 +2,10 @@
 
 use crate::start::error::ServerError;
 use quorate_config::{Listener, ServerConfig};
-use quorate_observe::admin;
+use quorate_net::security::Gate;
+use quorate_raft::Endpoint;
 use std::io;
-use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::thread;
@@ -18,47 +19,77 @@ const BUSY_PORT_PAUSE: Duration = Duration::from_millis(10);
 /// Connections that may wait to be accepted; the kernel has a limit of its own (somaxconn).
 const BACKLOG: i32 = 4096;
 
-/// Binds all listeners. They refuse connections until [`start_listening`].
-pub(super) fn listen_all(listeners: &[Listener]) -> Result<Vec<Arc<OwnedFd>>, ServerError> {
-    let mut sockets = Vec::new();
-    for listener in listeners {
-        let bound = patiently(|| listen(listener)).map_err(|source| ServerError::Listen {
-            name: listener.name.clone(),
-            address: listener.bind.to_string(),
-            source,
-        })?;
-        // The port is this node's, and refuses until the log is open: who waited here for an answer
-        // could have asked another node.
-        let _ = rustix::net::shutdown(&bound, rustix::net::Shutdown::Read);
-        let _ = rustix::net::sockopt::set_socket_reuseaddr(&bound, false);
-        sockets.push(Arc::new(OwnedFd::from(bound)));
-    }
-    Ok(sockets)
+/// The sockets of some listeners. A listener has one for each address of its host.
+pub(super) struct Ports(Vec<Port>);
+
+struct Port {
+    socket: Arc<OwnedFd>,
+    address: SocketAddr,
+    listener: Listener,
+    /// The place of the listener in the configuration.
+    index: usize,
 }
 
-/// Takes connections from now on. Many may come at one moment, after a leader change for one.
-pub(super) fn start_listening(
-    sockets: &[Arc<OwnedFd>],
-    listeners: &[Listener],
-) -> Result<(), ServerError> {
-    for (socket, listener) in sockets.iter().zip(listeners) {
-        // Connections of the process before this one may still be ending.
-        let _ = rustix::net::sockopt::set_socket_reuseaddr(socket, true);
-        rustix::net::listen(socket, BACKLOG).map_err(|error| ServerError::Listen {
-            name: listener.name.clone(),
-            address: listener.bind.to_string(),
-            source: error.into(),
-        })?;
+impl Ports {
+    /// Binds all listeners. They refuse connections until [`Self::listen`].
+    pub(super) fn bind(listeners: &[Listener]) -> Result<Self, ServerError> {
+        let mut ports = Vec::new();
+        for (index, listener) in listeners.iter().enumerate() {
+            let failed = |source| cannot_listen(listener, source);
+            for bound in bind_patiently(&listener.bind).map_err(failed)? {
+                let address = bound.local_addr().map_err(failed)?;
+                // The port refuses until the log is open, so clients ask another node meanwhile.
+                let _ = rustix::net::shutdown(&bound, rustix::net::Shutdown::Read);
+                let _ = rustix::net::sockopt::set_socket_reuseaddr(&bound, false);
+                ports.push(Port {
+                    socket: Arc::new(bound.into()),
+                    address,
+                    listener: listener.clone(),
+                    index,
+                });
+            }
+        }
+        Ok(Self(ports))
     }
-    Ok(())
+
+    /// Takes connections from now on. Many may come at one moment, after a leader change for one.
+    pub(super) fn listen(&self, kind: &str) -> Result<(), ServerError> {
+        for port in &self.0 {
+            // Connections of the process before this one may still be ending.
+            let _ = rustix::net::sockopt::set_socket_reuseaddr(&port.socket, true);
+            rustix::net::listen(&port.socket, BACKLOG)
+                .map_err(|error| cannot_listen(&port.listener, error.into()))?;
+            let (name, advertised) = (&port.listener.name, &port.listener.advertised);
+            tracing::info!(%advertised, "{kind} listener {name} on {}", port.address);
+        }
+        Ok(())
+    }
+
+    pub(super) fn sockets(&self) -> Vec<Arc<OwnedFd>> {
+        self.0.iter().map(|port| Arc::clone(&port.socket)).collect()
+    }
+
+    /// The gate of each socket, from the gate of each listener.
+    pub(super) fn gates(&self, of_listeners: &[Gate]) -> Vec<Gate> {
+        let gate = |port: &Port| of_listeners[port.index].clone();
+        self.0.iter().map(gate).collect()
+    }
 }
 
-pub(super) fn listen_for_admin(config: &ServerConfig) -> Result<Option<TcpListener>, ServerError> {
+fn cannot_listen(listener: &Listener, source: io::Error) -> ServerError {
+    ServerError::Listen {
+        name: listener.name.clone(),
+        address: listener.bind.to_string(),
+        source,
+    }
+}
+
+/// The sockets of the admin listener; none if it is turned off.
+pub(super) fn listen_for_admin(config: &ServerConfig) -> Result<Vec<TcpListener>, ServerError> {
     let Some(endpoint) = &config.admin_listener else {
-        return Ok(None);
+        return Ok(Vec::new());
     };
-    let bound = patiently(|| admin::bind(endpoint));
-    bound.map(Some).map_err(|source| ServerError::ListenAdmin {
+    bind_patiently(endpoint).map_err(|source| ServerError::ListenAdmin {
         address: endpoint.to_string(),
         source,
     })
@@ -68,7 +99,8 @@ pub(super) fn listen_for_admin(config: &ServerConfig) -> Result<Option<TcpListen
 /// process down in the background, and with it the listeners that were waiting for connections
 /// there. That was measured to last up to 12 ms after the process itself was gone.
 #[allow(clippy::disallowed_methods)] // the node does not run yet
-fn patiently(listen: impl Fn() -> io::Result<TcpListener>) -> io::Result<TcpListener> {
+fn bind_patiently(endpoint: &Endpoint) -> io::Result<Vec<TcpListener>> {
+    let listen = || quorate_ring::bind_all(&endpoint.host, endpoint.port);
     for _ in 0..BUSY_PORT_TRIES {
         match listen() {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
@@ -78,23 +110,4 @@ fn patiently(listen: impl Fn() -> io::Result<TcpListener>) -> io::Result<TcpList
         }
     }
     listen()
-}
-
-fn listen(listener: &Listener) -> io::Result<TcpListener> {
-    let host: &str = if listener.bind.host.is_empty() {
-        "::"
-    } else {
-        &listener.bind.host
-    };
-    let addresses: Vec<SocketAddr> = match (host, listener.bind.port).to_socket_addrs() {
-        Ok(addresses) => addresses.collect(),
-        Err(error) => return Err(error),
-    };
-    match TcpListener::bind(&addresses[..]) {
-        // A host without IPv6: all interfaces means all of IPv4.
-        Err(error) if listener.bind.host.is_empty() && error.kind() != io::ErrorKind::AddrInUse => {
-            TcpListener::bind(("0.0.0.0", listener.bind.port))
-        }
-        bound => bound,
-    }
 }

@@ -4,26 +4,26 @@
 //! checked before the log is opened, so that a node that cannot run leaves everything as it was.
 
 pub use crate::start::error::ServerError;
-use crate::start::own_address::warn_of_own_address;
 use crate::start::placement::{Placement, spawn};
-use crate::start::ports::{listen_all, listen_for_admin, start_listening};
-use crate::start::security::{open_guard, start_keeper, warn_of_plain_listeners};
+use crate::start::ports::{Ports, listen_for_admin};
+use crate::start::security::{open_guard, start_keeper};
+use crate::start::warnings::warn_of_setup;
 
 use crate::loops::background::{Background, Mailbox};
 use crate::loops::client_loop::{ClientLane, ClientLoop, LANE_MAX, LaneOut};
 use crate::loops::raft_loop::{Observer, OpenCluster, Parts, RaftLoop, tags};
 use crate::loops::raft_service::RaftService;
-use crate::signals::{NodeSignals, StopRequest};
 use crate::start::flush_probe;
-use crate::start::io_engine::{self};
 use quorate_config::format::{FormatError, Meta, check_formatted};
 use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_config::{ServerConfig, uuid};
+use quorate_host::signals::{NodeSignals, StopRequest};
+use quorate_host::{io_engine, systemd};
 use quorate_net::connection_set::descriptors::ConnectionShares;
 use quorate_net::connection_set::{
     AnswerBudget, ConnectionCount, ConnectionSet, RequestBudget, SetLimits,
 };
-use quorate_net::peers::Peers;
+use quorate_net::peers::{Peers, Traffic};
 use quorate_net::raft_wire::Identity;
 use quorate_net::security::{Gate, Guard};
 use quorate_net::{KRAFT_VERSIONS, Limits, ListenerKind};
@@ -48,7 +48,6 @@ use quorate_storage::{
 use rustix::process::{Resource, getrlimit};
 use std::io;
 use std::net::TcpListener;
-use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
@@ -108,8 +107,8 @@ fn run_in(
     let flush_method = flush_probe::choose(&config);
     let lock = lock_dir(&config.log_dir)?;
     let log_lock = lock_log_dir(&config.topic_dir())?;
-    let controller_listeners = listen_all(&config.controller_listeners)?;
-    let client_listeners = listen_all(&config.client_listeners)?;
+    let controller_listeners = Ports::bind(&config.controller_listeners)?;
+    let client_listeners = Ports::bind(&config.client_listeners)?;
     let admin_listener = listen_for_admin(&config)?;
     tracing::info!(
         node = config.node_id,
@@ -125,13 +124,12 @@ fn run_in(
         flush_method = %flush_method,
         "starting"
     );
-    warn_of_listeners(&config);
-    warn_of_plain_listeners(&config);
-    warn_of_own_address(&config);
+    warn_of_setup(&config);
     let node = Node {
         engine,
         flush_method,
         metrics: Arc::new(Metrics::new(config.client_loops)),
+        traffic: Arc::default(),
         shared,
         guard,
         clock: Clock::new(),
@@ -176,16 +174,6 @@ fn proposed_cluster(formatted: &str) -> io::Result<String> {
     }
 }
 
-/// Says what works, and is hardly what was wanted.
-fn warn_of_listeners(config: &ServerConfig) {
-    if config.client_listeners.is_empty() && config.is_voter() {
-        tracing::warn!(
-            "this voter has no client listener: while it leads, clients cannot append or read. Add \
-             one to listeners"
-        );
-    }
-}
-
 /// A panic is a bug, and a node that has one must not go on with the threads that are left: to the
 /// quorum it is then a node that crashed, which it can stand.
 fn stop_all_on_panic() {
@@ -201,9 +189,10 @@ struct Node {
     config: ServerConfig,
     meta: Meta,
     _locks: [DirLock; 2],
-    controller_listeners: Vec<Arc<OwnedFd>>,
-    client_listeners: Vec<Arc<OwnedFd>>,
+    controller_listeners: Ports,
+    client_listeners: Ports,
     metrics: Arc<Metrics>,
+    traffic: Arc<Traffic>,
     shared: Shared,
     guard: Arc<Guard>,
     clock: Clock,
@@ -218,7 +207,7 @@ struct Opened {
 }
 
 impl Node {
-    fn run(self, admin_listener: Option<TcpListener>) -> Result<(), ServerError> {
+    fn run(self, admin_listener: Vec<TcpListener>) -> Result<(), ServerError> {
         let waker = Arc::new(OnceLock::<Waker>::new());
         let os = |source| ServerError::Os {
             what: "handle signals",
@@ -233,15 +222,12 @@ impl Node {
         }
         let (inquirer, respondent) = inquiry::inquiry(Arc::clone(&waker));
         // Before the log is opened, which may take long.
-        if let Some(listener) = admin_listener {
-            self.start_admin(listener, inquirer)?;
+        if !admin_listener.is_empty() {
+            self.start_admin(admin_listener, inquirer)?;
         }
         let opened = self.open()?;
-        start_listening(
-            &self.controller_listeners,
-            &self.config.controller_listeners,
-        )?;
-        start_listening(&self.client_listeners, &self.config.client_listeners)?;
+        self.controller_listeners.listen("controller")?;
+        self.client_listeners.listen("client")?;
         let stop = signals.take_over().map_err(os)?;
         let asked = stop.clone();
         let raft_thread = thread::Builder::new()
@@ -262,15 +248,17 @@ impl Node {
 
     fn start_admin(
         &self,
-        listener: TcpListener,
+        sockets: Vec<TcpListener>,
         inquirer: inquiry::Inquirer,
     ) -> Result<(), ServerError> {
         let os = |source| ServerError::Os {
             what: "start the admin listener",
             source,
         };
-        let address = listener.local_addr().map_err(os)?;
-        tracing::info!("admin listener on http://{address}/");
+        for socket in &sockets {
+            let address = socket.local_addr().map_err(os)?;
+            tracing::info!("admin listener on http://{address}/");
+        }
         let admin = Admin {
             facts: Facts {
                 node_id: self.config.node_id,
@@ -286,7 +274,7 @@ impl Node {
             inquirer,
             clock: self.clock,
         };
-        admin::start(listener, admin).map_err(os)
+        admin::start_on(sockets, admin, Arc::clone(&self.traffic)).map_err(os)
     }
 
     fn open(&self) -> Result<Opened, ServerError> {
@@ -469,7 +457,7 @@ impl Node {
         let limits = self.limits(shares.clients, CLIENT_BUFFER_BYTES, 1);
         let lanes = self.start_client_loops(&placement, clock, &ring, &client_stop, &limits)?;
         let clients = lanes.is_empty().then(|| {
-            let listeners = self.client_listeners.clone();
+            let listeners = self.client_listeners.sockets();
             ConnectionSet::new(
                 ListenerKind::Client,
                 tags::CLIENTS,
@@ -481,7 +469,7 @@ impl Node {
         let controllers = ConnectionSet::new(
             ListenerKind::Controller,
             tags::CONTROLLERS,
-            self.controller_listeners.clone(),
+            self.controller_listeners.sockets(),
             self.limits(
                 shares.controllers,
                 PEER_BUFFER_BYTES,
@@ -501,6 +489,7 @@ impl Node {
         let peers = Peers::new(tags::PEERS, Arc::clone(&identity));
         let mut peers = peers.secured(Arc::clone(&self.guard));
         peers.report_to(problems.clone());
+        peers.count_in(Arc::clone(&self.traffic));
         peers.introduce(&process);
         let mut observer = Observer::new(
             Arc::clone(&self.metrics),
@@ -508,6 +497,9 @@ impl Node {
             self.config.commit_slow_ms,
         );
         observer.report_to(problems.clone());
+        let what = "start the thread that reports to systemd";
+        systemd::report(Arc::clone(&self.metrics.raft), ring.waker())
+            .map_err(|source| ServerError::Os { what, source })?;
         let parts = Parts {
             ring,
             clock,
@@ -541,8 +533,12 @@ impl Node {
     /// What the listeners of a kind ask for. A node that has nothing to ask for asks nobody.
     fn gates(&self, kind: ListenerKind) -> Vec<Gate> {
         let clients = self.config.client_listeners.len();
+        let ports = match kind {
+            ListenerKind::Client => &self.client_listeners,
+            ListenerKind::Controller => &self.controller_listeners,
+        };
         match self.config.security.is_secured() || clients > 1 {
-            true => self.guard.gates(kind),
+            true => ports.gates(&self.guard.gates(kind)),
             false => Vec::new(),
         }
     }
@@ -635,7 +631,7 @@ impl Node {
             let requests = Mailbox::new(LANE_MAX, ring.waker());
             let (made, waker) = sync_channel(1);
             let (answers_out, answers_in) = sync_channel::<Arc<Mailbox<LaneOut>>>(1);
-            let (listeners, limits) = (self.client_listeners.clone(), limits.clone());
+            let (listeners, limits) = (self.client_listeners.sockets(), limits.clone());
             let (stop, wait) = (Arc::clone(stop), placement.wait);
             let to_raft = Arc::clone(&requests);
             let metrics = Arc::clone(&self.metrics.clients[index]);

@@ -35,6 +35,11 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
         &["raft", "ring", "storage", "net", "replica"],
     ),
     (
+        "engine/host",
+        "quorate-host",
+        &["raft", "ring", "config", "observe"],
+    ),
+    (
         "engine/dev",
         "quorate-dev",
         &["raft", "storage", "net", "config"],
@@ -43,7 +48,7 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
         "engine/node",
         "quorate",
         &[
-            "raft", "ring", "storage", "net", "replica", "config", "observe", "dev",
+            "raft", "ring", "storage", "net", "replica", "config", "observe", "host", "dev",
         ],
     ),
     ("engine/testbed", "quorate-testbed", &["raft", "net"]),
@@ -68,7 +73,7 @@ const ARROWS: &[(&str, &str, &[&str])] = &[
 
 /// The parts of a package, as modules in `src`. Each uses only parts to its right.
 const PARTS: &[(&str, &[&str])] = &[
-    ("engine/node", &["cli", "start", "loops", "signals"]),
+    ("engine/node", &["cli", "start", "loops"]),
     (
         "engine/observe",
         &[

@@ -7,7 +7,7 @@ use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
 use std::thread;
 
 /// Compares the two. The look-up of names may take long, so it has a thread of its own.
-pub(super) fn warn_of_own_address(config: &ServerConfig) {
+pub fn warn_of_own_address(config: &ServerConfig) {
     let Some(voter) = config.voters.get(config.node_id) else {
         return;
     };

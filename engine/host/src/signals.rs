@@ -6,17 +6,17 @@
 //!   reads its configuration only when it starts, and the terminal that started it may close.
 //! - SIGXFSZ: the write that exceeds the file size limit fails, and that is all.
 //!
-//! Until its log is open a node has nothing to seal: SIGTERM and SIGINT end it as they end any
-//! process.
+//! Until its log is open a node has nothing to seal: SIGTERM and SIGINT end it at once. The kernel
+//! drops signals for process 1 of a container unless it has a handler, so handlers do that.
 
 use quorate_observe::logging;
 use quorate_ring::Waker;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
-use signal_hook::flag;
-use signal_hook::iterator::{Handle, Signals};
+use signal_hook::iterator::Signals;
+use signal_hook::{flag, low_level};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::thread;
 
 /// Makes a write beyond the file size limit (RLIMIT_FSIZE) fail with an error. By default the
@@ -27,6 +27,34 @@ use std::thread;
 pub fn survive_file_size_limit() -> io::Result<()> {
     // A handler is enough: the failed call tells the rest.
     flag::register(SIGXFSZ, Arc::new(AtomicBool::new(false))).map(drop)
+}
+
+/// True until a node handles the signals to stop.
+static IS_UNHANDLED: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
+
+/// Lets SIGTERM and SIGINT end process 1 as they end other processes, until [`NodeSignals`] starts.
+///
+/// # Errors
+/// The kernel refuses the handlers.
+pub fn end_also_as_process_1() -> io::Result<()> {
+    if std::process::id() == 1 {
+        for signal in [SIGTERM, SIGINT] {
+            let is_unhandled = Arc::clone(&IS_UNHANDLED);
+            flag::register_conditional_shutdown(signal, exit_code(signal), is_unhandled)?;
+        }
+    }
+    Ok(())
+}
+
+/// Ends a node that still opens its log. Recovery may be interrupted at any point.
+fn end_start(signal: i32) -> ! {
+    tracing::info!("a signal stops the node before its log is open. The next start opens it again");
+    logging::flush(logging::EXIT_PATIENCE);
+    if std::process::id() != 1 {
+        // systemd takes an end by the signal for a clean stop, and the exit code for a failure.
+        let _ = low_level::emulate_default_handler(signal);
+    }
+    low_level::exit(exit_code(signal))
 }
 
 /// How a node is asked to stop.
@@ -58,12 +86,12 @@ impl StopRequest {
 
 /// The signals of a running node.
 pub struct NodeSignals {
-    handle: Handle,
+    is_open: Arc<AtomicBool>,
     stop: StopRequest,
 }
 
 impl NodeSignals {
-    /// Survives SIGHUP from now on. `waker` is set when the raft loop is there.
+    /// Handles signals from now on. `waker` is set when the raft loop is there.
     ///
     /// # Errors
     /// The handler or its thread cannot be set up.
@@ -79,8 +107,10 @@ impl NodeSignals {
         waker: Arc<OnceLock<Waker>>,
         reload: Option<Arc<AtomicBool>>,
     ) -> io::Result<Self> {
-        let mut signals = Signals::new([SIGHUP])?;
-        let handle = signals.handle();
+        let mut signals = Signals::new([SIGHUP, SIGTERM, SIGINT])?;
+        IS_UNHANDLED.store(false, Ordering::SeqCst);
+        let is_open = Arc::new(AtomicBool::new(false));
+        let has_log = Arc::clone(&is_open);
         let stop = StopRequest::default();
         let request = stop.clone();
         let run = move || {
@@ -101,6 +131,9 @@ impl NodeSignals {
                     );
                     continue;
                 }
+                if !has_log.load(Ordering::Acquire) {
+                    end_start(signal);
+                }
                 if !request.take(signal) {
                     tracing::warn!(
                         "a third signal to stop: the process ends at once, and the next start \
@@ -116,16 +149,15 @@ impl NodeSignals {
         };
         let thread = thread::Builder::new().name("signals".into());
         thread.spawn(run)?;
-        Ok(Self { handle, stop })
+        Ok(Self { is_open, stop })
     }
 
-    /// Takes SIGTERM and SIGINT over as well: the log is open.
+    /// SIGTERM and SIGINT ask for a graceful stop from now on: the log is open.
     ///
     /// # Errors
-    /// The kernel refuses the handlers.
+    /// None: the handlers exist already.
     pub fn take_over(&self) -> io::Result<StopRequest> {
-        self.handle.add_signal(SIGTERM)?;
-        self.handle.add_signal(SIGINT)?;
+        self.is_open.store(true, Ordering::Release);
         Ok(self.stop.clone())
     }
 }

@@ -1,0 +1,61 @@
+//! Warns of a mount on which an fsync does not empty the disk's write cache.
+//!
+//! The node still starts: such a mount is safe if the cache survives a power cut, and only the
+//! operator knows that.
+
+use std::fs::{self, File};
+use std::os::fd::AsRawFd;
+use std::path::Path;
+
+/// The options of ext4, XFS, btrfs and F2FS that turn barriers off.
+const WITHOUT_BARRIERS: [&str; 3] = ["nobarrier", "barrier=0", "fsync_mode=nobarrier"];
+
+/// Warns once for each mount without barriers that holds one of `dirs`.
+pub fn warn_of_barriers(dirs: &[&Path]) {
+    let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
+    let table = String::from_utf8_lossy(&table);
+    let mut mounts: Vec<_> = dirs
+        .iter()
+        .filter_map(|dir| Some((mount_id(dir)?, dir)))
+        .collect();
+    mounts.dedup_by(|one, other| one.0 == other.0);
+    for (id, dir) in mounts {
+        if let Some(option) = unsafe_option(&table, &id) {
+            tracing::warn!(
+                "{} is mounted with {option}, so a power cut can lose acknowledged records. Mount \
+                 it without this option, unless the write cache of the disk survives a power cut",
+                dir.display()
+            );
+        }
+    }
+}
+
+/// The kernel knows the mount of an open directory, also behind links and bind mounts.
+fn mount_id(dir: &Path) -> Option<String> {
+    let dir = File::open(dir).ok()?;
+    let info = fs::read_to_string(format!("/proc/self/fdinfo/{}", dir.as_raw_fd())).ok()?;
+    let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:"))?;
+    Some(id.trim().to_owned())
+}
+
+/// A line of `table` begins with the id and ends with the options (proc_pid_mountinfo(5)).
+fn unsafe_option<'a>(table: &'a str, id: &str) -> Option<&'a str> {
+    let line = table
+        .lines()
+        .find(|line| line.split(' ').next() == Some(id))?;
+    let mut options = line.rsplit(' ').next()?.split(',');
+    options.find(|option| WITHOUT_BARRIERS.contains(option))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_options_of_the_own_mount_count() {
+        let table = "31 1 8:1 / /a rw - f2fs /dev/a rw,fsync_mode=nobarrier,acl\n\
+                     3 1 8:2 / /nobarrier rw shared:1 - ext4 /dev/b rw,barrier\n";
+        assert_eq!(unsafe_option(table, "31"), Some("fsync_mode=nobarrier"));
+        assert_eq!(unsafe_option(table, "3"), None);
+    }
+}
