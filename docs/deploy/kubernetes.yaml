@@ -1,0 +1,157 @@
+# Three voters in the namespace quorate. Set the image and the cluster id: see README.md.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: quorate
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: quorate
+  namespace: quorate
+data:
+  quorate-0.properties: |
+    node.id=0
+    process.roles=controller
+    controller.quorum.voters=0@quorate-0.quorate.quorate.svc:9093,1@quorate-1.quorate.quorate.svc:9093,2@quorate-2.quorate.quorate.svc:9093
+    listeners=CLIENT://:9092,CONTROLLER://:9093
+    advertised.listeners=CLIENT://quorate-0.quorate.quorate.svc:9092
+    controller.listener.names=CONTROLLER
+    admin.listener=:9644
+    log.dirs=/var/lib/quorate
+  quorate-1.properties: |
+    node.id=1
+    process.roles=controller
+    controller.quorum.voters=0@quorate-0.quorate.quorate.svc:9093,1@quorate-1.quorate.quorate.svc:9093,2@quorate-2.quorate.quorate.svc:9093
+    listeners=CLIENT://:9092,CONTROLLER://:9093
+    advertised.listeners=CLIENT://quorate-1.quorate.quorate.svc:9092
+    controller.listener.names=CONTROLLER
+    admin.listener=:9644
+    log.dirs=/var/lib/quorate
+  quorate-2.properties: |
+    node.id=2
+    process.roles=controller
+    controller.quorum.voters=0@quorate-0.quorate.quorate.svc:9093,1@quorate-1.quorate.quorate.svc:9093,2@quorate-2.quorate.quorate.svc:9093
+    listeners=CLIENT://:9092,CONTROLLER://:9093
+    advertised.listeners=CLIENT://quorate-2.quorate.quorate.svc:9092
+    controller.listener.names=CONTROLLER
+    admin.listener=:9644
+    log.dirs=/var/lib/quorate
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: quorate
+  namespace: quorate
+spec:
+  clusterIP: None
+  # A voter is ready after an election, and an election needs the names of the other voters.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: quorate
+  ports:
+    - {name: client, port: 9092}
+    - {name: controller, port: 9093}
+    - {name: admin, port: 9644}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: quorate
+  namespace: quorate
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: quorate
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: quorate
+  namespace: quorate
+spec:
+  serviceName: quorate
+  replicas: 3
+  # The first voter cannot become ready alone. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: quorate
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: quorate
+    spec:
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: quorate
+      containers:
+        - name: quorate
+          image: &image quorate:local
+          args:
+            - server
+            - --config=/etc/quorate/$(POD_NAME).properties
+          env: &env
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+          ports:
+            - {name: client, containerPort: 9092}
+            - {name: controller, containerPort: 9093}
+            - {name: admin, containerPort: 9644}
+          livenessProbe:
+            httpGet: {path: /livez, port: admin}
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: {path: /readyz, port: admin}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources:
+            requests: {cpu: 500m, memory: 1Gi}
+          securityContext: &security
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts: &mounts
+            - {name: config, mountPath: /etc/quorate, readOnly: true}
+            - {name: data, mountPath: /var/lib/quorate}
+      # Remove this list when the quorum runs. It would also format the replacement of a lost volume.
+      initContainers:
+        - name: format
+          image: *image
+          args:
+            - format
+            - --config=/etc/quorate/$(POD_NAME).properties
+            - --cluster-id=CLUSTER_ID
+            - --ignore-formatted
+          env: *env
+          securityContext: *security
+          volumeMounts: *mounts
+      volumes:
+        - name: config
+          configMap:
+            name: quorate
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 10Gi
