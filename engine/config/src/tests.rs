@@ -244,8 +244,8 @@ fn wrong_values_are_told_with_key_line_value_and_what_is_allowed() {
             "\"b\" does not end with a port",
         ),
         (
-            "listener.security.protocol.map=CLIENT:SSL",
-            "listener CLIENT has security protocol SSL",
+            "listener.security.protocol.map=CLIENT:TLS",
+            "listener CLIENT has the unknown security protocol TLS",
         ),
         (
             "log.group.max.bytes=2097152\nlog.unflushed.max.bytes=1048576",
@@ -294,11 +294,6 @@ fn wrong_values_of_required_keys_are_told() {
             "controller.listener.names",
             "controller.listener.names=C",
             "C is not in listeners",
-        ),
-        (
-            "listeners",
-            "listeners=CONTROLLER://:1,SSL://:2",
-            "SSL has security protocol SSL",
         ),
         (
             "listeners",

@@ -37,10 +37,13 @@ impl Filter {
         Self::new(calls, refused, libc::SECCOMP_RET_ALLOW)
     }
 
-    /// Lets `calls` through and answers `errno` to all others.
-    pub fn allow_only(calls: &[libc::c_long], errno: i32) -> Self {
-        let refused = libc::SECCOMP_RET_ERRNO | errno as u32;
-        Self::new(calls, libc::SECCOMP_RET_ALLOW, refused)
+    /// Lets `calls` through. Any other call ends the process, so no fallback can hide it.
+    pub fn kill_unless(calls: &[libc::c_long]) -> Self {
+        Self::new(
+            calls,
+            libc::SECCOMP_RET_ALLOW,
+            libc::SECCOMP_RET_KILL_PROCESS,
+        )
     }
 
     /// Answers `errno` to `call` if its first argument is `least` or more.

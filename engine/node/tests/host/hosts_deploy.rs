@@ -12,7 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-fn deploy(name: &str) -> PathBuf {
+pub fn deploy(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../../docs/deploy")
         .join(name)
@@ -52,7 +52,9 @@ fn numbers() -> BTreeMap<&'static str, libc::c_long> {
         SYS_exit_group,
         SYS_faccessat,
         SYS_faccessat2,
+        SYS_fallocate,
         SYS_fchdir,
+        SYS_fchmod,
         SYS_fchown,
         SYS_fcntl,
         SYS_fdatasync,
@@ -226,15 +228,14 @@ pub fn the_profile_is_well_formed_and_names_real_calls_once() -> TestResult {
 }
 
 /// The profile as a filter for this machine.
-fn filter() -> Filter {
+pub fn filter() -> Filter {
     let (profile, numbers) = (profile(), numbers());
-    let errno = profile["defaultErrnoRet"].as_i64().expect("a number");
     let names = allowed(&profile);
     let calls: Vec<_> = names
         .iter()
         .filter_map(|name| numbers.get(name).copied())
         .collect();
-    Filter::allow_only(&calls, errno as i32)
+    Filter::kill_unless(&calls)
 }
 
 pub fn nodes_live_under_the_profile_on_either_engine() -> TestResult {
@@ -250,15 +251,7 @@ pub fn nodes_live_under_the_profile_on_either_engine() -> TestResult {
             2,
             "io.engine=threads\nquorate.cores=split\nquorate.pin.cpus=0",
         )
-        .prepare(move |command| {
-            if command
-                .get_args()
-                .next()
-                .is_some_and(|first| first == "server")
-            {
-                filter.apply_to(command);
-            }
-        })
+        .prepare(move |command| filter.apply_to(command))
         .format()?;
     // By name, so that the C library's look-ups are under it too.
     let list = voter_list(&voters, &[1, 2, 3]).replace("127.0.0.1", "localhost");
@@ -287,6 +280,21 @@ pub fn nodes_live_under_the_profile_on_either_engine() -> TestResult {
     voters.leader_after(before.leader_epoch)?;
     voters.restart(before.leader_id)?;
     Ok(voters.stop_all()?)
+}
+
+/// A node replaces its files of users and rules in the same way.
+pub fn a_file_of_users_is_replaced_under_the_profile() -> TestResult {
+    let voter = voters(1).format()?;
+    for name in ["first", "second"] {
+        let mut add = Command::new(QUORATE);
+        add.args(["user", "add", name, "--file"])
+            .arg(voter.data_dir(1).join("users.txt"));
+        filter().apply_to(&mut add);
+        run(add, "a password\n", s(30)).expect_success();
+    }
+    let users = fs::read_to_string(voter.data_dir(1).join("users.txt"))?;
+    assert!(users.contains("first") && users.contains("second"));
+    Ok(())
 }
 
 pub fn systemd_understands_the_unit() -> TestResult {

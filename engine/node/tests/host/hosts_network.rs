@@ -6,8 +6,8 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    QUORATE, TestResult, get, quorate, s, scratch_dir, skip, voter, voter_list, voters, wait_for,
-    write_program,
+    QUORATE, RawClient, TestResult, batch, get, quorate, run, s, scratch_dir, skip, voter,
+    voter_list, voters, wait_for, write_program,
 };
 use quorate_testbed::Voters;
 use std::fs;
@@ -239,5 +239,54 @@ pub fn a_resolver_that_hangs_holds_nobody_up() -> TestResult {
     // The third is found when its name is there, though questions for it still hang.
     names.set(&ALL);
     voters.restart(3)?;
+    Ok(())
+}
+
+/// One listener asks for a login, so each socket must have the rules of its own listener.
+pub fn localhost_listens_on_all_its_addresses_and_the_log_names_them() -> TestResult {
+    let dir = scratch_dir();
+    let names = match (Names::new(dir.path()), TcpListener::bind("[::1]:0")) {
+        (Ok(names), Ok(_)) => names,
+        _ => return skip("a mount namespace and an IPv6 loopback address"),
+    };
+    fs::write(
+        dir.path().join("hosts"),
+        "::1 localhost\n127.0.0.1 localhost\n",
+    )?;
+    let mut voter = voter().program(names.program()).format()?;
+    let (client, peer) = (voter.port(1), voter.port(1) + 100);
+    let (login, admin) = (voter.free_port(0), voter.admin_port(1));
+    voter.set(
+        1,
+        &format!(
+            "listeners=CLIENT://localhost:{client},SASL_PLAINTEXT://localhost:{login},\
+         CONTROLLER://localhost:{peer}\nadmin.listener=localhost:{admin}"
+        ),
+    )?;
+    let mut add = Command::new(QUORATE);
+    add.args(["user", "add", "one", "--file"])
+        .arg(voter.data_dir(1).join("users.txt"));
+    run(add, "a password\n", s(30)).expect_success();
+    voter.start_all()?;
+    for host in ["127.0.0.1", "[::1]"] {
+        let append = |port| {
+            RawClient::connect(&format!("{host}:{port}"))
+                .expect("a listener")
+                .produce(&batch(b"one"))
+        };
+        assert_eq!(append(client)?.error, 0);
+        assert!(append(login).is_err(), "an append without a login");
+        let controller = format!("--bootstrap-controller={host}:{peer}");
+        quorate(&["quorum", "describe", &controller], "", s(60)).expect_success();
+        for (name, port) in [
+            ("CLIENT", client),
+            ("CONTROLLER", peer),
+            ("SASL_PLAINTEXT", login),
+        ] {
+            let line = format!("listener {name} on {host}:{port}");
+            wait_for(&line, s(20), || voter.log(1).find(&line));
+        }
+        assert_eq!(get(&format!("{host}:{admin}"), "/livez")?.status, 200);
+    }
     Ok(())
 }

@@ -16,7 +16,10 @@ mod hosts_limits;
 mod hosts_network;
 mod hosts_slow_disk;
 mod interrupted_calls;
+mod kubernetes;
 mod mounted_log;
+mod packages;
+mod supervised;
 
 use common::TestResult;
 use libtest_mimic::{Arguments, Completion, Trial};
@@ -54,6 +57,7 @@ fn main() -> ExitCode {
         hosts_deploy::the_profile_is_well_formed_and_names_real_calls_once,
         hosts_deploy::nodes_live_under_the_profile_on_either_engine,
         hosts_deploy::systemd_understands_the_unit,
+        hosts_deploy::a_file_of_users_is_replaced_under_the_profile,
         hosts_limits::three_servers_of_a_user_without_rights_live_with_8_mib_of_locked_memory,
         hosts_limits::a_node_that_may_lock_too_little_memory_runs_on_threads_and_names_the_limit,
         hosts_limits::a_file_size_limit_below_a_segment_is_named_and_no_record_is_lost,
@@ -62,9 +66,18 @@ fn main() -> ExitCode {
         hosts_network::a_server_on_all_interfaces_is_reached_by_ipv4_and_ipv6,
         hosts_network::names_that_come_late_or_move_are_found,
         hosts_network::a_resolver_that_hangs_holds_nobody_up,
+        hosts_network::localhost_listens_on_all_its_addresses_and_the_log_names_them,
         hosts_slow_disk::a_leader_whose_disk_falls_behind_hands_over,
         interrupted_calls::interrupted_calls_are_made_again_and_the_disk_is_no_failed_one,
+        kubernetes::the_example_fits_the_schemas,
+        kubernetes::the_pods_of_the_example_form_a_quorum_and_keep_their_records,
         mounted_log::a_log_under_a_mounted_tmpfs_is_refused,
+        mounted_log::a_mount_without_barriers_gets_one_warning,
+        packages::the_debian_package_installs_serves_and_keeps_the_data,
+        packages::the_static_program_serves_without_any_library,
+        supervised::the_watchdog_is_fed_only_while_the_raft_loop_turns,
+        supervised::sigterm_ends_a_node_that_opens_its_log_also_as_process_1,
+        supervised::idle_loops_do_not_count_as_iowait,
     ];
     let trials = tests.into_iter().map(|(name, test)| trial(name, test));
     let mut arguments = Arguments::from_args();

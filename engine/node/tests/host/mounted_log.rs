@@ -1,9 +1,11 @@
-//! The data directory is on a disk, but something else is mounted on the folder in it that holds
-//! the log. The mounts are made in a mount namespace of their own.
+//! Mounts that cannot keep a log: a tmpfs on the folder of the log, and a disk without barriers.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{QUORATE, REFUSAL_LIMIT, TestResult, assert_refused, format, run, skip, voter};
+use crate::common::{
+    Kind, LoopDisk, QUORATE, REFUSAL_LIMIT, TestResult, assert_refused, format, run, scratch_dir,
+    skip, succeeds, voter,
+};
 use std::fs;
 use std::process::Command;
 
@@ -36,5 +38,34 @@ pub fn a_log_under_a_mounted_tmpfs_is_refused() -> TestResult {
     command.arg(&kept);
     let refused = run(command, "", REFUSAL_LIMIT);
     assert_refused(&refused, &["tmpfs", &log.to_string_lossy()]);
+    Ok(())
+}
+
+pub fn a_mount_without_barriers_gets_one_warning() -> TestResult {
+    let dir = scratch_dir();
+    let disk = match LoopDisk::new(dir.path(), "disk", Kind::Ext4) {
+        Ok(disk) => disk,
+        Err(reason) => return skip(&format!("no disk can be made here ({reason})")),
+    };
+    let segment = "internal.metadata.log.segment.bytes=1048576";
+    let mut voter = voter()
+        .setting(segment)
+        .data_dir(1, &disk.data_dir())
+        .start()?;
+    voter.stop(1)?;
+    let warnings = |log: String| log.matches("is mounted with nobarrier").count();
+    assert_eq!(warnings(voter.log(1)), 0);
+    succeeds(
+        Command::new("mount")
+            .args(["-o", "remount,barrier=0"])
+            .arg(disk.at()),
+    )?;
+    assert_eq!(
+        warnings(format(voter.config(1), &["--ignore-formatted"]).stderr),
+        1
+    );
+    voter.start_all()?;
+    voter.stop(1)?;
+    assert_eq!(warnings(voter.log(1)), 1);
     Ok(())
 }

@@ -73,6 +73,16 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "needs Docker: tests/host runs nodes under the profile",
     ),
     (
+        "docs/deploy/README.md",
+        "Static program and Debian package",
+        "takes a release build: tests/host/packages.rs builds and installs a package",
+    ),
+    (
+        "docs/deploy/README.md",
+        "Kubernetes: `kubernetes.yaml`",
+        "needs a cluster: tests/host/kubernetes.rs runs the commands of the pods",
+    ),
+    (
         "docs/simulator.md",
         "Coverage",
         "builds the simulator for coverage",

@@ -1,0 +1,63 @@
+# The steps of packages.rs: FUNCTION FILE. They run in new namespaces, in an empty directory.
+set -eu
+[ $$ = 1 ] || { echo "packages.rs runs this script in namespaces of its own" >&2; exit 1; }
+config=/etc/quorate/server.properties
+ip link set lo up
+mkdir -p root layer data
+
+# A copy of this system that keeps its changes in memory.
+overlay() {
+  mount -t tmpfs none layer
+  mkdir layer/upper layer/work
+  mount -t overlay -o lowerdir=/,upperdir=layer/upper,workdir=layer/work none root
+  mount -t tmpfs none root/run
+}
+
+mount_volumes() {
+  mkdir -p root/proc root/dev root/var/lib/quorate
+  mount -t proc none root/proc
+  mount --bind /dev root/dev
+  mount --bind data root/var/lib/quorate
+}
+
+# The arguments run the program.
+serve() {
+  "$@" format --config $config --standalone --flush-method parallel
+  "$@" server --config $config &
+  until curl -fs --noproxy '*' http://127.0.0.1:9644/readyz; do kill -0 $!; sleep 0.1; done
+  echo hello from a package | "$@" append --bootstrap-server localhost:9092
+  "$@" tail --bootstrap-server localhost:9092
+  kill $!
+  wait $!
+}
+
+debian() {
+  set -x
+  overlay
+  mount_volumes
+  cp "$1" root/quorate.deb
+  dpkg="chroot root dpkg --no-triggers --path-include=/usr/share/man/man1/quorate*"
+  $dpkg --install /quorate.deb
+  chroot root test -s /lib/systemd/system/quorate.service -a -s /usr/share/man/man1/quorate.1.gz
+  serve chroot root setpriv --reuid quorate --regid quorate --clear-groups /usr/bin/quorate
+  echo '# edited' >> root$config
+  $dpkg --install /quorate.deb
+  grep -q edited root$config
+  $dpkg --purge quorate
+  test ! -e root/usr/bin/quorate -a ! -e root$config -a -s data/meta.properties
+}
+
+# The same files as in a container of docs/deploy/Dockerfile.
+static() {
+  set -x
+  mount_volumes
+  cp "$1" root/quorate
+  install -D "$(dirname "$0")/../../../../packaging/debian/server.properties" root$config
+  echo '127.0.0.1 localhost' > root/etc/hosts
+  # The program must not depend on the modules of its host.
+  echo 'hosts: myhostname' > root/etc/nsswitch.conf
+  chown 65532 data
+  serve chroot --userspec=65532:65532 root /quorate
+}
+
+"$@"

@@ -1,0 +1,125 @@
+//! Files and arguments as operators have them: they work, or a message names line and cause.
+
+use crate::common::{
+    QUORATE, TestResult, assert_refused, format, read_all, run, s, scratch_dir, voter,
+};
+use std::fs;
+use std::process::Command;
+
+/// The keys of Kafka's controller.properties that Quorate does not have.
+const KAFKA_KEYS: [&str; 15] = [
+    "log.retention.check.interval.ms",
+    "log.retention.hours",
+    "log.segment.bytes",
+    "num.io.threads",
+    "num.network.threads",
+    "num.partitions",
+    "num.recovery.threads.per.data.dir",
+    "offsets.topic.replication.factor",
+    "share.coordinator.state.topic.min.isr",
+    "share.coordinator.state.topic.replication.factor",
+    "socket.receive.buffer.bytes",
+    "socket.request.max.bytes",
+    "socket.send.buffer.bytes",
+    "transaction.state.log.min.isr",
+    "transaction.state.log.replication.factor",
+];
+
+#[test]
+fn the_file_of_a_kafka_controller_works_after_one_message() -> TestResult {
+    let mut voter = voter().configure()?;
+    let (peer, client) = (voter.peer_address(1), voter.address(1));
+    let own = format!(
+        "process.roles=controller\nnode.id=1\ncontroller.quorum.bootstrap.servers={peer}\n\
+         controller.listener.names=CONTROLLER\nlog.dirs={}\nadmin.listener=none\n\
+         listeners=CONTROLLER://{peer}",
+        voter.data_dir(1).display()
+    );
+    let text = KAFKA_KEYS.map(|key| format!("{key}=1\n")).concat() + &own;
+    fs::write(voter.config(1), &text)?;
+    let refused = format(voter.config(1), &[]);
+    assert_refused(
+        &refused,
+        &["Remove the keys", "add a listener", "--standalone"],
+    );
+    assert!(!refused.stderr.contains("log.max.bytes"), "{refused:?}");
+
+    let lines = text.lines().zip(1..);
+    let kept = lines.filter(|(_, number)| !refused.stderr.contains(&format!("(line {number})")));
+    let kept: Vec<_> = kept.map(|(line, _)| line).collect();
+    fs::write(
+        voter.config(1),
+        format!("{},CLIENT://{client}", kept.join("\n")),
+    )?;
+    format(voter.config(1), &["--standalone"]).expect_success();
+    voter.start_all()?;
+    Ok(voter.append("one\n")?)
+}
+
+#[test]
+fn a_tilde_is_the_home_directory_and_a_relative_path_gets_a_warning() -> TestResult {
+    let (dir, mut voter) = (scratch_dir(), voter().configure()?);
+    // Release 0.2.0 made such folders.
+    fs::create_dir_all(dir.path().join("~/old"))?;
+    for (value, place, warning) in [
+        ("~/new", "home/new", None),
+        ("~/old", "~/old", Some("working directory")),
+        ("data", "data", Some("working directory")),
+        ("\"data\"", "\"data\"", Some("Quotes")),
+        ("$HOME/data", "$HOME/data", Some("Variables")),
+    ] {
+        voter.set(1, &format!("log.dirs={value}"))?;
+        let mut command = Command::new(QUORATE);
+        command
+            .args(["format", "--flush-method=parallel", "--config"])
+            .arg(voter.config(1));
+        command
+            .current_dir(&dir)
+            .env("HOME", dir.path().join("home"));
+        let said = run(command, "", s(30)).stderr;
+        assert!(
+            dir.path().join(place).join("meta.properties").exists(),
+            "{value}: {said}"
+        );
+        assert_eq!(said.contains(": log.dirs = "), warning.is_some(), "{said}");
+        assert!(said.contains(warning.unwrap_or_default()), "{said}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_cluster_id_may_begin_with_a_dash_but_is_no_option() -> TestResult {
+    for id in ["-sf8pubbSH2hrykbyaOraA", "--f8pubbSH2hrykbyaOraA"] {
+        let voter = voter().configure()?;
+        for option in ["--ignore-formatted", "-g"] {
+            assert_refused(
+                &format(voter.config(1), &["--cluster-id", option]),
+                &["id is missing"],
+            );
+        }
+        let said = format(voter.config(1), &["--cluster-id", id]).expect_success();
+        assert!(said.contains(&format!("of cluster {id},")), "{said}");
+    }
+    Ok(())
+}
+
+#[test]
+fn append_keeps_the_bytes_of_windows_and_names_the_first_line_with_them() -> TestResult {
+    let voter = voter().start()?;
+    for (input, warning) in [
+        ("a\nb\r\nc\r\n", "line 2 of the input has a carriage return"),
+        ("\u{feff}d\n", "line 1 of the input has a byte-order mark"),
+    ] {
+        let said = run(voter.client(&["append"]), input, s(30)).stderr;
+        assert!(
+            said.contains(warning) && said.matches("of the input").count() == 1,
+            "{said}"
+        );
+    }
+    let values: Vec<_> = read_all(&voter.bootstrap())
+        .into_iter()
+        .filter_map(|one| one.value)
+        .collect();
+    assert_eq!(values, ["a", "b\r", "c\r", "\u{feff}d"].map(str::as_bytes));
+    Ok(())
+}
