@@ -116,6 +116,14 @@ pub fn assert_read(printed: &[String], log: &[Record]) {
     assert_eq!(printed.len(), log.len(), "records read");
 }
 
+/// # Panics
+/// Unless a member of a group printed the records of the log in order. It may repeat records.
+pub fn assert_read_at_least_once(printed: &[String], log: &[Record]) {
+    let mut seen = BTreeSet::new();
+    let first_times = printed.iter().filter(|line| seen.insert(*line));
+    assert_read(&first_times.cloned().collect::<Vec<_>>(), log);
+}
+
 fn text(record: &Record) -> String {
     let value = record.value.as_deref().unwrap_or_default();
     String::from_utf8_lossy(value).into_owned()

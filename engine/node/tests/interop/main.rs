@@ -12,17 +12,22 @@ mod common;
 
 mod admin_page;
 mod check;
+mod group;
 mod program;
+mod readers;
 mod toolchain;
 
-use check::{Report, assert_log_clean, assert_read};
+use check::{Report, assert_log_clean, assert_read, assert_read_at_least_once};
 use common::{Secured, TOPIC, TestResult, Way, kill_while_alone, read_all, voters};
+use group::{wait_for_commit, wait_for_members};
 use program::Program;
 use quorate_testbed::Voters;
 use std::path::Path;
 use std::time::Duration;
 use toolchain::Toolchain;
 
+/// The consumer group of all programs.
+const GROUP: &str = "readers";
 /// Records that a client appends, some 1,000 a second.
 const RECORDS: usize = 4_000;
 /// How many of them are acknowledged when the leader is killed.
@@ -36,10 +41,10 @@ const RECORDS_AFTER_MIN: usize = 500;
 /// How a client reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reading {
-    /// By assigned partition, from the first record on, without end.
-    Assigned,
-    /// Not at all without a consumer group; it knows where the log begins and ends.
-    OffsetsOnly,
+    /// By assigned partition, and as a member of a group.
+    BothWays,
+    /// Only as a member of a group.
+    GroupOnly,
 }
 
 /// How a client's producer is set up, and what must hold then.
@@ -70,7 +75,8 @@ struct Client {
     program: &'static str,
     producer: Producer,
     reading: Reading,
-    /// What its debug log says of ApiVersions, the newest version that it knows.
+    /// What its debug log says of ApiVersions, the newest version that it knows. Empty if the
+    /// client does not log its requests.
     api_versions: &'static str,
 }
 
@@ -104,7 +110,9 @@ fn pass(
         command.envs(environment.iter().cloned());
         Program::start(command, &arguments)
     };
-    let consumer = (client.reading == Reading::Assigned).then(|| start("consume", &[]));
+    let consumer = (client.reading == Reading::BothWays).then(|| start("consume", &[]));
+    let member = start("subscribe", &[]);
+    wait_for_members(voters, GROUP, 1);
     let mut producer = start(
         "produce",
         &[&RECORDS.to_string(), client.producer.settings()],
@@ -132,20 +140,23 @@ fn pass(
         }
     }
 
-    match consumer {
-        Some(consumer) => {
-            let last = records.last().expect("records").offset;
-            let (read, log) = consumer.stop_after(last);
-            assert_log_clean(&log, client.api_versions);
-            assert_read(&read, &records);
-        }
-        None => {
-            let (offsets, log) = start("offsets", &[]).finish();
-            assert_log_clean(&log, client.api_versions);
-            let end = voters.leader()?.high_watermark;
-            assert_eq!(offsets, [format!("offsets 0 {end}")]);
-        }
+    let time = records[RECORDS / 2].timestamp_ms;
+    let search = start("time", &[&time.expect("a timestamp").to_string()]);
+    let last = records.last().expect("records").offset;
+    if let Some(consumer) = consumer {
+        let (read, log) = consumer.stop_after(last);
+        assert_log_clean(&log, client.api_versions);
+        assert_read(&read, &records);
     }
+    wait_for_commit(voters, GROUP, last);
+    let (read, log) = member.stop_after(last);
+    assert_log_clean(&log, client.api_versions);
+    assert_read_at_least_once(&read, &records);
+    let first = records.iter().find(|record| record.timestamp_ms >= time);
+    assert_eq!(
+        search.finish().0,
+        [first.expect("a record").offset.to_string()]
+    );
     println!(
         "{RECORDS} records sent, {acked_before} acknowledged when the leader died, {} in the log",
         records.len()
@@ -157,7 +168,7 @@ const KCAT: Client = Client {
     toolchain: Toolchain::Kcat,
     program: "client.sh",
     producer: Producer::Idempotent,
-    reading: Reading::Assigned,
+    reading: Reading::BothWays,
     api_versions: "ApiVersionResponse (v3",
 };
 
@@ -165,7 +176,7 @@ const CONFLUENT: Client = Client {
     toolchain: Toolchain::Python,
     program: "client_confluent.py",
     producer: Producer::Idempotent,
-    reading: Reading::Assigned,
+    reading: Reading::BothWays,
     api_versions: "ApiVersionResponse (v3",
 };
 
@@ -173,7 +184,7 @@ const KAFKA_PYTHON: Client = Client {
     toolchain: Toolchain::Python,
     program: "client_kafka_python.py",
     producer: Producer::DefaultsOnce,
-    reading: Reading::Assigned,
+    reading: Reading::BothWays,
     api_versions: "ApiVersionsResponse(version=4",
 };
 
@@ -181,7 +192,7 @@ const AIOKAFKA: Client = Client {
     toolchain: Toolchain::Python,
     program: "client_aiokafka.py",
     producer: Producer::Idempotent,
-    reading: Reading::Assigned,
+    reading: Reading::BothWays,
     api_versions: "ApiVersionResponse_v0",
 };
 
@@ -189,23 +200,39 @@ const JAVA: Client = Client {
     toolchain: Toolchain::Java,
     program: "Client.java",
     producer: Producer::DefaultsOnce,
-    reading: Reading::Assigned,
+    reading: Reading::BothWays,
     api_versions: "apiKey=API_VERSIONS, apiVersion=5",
 };
 
 const FRANZ_GO: Client = Client {
     toolchain: Toolchain::Go,
-    program: "client",
+    program: "franz-go",
     producer: Producer::DefaultsOnce,
-    reading: Reading::Assigned,
+    reading: Reading::BothWays,
     api_versions: "read ApiVersions v5",
+};
+
+const KAFKA_GO: Client = Client {
+    toolchain: Toolchain::Go,
+    program: "kafka-go",
+    producer: Producer::DefaultsAtLeastOnce,
+    reading: Reading::BothWays,
+    api_versions: "",
+};
+
+const SARAMA: Client = Client {
+    toolchain: Toolchain::Go,
+    program: "sarama",
+    producer: Producer::DefaultsAtLeastOnce,
+    reading: Reading::BothWays,
+    api_versions: "",
 };
 
 const KAFKAJS: Client = Client {
     toolchain: Toolchain::Node,
     program: "client.js",
     producer: Producer::Idempotent,
-    reading: Reading::OffsetsOnly,
+    reading: Reading::GroupOnly,
     api_versions: "Response ApiVersions(key: 18, version: 2)",
 };
 
@@ -220,7 +247,7 @@ fn confluent_kafka_with_its_defaults() -> TestResult {
         toolchain: Toolchain::Python,
         program: "client_confluent.py",
         producer: Producer::DefaultsAtLeastOnce,
-        reading: Reading::Assigned,
+        reading: Reading::BothWays,
         api_versions: "ApiVersionResponse (v3",
     })
 }
@@ -241,7 +268,7 @@ fn aiokafka_with_its_defaults() -> TestResult {
         toolchain: Toolchain::Python,
         program: "client_aiokafka.py",
         producer: Producer::DefaultsAtLeastOnce,
-        reading: Reading::Assigned,
+        reading: Reading::BothWays,
         api_versions: "ApiVersionResponse_v0",
     })
 }
@@ -267,7 +294,7 @@ fn kafkajs_with_its_defaults() -> TestResult {
         toolchain: Toolchain::Node,
         program: "client.js",
         producer: Producer::DefaultsAtLeastOnce,
-        reading: Reading::OffsetsOnly,
+        reading: Reading::GroupOnly,
         api_versions: "Response ApiVersions(key: 18, version: 2)",
     })
 }
@@ -275,6 +302,31 @@ fn kafkajs_with_its_defaults() -> TestResult {
 #[test]
 fn kafkajs_idempotent() -> TestResult {
     pass_a_leader_kill(&KAFKAJS)
+}
+
+#[test]
+fn kafka_go_with_retries() -> TestResult {
+    pass_a_leader_kill(&KAFKA_GO)
+}
+
+#[test]
+fn sarama_with_retries() -> TestResult {
+    pass_a_leader_kill(&SARAMA)
+}
+
+#[test]
+fn kcat_with_a_login() -> TestResult {
+    pass_it_secured(&KCAT, Way::Login("SCRAM-SHA-256"))
+}
+
+#[test]
+fn kafka_go_with_a_login() -> TestResult {
+    pass_it_secured(&KAFKA_GO, Way::Login("SCRAM-SHA-256"))
+}
+
+#[test]
+fn sarama_with_a_login() -> TestResult {
+    pass_it_secured(&SARAMA, Way::Login("SCRAM-SHA-256"))
 }
 
 #[test]
@@ -325,50 +377,6 @@ fn franz_go_with_a_certificate() -> TestResult {
 #[test]
 fn kafkajs_with_a_certificate() -> TestResult {
     pass_it_secured(&KAFKAJS, Way::Certificate)
-}
-
-/// A consumer with a group id reads the partition that it assigned to itself, and a subscription
-/// fails with an error. Without a coordinator some clients wait for ever, and others for 45 s when
-/// they close.
-fn use_a_group_id(toolchain: Toolchain, program: &str) -> TestResult {
-    let tools = toolchain.prepare();
-    let voters = voters(3).start()?;
-    let bootstrap = voters.bootstrap();
-    voters.append("first\nsecond\n")?;
-    let arguments = ["group", &bootstrap, TOPIC];
-    let (said, log) = Program::start(tools.command(program), &arguments).finish();
-    println!("{said:#?}");
-    let [read, closed, refused, closed_again] = &said[..] else {
-        panic!("{said:?}\n{log}");
-    };
-    assert_eq!(
-        [read, closed, closed_again],
-        ["read first", "closed", "closed"]
-    );
-    let refused = refused.to_lowercase();
-    let is_clear = refused.contains("group") && refused.contains("authoriz");
-    assert!(refused.starts_with("refused ") && is_clear, "{refused}");
-    Ok(())
-}
-
-#[test]
-fn confluent_kafka_with_a_group_id_reads_and_cannot_subscribe() -> TestResult {
-    use_a_group_id(Toolchain::Python, "client_confluent.py")
-}
-
-#[test]
-fn kafka_python_with_a_group_id_reads_and_cannot_subscribe() -> TestResult {
-    use_a_group_id(Toolchain::Python, "client_kafka_python.py")
-}
-
-#[test]
-fn aiokafka_with_a_group_id_reads_and_cannot_subscribe() -> TestResult {
-    use_a_group_id(Toolchain::Python, "client_aiokafka.py")
-}
-
-#[test]
-fn java_with_a_group_id_reads_and_cannot_subscribe() -> TestResult {
-    use_a_group_id(Toolchain::Java, "Client.java")
 }
 
 #[test]

@@ -11,9 +11,9 @@
 //! `QUORATE_USER` and `QUORATE_PASSWORD` the program logs in by SCRAM-SHA-256, and with
 //! `QUORATE_CERT` it has a certificate. `QUORATE_SETTINGS` is a file with the same for Java.
 //!
-//! `group BOOTSTRAP TOPIC` has a group id. It prints `read VALUE` for the first record of the
-//! partition that it assigned to itself, `refused ERROR` for a subscription, and `closed` after
-//! each of these two consumers.
+//! `subscribe BOOTSTRAP TOPIC` prints like `consume`, as a member of the group `readers`, and
+//! commits its offset. `time BOOTSTRAP TOPIC MS` prints the first offset at or after that time.
+#![allow(dead_code)] // each test uses its own part of this
 
 use crate::common::{s, scratch_dir, wait_for};
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -71,11 +71,7 @@ impl Program {
 
     /// Waits until it has printed `count` lines, and still runs.
     pub fn wait_for_lines(&mut self, count: usize) {
-        wait_for(&format!("{count} lines"), FINISH_LIMIT, || {
-            let status = self.child.try_wait().expect("a child to wait for");
-            assert!(status.is_none(), "the program ended too early: {status:?}");
-            (self.line_count() >= count).then_some(())
-        });
+        self.wait_until(&format!("{count} lines"), |lines| lines.len() >= count);
     }
 
     /// Waits until it ends by itself, with success. What it printed, and its log.
@@ -87,18 +83,26 @@ impl Program {
         self.into_output()
     }
 
+    /// Waits until the lines that it has printed meet a condition, and it still runs.
+    pub fn wait_until(&mut self, what: &str, is_met: impl Fn(&[String]) -> bool) {
+        wait_for(what, FINISH_LIMIT, || {
+            let status = self.child.try_wait().expect("a child to wait for");
+            assert!(status.is_none(), "the program ended too early: {status:?}");
+            is_met(&self.lines.lock().expect("no panic")).then_some(())
+        });
+    }
+
     /// Ends it once it has printed a line that begins with `offset`. What it printed, and its log.
     pub fn stop_after(mut self, offset: i64) -> (Vec<String>, String) {
         let start = format!("{offset} ");
-        wait_for(&format!("the record at {offset}"), FINISH_LIMIT, || {
-            let status = self.child.try_wait().expect("a child to wait for");
-            assert!(status.is_none(), "the consumer ended: {status:?}");
-            let lines = self.lines.lock().expect("no panic");
-            lines
-                .last()
-                .is_some_and(|line| line.starts_with(&start))
-                .then_some(())
+        self.wait_until(&format!("the record at {offset}"), |lines| {
+            lines.last().is_some_and(|line| line.starts_with(&start))
         });
+        self.stop()
+    }
+
+    /// Ends it with SIGKILL. What it printed, and its log.
+    pub fn stop(mut self) -> (Vec<String>, String) {
         self.kill();
         self.into_output()
     }

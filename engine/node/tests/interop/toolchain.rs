@@ -70,7 +70,14 @@ impl Toolchain {
             Self::Kcat => &[],
             Self::Python => &["requirements.txt"],
             Self::Java | Self::Kafka => &["pom.xml"],
-            Self::Go => &["go.mod", "go.sum", "client.go"],
+            Self::Go => &[
+                "go.mod",
+                "go.sum",
+                "driver/driver.go",
+                "franz-go/main.go",
+                "kafka-go/main.go",
+                "sarama/main.go",
+            ],
             Self::Node => &["package.json"],
         }
     }
@@ -134,7 +141,7 @@ impl Ready {
             Toolchain::Kcat => Command::new(path),
             Toolchain::Python => with(Command::new(self.cache.join("venv/bin/python")), &[path]),
             Toolchain::Java => {
-                let mut java = Command::new("java");
+                let mut java = with(Command::new("java"), SMALL_JVM);
                 java.arg("-cp").arg(self.cache.join("lib/*"));
                 with(java, &[path])
             }
@@ -157,6 +164,13 @@ impl Ready {
         }
     }
 
+    /// Compiles a Java file of its sources into the directory `to`.
+    pub fn compile(&self, file: &str, to: &Path) {
+        let mut javac = with(Command::new("javac"), &["-proc:none", "-cp"]);
+        javac.arg(self.cache.join("lib/*")).arg("-d").arg(to);
+        install(with(javac, &[self.toolchain.sources().join(file)]));
+    }
+
     fn install(&self, sources: &Path) {
         match self.toolchain {
             Toolchain::Kcat => {}
@@ -175,10 +189,7 @@ impl Ready {
                 let mut go = Command::new("go");
                 go.env("GOTOOLCHAIN", "local")
                     .env("GOFLAGS", "-mod=readonly");
-                go.arg("build")
-                    .arg("-o")
-                    .arg(self.cache.join("client"))
-                    .arg(".");
+                go.arg("build").arg("-o").arg(&self.cache).arg("./...");
                 go.current_dir(sources);
                 install(go);
             }
@@ -235,6 +246,7 @@ pub fn pinned_versions() -> Vec<(&'static str, String)> {
         )
     };
     let (java, go, node) = (Toolchain::Java, Toolchain::Go, Toolchain::Node);
+    let module = |before| find(go.sources().join("go.mod"), before, '\n');
     let jar = "<artifactId>kafka-clients</artifactId>\n      <version>";
     vec![
         ("librdkafka", librdkafka.to_owned()),
@@ -242,10 +254,9 @@ pub fn pinned_versions() -> Vec<(&'static str, String)> {
         ("kafka-python", python("kafka-python==")),
         ("aiokafka", python("aiokafka==")),
         ("Java", find(java.sources().join("pom.xml"), jar, '<')),
-        (
-            "franz-go",
-            find(go.sources().join("go.mod"), "twmb/franz-go v", '\n'),
-        ),
+        ("franz-go", module("twmb/franz-go v")),
+        ("kafka-go", module("segmentio/kafka-go v")),
+        ("sarama", module("IBM/sarama v")),
         (
             "kafkajs",
             find(node.sources().join("package.json"), "\"kafkajs\": \"", '"'),

@@ -3,13 +3,13 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Properties;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.errors.GroupAuthorizationException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -31,8 +31,10 @@ public final class Client {
         settings.put("bootstrap.servers", arguments[1]);
         if (mode.equals("produce")) {
             produce(settings, arguments[2], Integer.parseInt(arguments[3]));
-        } else if (mode.equals("group")) {
-            group(settings, arguments[2]);
+        } else if (mode.equals("subscribe")) {
+            subscribe(settings, arguments[2]);
+        } else if (mode.equals("time")) {
+            find(settings, arguments[2], Long.parseLong(arguments[3]));
         } else {
             consume(settings, arguments[2]);
         }
@@ -57,42 +59,41 @@ public final class Client {
         }
     }
 
-    private static void group(Properties settings, String topic) {
-        settings.put("group.id", "readers");
-        settings.put("auto.offset.reset", "earliest");
-        StringDeserializer text = new StringDeserializer();
-        try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(settings, text, text)) {
-            consumer.assign(List.of(new TopicPartition(topic, 0)));
-            System.out.println("read " + next(consumer).value());
-        }
-        System.out.println("closed");
-        try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(settings, text, text)) {
-            consumer.subscribe(List.of(topic));
-            next(consumer);
-        } catch (GroupAuthorizationException error) {
-            System.out.println("refused " + error.getMessage());
-        }
-        System.out.println("closed");
+    private static KafkaConsumer<String, String> consumer(Properties settings) {
+        return new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
     }
 
-    private static ConsumerRecord<String, String> next(KafkaConsumer<String, String> consumer) {
-        while (true) {
-            for (ConsumerRecord<String, String> record : consumer.poll(Duration.ofSeconds(1))) {
-                return record;
-            }
+    private static void subscribe(Properties settings, String topic) {
+        settings.put("group.id", "readers");
+        settings.put("auto.offset.reset", "earliest");
+        settings.put("auto.commit.interval.ms", "200");
+        try (KafkaConsumer<String, String> consumer = consumer(settings)) {
+            consumer.subscribe(List.of(topic));
+            show(consumer);
+        }
+    }
+
+    private static void find(Properties settings, String topic, long timeMs) {
+        TopicPartition partition = new TopicPartition(topic, 0);
+        try (KafkaConsumer<String, String> consumer = consumer(settings)) {
+            var found = consumer.offsetsForTimes(Map.of(partition, timeMs));
+            System.out.println(found.get(partition).offset());
         }
     }
 
     private static void consume(Properties settings, String topic) {
-        StringDeserializer text = new StringDeserializer();
         TopicPartition partition = new TopicPartition(topic, 0);
-        try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(settings, text, text)) {
+        try (KafkaConsumer<String, String> consumer = consumer(settings)) {
             consumer.assign(List.of(partition));
             consumer.seekToBeginning(List.of(partition));
-            while (true) {
-                for (ConsumerRecord<String, String> record : consumer.poll(Duration.ofSeconds(1))) {
-                    System.out.println(record.offset() + " " + record.value());
-                }
+            show(consumer);
+        }
+    }
+
+    private static void show(KafkaConsumer<String, String> consumer) {
+        while (true) {
+            for (ConsumerRecord<String, String> record : consumer.poll(Duration.ofSeconds(1))) {
+                System.out.println(record.offset() + " " + record.value());
             }
         }
     }

@@ -6,12 +6,19 @@
 
 #[path = "../../common/mod.rs"]
 mod common;
+#[path = "../group.rs"]
+mod group;
+#[path = "../program.rs"]
+mod program;
 #[path = "../toolchain.rs"]
 mod toolchain;
 
+mod client_tools;
+mod connect;
 mod differential;
 mod metadata;
 mod mixed;
+mod questions;
 mod quorum;
 mod raft_log;
 mod tools;

@@ -1,6 +1,8 @@
 //! Kafka's command-line tools on our nodes and their files.
 
-use crate::common::{Finished, Secured, TOPIC, TestResult, Way, run, s, stop_and_compare, voters};
+use crate::common::{
+    Finished, Secured, TOPIC, TestResult, Way, commit_offset, run, s, stop_and_compare, voters,
+};
 use crate::toolchain::{Ready, Toolchain, with};
 use std::fs;
 
@@ -27,6 +29,10 @@ fn kafkas_tools_describe_the_quorum_and_read_its_log() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let mut voters = voters(3).start()?;
     let lines: String = (0..50).map(|number| format!("line {number}\n")).collect();
+    // The tools must read on after the control record of a commit.
+    voters.append("first\n")?;
+    let leader = voters.port(voters.leader()?.leader_id);
+    assert!(commit_offset(leader, "readers", 1).is_none());
     voters.append(&lines)?;
     let described = voters.leader()?;
 

@@ -6,6 +6,7 @@
 
 use crate::common::{TestResult, batch, s, wait_for};
 use crate::metadata::Kafka;
+use crate::questions::about_groups_and_topics;
 use bytes::Bytes;
 use quorate_net::frame::{FRAME_BYTES_MAX, FrameReader, write_frame};
 use quorate_net::wire::add_raft_voter::AddRaftVoterRequest;
@@ -68,8 +69,8 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::{env, fs};
 
-const TOPIC: &str = "orders";
-const GROUP: &str = "readers";
+pub const TOPIC: &str = "orders";
+pub const GROUP: &str = "readers";
 const METADATA_TOPIC: &str = "__cluster_metadata";
 const METADATA_TOPIC_ID: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
@@ -242,7 +243,8 @@ fn question(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiReque
         }
         .into(),
         ApiKey::JoinGroup => JoinGroupRequest {
-            group_id: GROUP.to_owned(),
+            // A second member of a group would wait for the first one.
+            group_id: format!("{GROUP}-{version}"),
             session_timeout_ms: 10_000,
             protocol_type: "consumer".to_owned(),
             protocols: vec![JoinGroupProtocol {
@@ -388,7 +390,7 @@ fn question(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiReque
         ApiKey::UpdateFeatures => UpdateFeaturesRequest::default().into(),
         ApiKey::AddRaftVoter => AddRaftVoterRequest::default().into(),
         ApiKey::RemoveRaftVoter => RemoveRaftVoterRequest::default().into(),
-        _ => ApiRequest::empty(api),
+        _ => about_groups_and_topics(api, version),
     }
 }
 
@@ -404,6 +406,25 @@ fn make_topic(broker: &str) -> Uuid {
         let has_leader = topic.partitions.first()?.leader_id >= 0;
         (topic.error_code.is_none() && has_leader).then_some(topic.topic_id)
     })
+}
+
+/// Kafka makes its topic for offsets at the first request, and refuses all groups until then.
+fn wait_for_coordinator(broker: &str) {
+    let said = |api| {
+        ask(
+            broker,
+            2,
+            &question(ListenerKind::Client, api, 2, Uuid::default()),
+        )
+        .said
+    };
+    wait_for("a coordinator", s(90), || {
+        said(ApiKey::FindCoordinator);
+        let ApiResponse::OffsetFetch(answer) = said(ApiKey::OffsetFetch) else {
+            unreachable!("decoded as OffsetFetch");
+        };
+        answer.error_code.is_none().then_some(())
+    });
 }
 
 /// Every API and version that the server at `address` takes.
@@ -434,8 +455,10 @@ pub fn hex(bytes: &[u8]) -> String {
 #[test]
 fn kafka_understands_and_answers_every_version_that_we_advertise() -> TestResult {
     let (_machine, ports) = (MachineLock::acquire()?, PortBlock::acquire()?);
-    let kafka = Kafka::start(ports.base(), ports.base() + 100);
+    let quick = "group.initial.rebalance.delay.ms=0\noffsets.topic.num.partitions=1\n";
+    let kafka = Kafka::start_with(ports.base(), ports.base() + 100, quick);
     let id = make_topic(&kafka.broker);
+    wait_for_coordinator(&kafka.broker);
     let mut frames = String::from(
         "# Requests of every version that Quorate advertises, and what a node of Kafka 4.4.0 \
          answered.\n# `REWRITE=1 cargo test -p quorate --features interop --test kafka versions` \
@@ -474,8 +497,7 @@ fn kafka_understands_and_answers_every_version_that_we_advertise() -> TestResult
         }
     }
     println!("{count} frames");
-    // Kafka has these behind a switch, or for brokers alone.
-    assert_eq!(left_out, ["InitProducerId v6"]);
+    assert!(left_out.is_empty(), "Kafka does not offer {left_out:?}");
     if env::var_os("REWRITE").is_some() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../net/testdata/versions.txt");
         fs::write(path, frames)?;

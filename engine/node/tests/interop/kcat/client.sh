@@ -5,7 +5,14 @@
 # how-manieth names it. (Not so without idempotence, where what is sent again may come late.)
 set -euo pipefail
 mode=$1 bootstrap=$2 topic=$3
-debug=feature,protocol,broker,eos
+# Cargo puts its own build of librdkafka on this path, and that build has no TLS.
+unset LD_LIBRARY_PATH
+kcat=(kcat -b "$bootstrap" -d feature,protocol,broker,eos)
+if [[ -v QUORATE_USER ]]; then
+  kcat+=(-X security.protocol=SASL_SSL -X "ssl.ca.location=$QUORATE_CA")
+  kcat+=(-X sasl.mechanisms=SCRAM-SHA-256)
+  kcat+=(-X "sasl.username=$QUORATE_USER" -X "sasl.password=$QUORATE_PASSWORD")
+fi
 
 values() { # count
   local number
@@ -27,10 +34,11 @@ reports() {
   done
 }
 
-if [[ $mode == produce ]]; then
-  values "$4" \
-    | kcat -P -vvv -b "$bootstrap" -t "$topic" -p 0 -X enable.idempotence=true -d "$debug" 2>&1 \
-    | reports
-else
-  exec kcat -C -u -b "$bootstrap" -t "$topic" -p 0 -o beginning -f '%o %s\n' -d "$debug"
-fi
+case $mode in
+  produce)
+    values "$4" | "${kcat[@]}" -P -vvv -t "$topic" -p 0 -X enable.idempotence=true 2>&1 | reports
+    ;;
+  consume) exec "${kcat[@]}" -C -u -t "$topic" -p 0 -o beginning -f '%o %s\n' ;;
+  subscribe) exec "${kcat[@]}" -G readers -u -X auto.offset.reset=earliest -f '%o %s\n' "$topic" ;;
+  time) exec "${kcat[@]}" -C -t "$topic" -p 0 -o "s@$4" -c 1 -f '%o\n' ;;
+esac

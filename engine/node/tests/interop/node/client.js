@@ -1,7 +1,6 @@
 // kafkajs as a client of the interop tests; how it is driven: tests/interop/program.rs.
 //
-// kafkajs reads through consumer groups only, so there is no `consume` here: `offsets` prints where
-// the log begins and ends.
+// kafkajs reads through consumer groups only, so there is no `consume` here.
 
 const { readFileSync } = require("node:fs");
 const { Kafka, Partitioners, logLevel } = require("kafkajs");
@@ -33,11 +32,22 @@ async function produce(kafka, topic, count, idempotent) {
   await producer.disconnect();
 }
 
-async function offsets(kafka, topic) {
+async function subscribe(kafka, topic) {
+  // It looks for the next coordinator only after its last retry, and each retry waits for a Fetch.
+  const quick = { maxWaitTimeInMs: 500, retry: { retries: 2 } };
+  const consumer = kafka.consumer({ groupId: "readers", ...quick });
+  await consumer.connect();
+  await consumer.subscribe({ topic, fromBeginning: true });
+  await consumer.run({
+    eachMessage: async ({ message }) => console.log(`${message.offset} ${message.value}`),
+  });
+}
+
+async function find(kafka, topic, timeMs) {
   const admin = kafka.admin();
   await admin.connect();
-  const [{ low, high }] = await admin.fetchTopicOffsets(topic);
-  console.log(`offsets ${low} ${high}`);
+  const [{ offset }] = await admin.fetchTopicOffsetsByTimestamp(topic, timeMs);
+  console.log(offset);
   await admin.disconnect();
 }
 
@@ -59,7 +69,7 @@ function access() {
   };
 }
 
-const [mode, bootstrap, topic, count, settings] = process.argv.slice(2);
+const [mode, bootstrap, topic, number, settings] = process.argv.slice(2);
 const kafka = new Kafka({
   clientId: "interop",
   brokers: bootstrap.split(","),
@@ -67,11 +77,8 @@ const kafka = new Kafka({
   logLevel: logLevel.DEBUG,
   logCreator: () => ({ log }) => console.error(JSON.stringify(log)),
 });
-const task =
-  mode === "produce"
-    ? produce(kafka, topic, Number(count), settings === "idempotent")
-    : offsets(kafka, topic);
-task.catch((error) => {
+const task = { produce, subscribe, time: find }[mode];
+task(kafka, topic, Number(number), settings === "idempotent").catch((error) => {
   console.error("failed:", error);
   process.exit(1);
 });

@@ -2,11 +2,11 @@
 
 import asyncio
 import logging
+import os
 import sys
 
 import access
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
-from aiokafka.errors import GroupAuthorizationFailedError
 from aiokafka.helpers import create_ssl_context
 
 RECORDS_PER_STEP = 5
@@ -49,34 +49,32 @@ async def consume(bootstrap, topic):
     settings = {"auto_offset_reset": "earliest", **how_to_get_in()}
     consumer = AIOKafkaConsumer(bootstrap_servers=bootstrap, **settings)
     consumer.assign([TopicPartition(topic, 0)])
+    await show(consumer)
+
+
+async def show(consumer):
     await consumer.start()
     async for record in consumer:
         print(record.offset, record.value.decode(), flush=True)
 
 
-async def group(bootstrap, topic):
-    # With auto-commit it raises the error of the first commit after five seconds.
+async def subscribe(bootstrap, topic):
     settings = {
-        "bootstrap_servers": bootstrap,
         "group_id": "readers",
         "auto_offset_reset": "earliest",
-        "enable_auto_commit": False,
+        "auto_commit_interval_ms": 200,
+        **how_to_get_in(),
     }
-    consumer = AIOKafkaConsumer(**settings)
-    consumer.assign([TopicPartition(topic, 0)])
-    await consumer.start()
-    record = await consumer.getone()
-    print("read", record.value.decode(), flush=True)
-    await consumer.stop()
-    print("closed", flush=True)
-    consumer = AIOKafkaConsumer(topic, **settings)
-    try:
-        await consumer.start()
-        await consumer.getone()
-    except GroupAuthorizationFailedError as error:
-        print("refused", error, flush=True)
-    await consumer.stop()
-    print("closed", flush=True)
+    await show(AIOKafkaConsumer(topic, bootstrap_servers=bootstrap, **settings))
+
+
+async def find(bootstrap, topic, time_ms):
+    partition = TopicPartition(topic, 0)
+    async with AIOKafkaConsumer(topic, bootstrap_servers=bootstrap, **how_to_get_in()) as consumer:
+        found = await consumer.offsets_for_times({partition: time_ms})
+        print(found[partition].offset, flush=True)
+        # Closing can hang if the consumer has only just begun to fetch.
+        os._exit(0)
 
 
 if __name__ == "__main__":
@@ -84,7 +82,9 @@ if __name__ == "__main__":
     mode, servers, name = sys.argv[1:4]
     if mode == "produce":
         asyncio.run(produce(servers, name, int(sys.argv[4]), sys.argv[5] == "idempotent"))
-    elif mode == "group":
-        asyncio.run(group(servers, name))
+    elif mode == "subscribe":
+        asyncio.run(subscribe(servers, name))
+    elif mode == "time":
+        asyncio.run(find(servers, name, int(sys.argv[4])))
     else:
         asyncio.run(consume(servers, name))

@@ -54,6 +54,10 @@ def consume(bootstrap, topic):
     }
     consumer = Consumer(settings)
     consumer.assign([TopicPartition(topic, 0, 0)])
+    show(consumer)
+
+
+def show(consumer):
     while True:
         message = consumer.poll(1.0)
         if message is None:
@@ -64,37 +68,34 @@ def consume(bootstrap, topic):
             print(message.offset(), message.value().decode(), flush=True)
 
 
-def group(bootstrap, topic):
+def subscribe(bootstrap, topic, more):
     settings = {
         "bootstrap.servers": bootstrap,
         "group.id": "readers",
         "auto.offset.reset": "earliest",
+        "auto.commit.interval.ms": 200,
         "debug": DEBUG,
+        **ACCESS,
+        **dict(setting.split("=") for setting in more),
     }
-
-    def poll(consumer):
-        while True:
-            message = consumer.poll(1.0)
-            if message is not None:
-                return message
-
-    consumer = Consumer(settings)
-    consumer.assign([TopicPartition(topic, 0)])
-    print("read", poll(consumer).value().decode(), flush=True)
-    consumer.close()
-    print("closed", flush=True)
     consumer = Consumer(settings)
     consumer.subscribe([topic])
-    print("refused", poll(consumer).error(), flush=True)
+    show(consumer)
+
+
+def find(bootstrap, topic, time_ms):
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "unused", **ACCESS})
+    print(consumer.offsets_for_times([TopicPartition(topic, 0, time_ms)], 60)[0].offset)
     consumer.close()
-    print("closed", flush=True)
 
 
 if __name__ == "__main__":
     mode, servers, name = sys.argv[1:4]
     if mode == "produce":
         produce(servers, name, int(sys.argv[4]), sys.argv[5] == "idempotent")
-    elif mode == "group":
-        group(servers, name)
+    elif mode == "subscribe":
+        subscribe(servers, name, sys.argv[4:])
+    elif mode == "time":
+        find(servers, name, int(sys.argv[4]))
     else:
         consume(servers, name)

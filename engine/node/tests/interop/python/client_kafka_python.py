@@ -6,7 +6,6 @@ import time
 
 import access
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
-from kafka.errors import GroupAuthorizationFailedError
 
 RECORDS_PER_STEP = 5
 STEP_SECONDS = 0.005
@@ -48,28 +47,29 @@ def produce(bootstrap, topic, count):
 def consume(bootstrap, topic):
     consumer = KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest", **ACCESS)
     consumer.assign([TopicPartition(topic, 0)])
+    show(consumer)
+
+
+def show(consumer):
     for record in consumer:
         print(record.offset, record.value.decode(), flush=True)
 
 
-def group(bootstrap, topic):
+def subscribe(bootstrap, topic):
     settings = {
-        "bootstrap_servers": bootstrap,
         "group_id": "readers",
         "auto_offset_reset": "earliest",
+        "auto_commit_interval_ms": 200,
+        **ACCESS,
     }
-    consumer = KafkaConsumer(**settings)
-    consumer.assign([TopicPartition(topic, 0)])
-    print("read", next(consumer).value.decode(), flush=True)
+    show(KafkaConsumer(topic, bootstrap_servers=bootstrap, **settings))
+
+
+def find(bootstrap, topic, time_ms):
+    partition = TopicPartition(topic, 0)
+    consumer = KafkaConsumer(bootstrap_servers=bootstrap, **ACCESS)
+    print(consumer.offsets_for_times({partition: time_ms})[partition].offset)
     consumer.close()
-    print("closed", flush=True)
-    consumer = KafkaConsumer(topic, **settings)
-    try:
-        next(consumer)
-    except GroupAuthorizationFailedError as error:
-        print("refused", error, flush=True)
-    consumer.close()
-    print("closed", flush=True)
 
 
 if __name__ == "__main__":
@@ -78,7 +78,9 @@ if __name__ == "__main__":
     servers = servers.split(",")
     if mode == "produce":
         produce(servers, name, int(sys.argv[4]))
-    elif mode == "group":
-        group(servers, name)
+    elif mode == "subscribe":
+        subscribe(servers, name)
+    elif mode == "time":
+        find(servers, name, int(sys.argv[4]))
     else:
         consume(servers, name)

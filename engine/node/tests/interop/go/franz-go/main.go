@@ -1,0 +1,69 @@
+// franz-go as a client of the interop tests; how it is driven: tests/interop/program.rs.
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"quorate-interop/driver"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+)
+
+func main() {
+	switch driver.Mode {
+	case "produce":
+		produce(connect(kgo.RecordPartitioner(kgo.ManualPartitioner())))
+	case "consume":
+		consume(assign(kgo.NewOffset().AtStart()))
+	case "subscribe":
+		commits := kgo.AutoCommitInterval(driver.CommitInterval)
+		consume(connect(kgo.ConsumerGroup(driver.Group), kgo.ConsumeTopics(driver.Topic), commits))
+	case "time":
+		client := assign(kgo.NewOffset().AfterMilli(driver.Number()))
+		fetches := client.PollRecords(context.Background(), 1)
+		driver.Check(fetches.Err())
+		fmt.Println(fetches.Records()[0].Offset)
+	}
+}
+
+func connect(options ...kgo.Opt) *kgo.Client {
+	logger := kgo.BasicLogger(os.Stderr, kgo.LogLevelDebug, nil)
+	options = append(options, kgo.SeedBrokers(driver.Brokers...), kgo.WithLogger(logger))
+	if config := driver.TLS(); config != nil {
+		options = append(options, kgo.DialTLSConfig(config))
+	}
+	if driver.User != "" {
+		auth := scram.Auth{User: driver.User, Pass: driver.Password}
+		options = append(options, kgo.SASL(auth.AsSha256Mechanism()))
+	}
+	return driver.Must(kgo.NewClient(options...))
+}
+
+func assign(from kgo.Offset) *kgo.Client {
+	return connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{driver.Topic: {0: from}}))
+}
+
+func produce(client *kgo.Client) {
+	defer client.Close()
+	driver.SendAll(func(value []byte) {
+		record := &kgo.Record{Topic: driver.Topic, Value: value}
+		client.Produce(context.Background(), record, func(record *kgo.Record, err error) {
+			driver.Report(record.Value, record.Offset, err)
+		})
+	})
+	driver.Check(client.Flush(context.Background()))
+}
+
+func consume(client *kgo.Client) {
+	for {
+		fetches := client.PollFetches(context.Background())
+		fetches.EachError(func(_ string, _ int32, err error) {
+			fmt.Fprintln(os.Stderr, "error", err)
+		})
+		fetches.EachRecord(func(record *kgo.Record) {
+			fmt.Println(record.Offset, string(record.Value))
+		})
+	}
+}

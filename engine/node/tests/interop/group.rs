@@ -1,0 +1,34 @@
+//! Waits for a consumer group to reach a state.
+
+use crate::common::{call, committed_offset, pause, s, wait_for};
+use quorate_net::wire::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
+use quorate_testbed::Voters;
+use std::time::Duration;
+
+const LIMIT: Duration = s(120);
+/// Each look opens connections.
+const PACE: Duration = Duration::from_millis(50);
+
+/// Waits until `count` members have their assignments.
+pub fn wait_for_members(voters: &Voters, group: &str, count: usize) {
+    let request = DescribeGroupsRequest {
+        groups: vec![group.to_owned()],
+        ..Default::default()
+    };
+    wait_for(&format!("{count} members of {group}"), LIMIT, || {
+        pause(PACE);
+        let port = voters.port(voters.try_leader()?.leader_id);
+        let found = call::<DescribeGroupsResponse>(port, request.clone())
+            .groups
+            .pop()?;
+        (found.group_state == "Stable" && found.members.len() == count).then_some(())
+    });
+}
+
+/// Waits until the group has committed an offset after `last`.
+pub fn wait_for_commit(voters: &Voters, group: &str, last: i64) {
+    wait_for(&format!("a commit of {group} after {last}"), LIMIT, || {
+        pause(PACE);
+        committed_offset(voters, group).filter(|offset| *offset > last)
+    });
+}
