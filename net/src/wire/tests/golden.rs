@@ -125,7 +125,7 @@ fn frames_that_change_voters_survive() {
 
 #[test]
 fn frames_of_every_version_survive() {
-    check(include_str!("../../../testdata/versions.txt"), 416, 0);
+    check(include_str!("../../../testdata/versions.txt"), 540, 0);
 }
 
 #[test]

@@ -10,7 +10,8 @@ unset LD_LIBRARY_PATH
 kcat=(kcat -b "$bootstrap" -d feature,protocol,broker,eos)
 if [[ -v QUORATE_USER ]]; then
   kcat+=(-X security.protocol=SASL_SSL -X "ssl.ca.location=$QUORATE_CA")
-  kcat+=(-X sasl.mechanisms=SCRAM-SHA-256)
+  # librdkafka before 2.6.1 sends a wrong nonce in SCRAM.
+  kcat+=(-X sasl.mechanisms=PLAIN)
   kcat+=(-X "sasl.username=$QUORATE_USER" -X "sasl.password=$QUORATE_PASSWORD")
 fi
 

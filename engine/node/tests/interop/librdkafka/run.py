@@ -18,11 +18,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from selection import CHANGES, TESTS
+from selection import ALONE, CHANGES, TESTS
 
 HERE = Path(__file__).resolve().parent
 # Most tests wait for timeouts, not for a processor.
-AT_A_TIME = 10
+AT_A_TIME = 6
 TEST_LIMIT_S = 600
 START_LIMIT_S = 60
 
@@ -131,7 +131,7 @@ def run_test(program, tree, name):
     finally:
         quorum.stop()
     # The exit code is 0 for a skipped test too.
-    row = re.search(rf"\| {name} +\| +PASSED", report.read_text(errors="replace"))
+    row = re.search(rf" {name} +\| +PASSED", report.read_text(errors="replace"))
     has_passed = has_ended_well and row is not None
     print(f"passed {name}" if has_passed else f"FAILED {name}, see {report}", flush=True)
     return has_passed
@@ -150,8 +150,11 @@ def main(arguments):
     if not program.exists():
         return f"{program} is missing. Run cargo build first"
     names = [name for name in TESTS if not arguments or name[:4] in arguments]
+    together = [name for name in names if name != ALONE]
     with ThreadPoolExecutor(AT_A_TIME) as pool:
-        results = list(pool.map(lambda name: run_test(program, tree, name), names))
+        results = list(pool.map(lambda name: run_test(program, tree, name), together))
+    if ALONE in names:
+        results.append(run_test(program, tree, ALONE))
     print(f"{sum(results)} of {len(results)} tests passed")
     return 0 if results and all(results) else 1
 

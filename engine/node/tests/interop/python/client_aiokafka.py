@@ -73,7 +73,7 @@ async def find(bootstrap, topic, time_ms):
     async with AIOKafkaConsumer(topic, bootstrap_servers=bootstrap, **how_to_get_in()) as consumer:
         found = await consumer.offsets_for_times({partition: time_ms})
         print(found[partition].offset, flush=True)
-        # Closing can hang if the consumer has only just begun to fetch.
+        # Over TLS, closing waits 30 s for each node to answer the client's close_notify.
         os._exit(0)
 
 
