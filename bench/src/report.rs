@@ -29,8 +29,10 @@ use std::process::{Command, Stdio};
 const PUBLISHED: &str = "perf-reports";
 const QUICK: &str = "target/perf-reports";
 
-const TOPICS: [&str; 6] = [
+const TOPICS: [&str; 8] = [
     "performance",
+    "scale",
+    "peers",
     "storage",
     "functions",
     "failover",
@@ -40,8 +42,8 @@ const TOPICS: [&str; 6] = [
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// What to report on
-    #[arg(value_parser = TOPICS)]
+    /// The report. `scale` and `peers` are parts of the performance report
+    #[arg(value_parser = TOPICS, default_value = "performance")]
     topic: String,
     /// Directory for the report. Default: perf-reports, with --quick target/perf-reports
     #[arg(long)]
@@ -61,11 +63,11 @@ pub(crate) struct Arguments {
     /// Measure each part for a few seconds only, to see that everything works
     #[arg(long)]
     quick: bool,
-    /// Directory into which `bench/peers/get` put etcd and Kafka
+    /// Directory into which `bench/peers/get` put the other systems
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     /// Date of the measurement, which the report shows
-    #[arg(long, value_name = "YYYY-MM-DD")]
+    #[arg(long, value_name = "YYYY-MM-DD", default_value_t = time::UtcDateTime::now().date().to_string())]
     date: String,
 }
 
@@ -73,7 +75,7 @@ pub(crate) struct Arguments {
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let report = Report { arguments };
     fs::create_dir_all(report.out())?;
-    let text = match arguments.topic.as_str() {
+    let text = match report.page() {
         "performance" => performance::write(&report)?,
         "storage" => storage::write(&report)?,
         "functions" => functions::write(&report)?,
@@ -81,7 +83,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         "security" => security::write(&report)?,
         _ => failover::write(&report)?,
     };
-    let path = report.out().join(format!("{}.md", arguments.topic));
+    let path = report.out().join(format!("{}.md", report.page()));
     fs::write(&path, text)?;
     println!("{}", path.display());
     Ok(())
@@ -92,6 +94,13 @@ struct Report<'a> {
 }
 
 impl Report<'_> {
+    fn page(&self) -> &str {
+        match self.arguments.topic.as_str() {
+            "scale" | "peers" => "performance",
+            topic => topic,
+        }
+    }
+
     fn out(&self) -> &Path {
         let default = match self.arguments.quick {
             true => QUICK,
@@ -102,7 +111,7 @@ impl Report<'_> {
 
     /// Name of a file beside the page, as links have it.
     fn name(&self, what: &str, extension: &str) -> String {
-        format!("{}-{what}.{extension}", self.arguments.topic)
+        format!("{}-{what}.{extension}", self.page())
     }
 
     /// Path of a file beside the page.
@@ -162,7 +171,7 @@ mod tests {
     use clap::{Args, FromArgMatches};
 
     /// A change of the generator has to be published too:
-    /// `quorate-bench report performance --redraw --date 2026-12-18`.
+    /// `quorate-bench report --redraw`.
     #[test]
     fn published_performance_report_is_what_its_csv_files_give() {
         let published = Path::new(env!("CARGO_MANIFEST_DIR")).join("../perf-reports");
@@ -175,14 +184,14 @@ mod tests {
             }
         }
         let command = Arguments::augment_args(clap::Command::new("report"));
-        let date = ["report", "performance", "--redraw", "--date", "2026-12-18"];
+        let redraw = ["report", "--redraw"];
         let out = ["--out".into(), dir.path().into()];
-        let words = date.map(std::ffi::OsString::from).into_iter().chain(out);
+        let words = redraw.map(std::ffi::OsString::from).into_iter().chain(out);
         let matches = command.try_get_matches_from(words).unwrap();
         run(&Arguments::from_arg_matches(&matches).unwrap()).unwrap();
         let text = |dir: &Path| fs::read_to_string(dir.join("performance.md")).unwrap();
         let written = text(dir.path());
-        assert!(written.contains("Measured on 2026-12-18"), "{written}");
+        assert!(written.contains("Measured on 20"), "{written}");
         assert_eq!(written, text(&published));
     }
 }

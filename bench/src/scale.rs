@@ -114,7 +114,7 @@ fn measure(arguments: &Arguments, work: Work, size: u32) -> Result<Row, Box<dyn 
         Work::RecordBytes => plan.record_size = size as usize,
         Work::LogMegabytes => setup.voters = 1,
         Work::Keys => {
-            (setup.voters, plan.key) = (1, Some(b"key"));
+            (setup.voters, plan.key) = (1, Some(&b"key"[..]));
             settings.push("metadata.log.max.record.bytes.between.snapshots=8000000".to_owned());
         }
     }

@@ -108,7 +108,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         let delay = Duration::from_secs_f64(delay_ms / 1e3);
         trials.iter().for_each(|trial| trial.quorum.delay(delay));
         // Followers measure the new round trip first.
-        std::thread::sleep(Duration::from_millis(2500));
+        for trial in trials
+            .iter()
+            .filter(|trial| !trial.setting.contains("fetch.pipeline.depth"))
+        {
+            trial.run(&Plan::one_client(2.1))?;
+        }
         measure(arguments, &trials, Some(delay_ms), &mut rows)?;
     }
     if !is_relayed {

@@ -199,6 +199,11 @@ impl Connection {
         self.login().is_some_and(|login| login.user().is_none())
     }
 
+    /// Whether [`Self::next_request`] may have anything to do.
+    pub(crate) fn needs_a_look(&self) -> bool {
+        self.buffered() > 0 || self.answer_lost.is_some() || self.too_large.is_some()
+    }
+
     /// Takes in bytes from the socket.
     pub fn received(&mut self, bytes: &[u8]) {
         self.input.received(bytes);

@@ -345,7 +345,9 @@ impl ConnectionSet {
                 }
                 open.visitor.channel.recycle(buf, &mut open.protocol);
                 // Room for more answers may let more requests in.
-                self.mark_ready(index);
+                if open.protocol.needs_a_look() {
+                    self.mark_ready(index);
+                }
                 self.settle(index);
             }
             _ => self.close(index),
@@ -416,7 +418,9 @@ impl ConnectionSet {
                         frame_bytes: inbound.frame_bytes,
                         received: open.received,
                     };
-                    self.mark_ready(index);
+                    if open.protocol.needs_a_look() || open.protocol.login().is_some() {
+                        self.mark_ready(index);
+                    }
                     self.settle(index);
                     return Some((origin, inbound.request));
                 }

@@ -6,9 +6,11 @@
 //! nothing is sent twice here. What keeps a peer from being reached is `reach`'s to report.
 
 mod announcement;
+pub mod directory;
 mod event;
 mod link;
 mod reach;
+mod round_trip;
 mod sockets;
 mod traffic;
 
@@ -28,7 +30,8 @@ use quorate_raft::{
 };
 use quorate_ring::{CompletionKind, Ring};
 use reach::Reach;
-use std::collections::{HashMap, HashSet, VecDeque};
+use round_trip::RoundTrip;
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -57,7 +60,7 @@ pub struct Peers {
     identity: Arc<Identity>,
     client_id: String,
     links: Vec<Option<Link>>,
-    by_peer: HashMap<NodeId, usize>,
+    by_peer: BTreeMap<NodeId, usize>,
     /// Endpoints whose names are being looked up. A look-up may outlive the link that asked for it,
     /// and then serves the next link to the same endpoint: a name is never looked up twice at once.
     look_ups: Vec<Endpoint>,
@@ -68,6 +71,7 @@ pub struct Peers {
     events: Vec<PeerEvent>,
     directory_complete: bool,
     reach: Reach,
+    round_trip: Option<RoundTrip>,
     traffic: Arc<Traffic>,
     now: Instant,
     /// What this process says of itself.
@@ -90,13 +94,14 @@ impl Peers {
             client_id: format!("raft-client-{}", identity.node_id),
             identity,
             links: Vec::new(),
-            by_peer: HashMap::new(),
+            by_peer: BTreeMap::new(),
             look_ups: Vec::new(),
             silent_addresses: HashMap::new(),
             dirty: Vec::new(),
             events: Vec::new(),
             directory_complete: false,
             reach: Reach::default(),
+            round_trip: None,
             traffic: Arc::default(),
             now: Instant(0),
             own: None,
@@ -493,11 +498,13 @@ impl Peers {
             return true;
         }
         let link = self.links[index].as_mut().expect("checked by the caller");
-        match link
-            .on_the_wire
-            .pop_front_if(|(waiting, _)| *waiting == correlation)
-        {
-            Some((_, id)) => match raft_wire::response_from_wire(response) {
+        let is_it = |request: &mut (i32, _, _)| request.0 == correlation;
+        let request = link.on_the_wire.pop_front_if(is_it);
+        if let (Some(round_trip), Some((_, _, sent))) = (&mut self.round_trip, request) {
+            round_trip.on_response(sent, now, &response);
+        }
+        match request {
+            Some((_, id, _)) => match raft_wire::response_from_wire(response) {
                 Some((response, records)) => {
                     let is_alone = link.on_the_wire.is_empty() && !records.is_empty();
                     link.records_at = is_alone.then_some(now);
@@ -542,7 +549,7 @@ impl Peers {
                 self.plain_peers.insert(from);
             }
         }
-        let sent = link.on_the_wire.drain(..).map(|(_, id)| id);
+        let sent = link.on_the_wire.drain(..).map(|(_, id, _)| id);
         let queued = link.requests.drain(..).map(|(id, _)| id);
         for id in sent.chain(queued) {
             self.events.push(PeerEvent::Failed { from, id, failure });
@@ -634,7 +641,7 @@ impl Peers {
                 if link.on_the_wire.is_empty() {
                     link.waiting_since = now;
                 }
-                link.on_the_wire.push_back((correlation, id));
+                link.on_the_wire.push_back((correlation, id, now));
                 self.traffic.requests.add(1);
             } else {
                 let from = link.peer.id;

@@ -52,6 +52,7 @@ pub use log::state_file::{
     open_quorum_state, read_quorum_state, read_voter_holders, write_quorum_state,
     write_quorum_state_without_voters, write_voter_holders,
 };
+pub use log::tail;
 pub use log::voter_sets::{LoggedSet, voters_in};
 pub use recovery::found::Torn;
 pub use recovery::open::open_log;

@@ -23,4 +23,5 @@ pub(crate) mod seal;
 pub(crate) mod segment_index;
 pub(crate) mod shorten;
 pub(crate) mod state_file;
+pub mod tail;
 pub(crate) mod voter_sets;

@@ -2,15 +2,16 @@
 //! a quorum, and the effect of settings.
 //!
 //! Its parts are measured one by one, and each keeps its figures in a CSV file. So one part can be
-//! measured again while the others stay. `goals` has the goals, `text` writes the page, and
-//! `compared` its sections about other systems.
+//! measured again while the others stay. `goals` has the goals, `text` writes the page,
+//! `compared` its sections about other systems, and `costs` those about costs.
 
 mod compared;
+mod costs;
 mod goals;
 mod text;
 
 use super::origin::Origin;
-use super::{Report, flame, list, table};
+use super::{Report, flame, list, table, words};
 use crate::commit::{Plan, load};
 use crate::quorum::{Quorum, Setup, flush_method};
 use clap::ValueEnum;
@@ -48,11 +49,22 @@ const SETTINGS: &[&str] = &[
     "fetch.hw.linger.ms=1",
 ];
 
+/// One Fetch at a time, as in Kafka.
+const BASELINE_PULL: &str = "fetch.pipeline.depth=1";
+
 /// What the report is made of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Part {
     /// The floor and commits in turn
     Floor,
+    /// Calls, switches, allocations and instructions of a commit
+    Costs,
+    /// This program and an earlier one in turn
+    Before,
+    /// The cost of a commit as the work grows
+    Scale,
+    /// A consumer reads a cold log
+    Reading,
     /// Where the time of a commit goes
     Stages,
     /// What its writes and its flush cost by themselves
@@ -81,6 +93,10 @@ impl Part {
     fn key(self) -> &'static str {
         match self {
             Part::Floor => "floor",
+            Part::Costs => "costs",
+            Part::Before => "before",
+            Part::Scale => "scale",
+            Part::Reading => "reading",
             Part::Stages => "stages",
             Part::Writes => "writes",
             Part::Compare => "compare",
@@ -97,6 +113,25 @@ impl Part {
         match self {
             Part::Floor => &["what", "method", "p50_us", "p99_us", "p999_us"],
             Part::Stages => &["clients", "role", "stage", "mean_us", "p99_us"],
+            Part::Costs => &[
+                "what",
+                "role",
+                "calls",
+                "switches",
+                "cpu_us",
+                "allocations",
+                "instructions",
+            ],
+            Part::Scale => &["work", "size", "cpu_us", "memory_mb", "p50_us", "p99_us"],
+            Part::Reading => &[
+                "round_trip_ms",
+                "mb_per_s",
+                "disk_mb_per_s",
+                "speed_ratio",
+                "quiet_p99_us",
+                "p99_us",
+                "p99_ratio",
+            ],
             Part::Writes => &["logs", "what", "p50_us", "p99_us"],
             Part::Compare => compared::COLUMNS,
             Part::Disturbed => &[
@@ -110,7 +145,7 @@ impl Part {
                 "p99_ratio",
             ],
             Part::Timeline => &["at_ms", "slowest_us", "event"],
-            Part::Pipeline | Part::Settings => &[
+            Part::Before | Part::Pipeline | Part::Settings => &[
                 "setting",
                 "delay_ms",
                 "clients",
@@ -150,9 +185,12 @@ impl Figures {
 
 /// Measures the chosen parts, by default all of them, and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
-    let chosen = match report.arguments.part.is_empty() && !report.arguments.redraw {
-        true => Part::all(),
-        false => &report.arguments.part[..],
+    let arguments = report.arguments;
+    let chosen = match arguments.topic.as_str() {
+        _ if arguments.redraw || !arguments.part.is_empty() => &arguments.part[..],
+        "scale" => &[Part::Scale],
+        "peers" => &[Part::Compare],
+        _ => Part::all(),
     };
     let mut origins = read_origins(&report.beside("parts", "csv"))?;
     for part in chosen {
@@ -172,6 +210,10 @@ fn measure(report: &Report<'_>, part: Part) -> Result<Vec<Value>, Box<dyn Error>
         Part::Flames => return flames(report),
         Part::Stages => report.measure(&["stages", "--seconds", report.either("3", "0.5")]),
         Part::Writes => report.measure(&["writes", "--rounds", report.either("30", "5")]),
+        Part::Costs => return costs::count(report),
+        Part::Before => costs::beside_before(report),
+        Part::Scale => report.measure(&["scale", "--sizes", report.either("5", "1")]),
+        Part::Reading => report.measure(&["reading", "--megabytes", report.either("5000", "200")]),
         Part::Compare => compare(report),
         Part::Disturbed => disturbed(report),
         Part::Pipeline => pipeline(report),
@@ -207,13 +249,18 @@ fn read_origins(path: &Path) -> Result<Vec<Origin>, Box<dyn Error>> {
 
 /// The versions of the other systems, as their files tell them.
 fn others(directory: &Path) -> String {
-    let etcd = Command::new(directory.join("etcd"))
-        .arg("--version")
-        .output();
-    let etcd = etcd.ok().and_then(|output| {
+    let programs = [
+        ("etcd", "etcd", "etcd Version: "),
+        ("NATS", "nats-server", "nats-server: v"),
+    ];
+    let programs = programs.into_iter().filter_map(|(name, file, prefix)| {
+        let output = Command::new(directory.join(file))
+            .arg("--version")
+            .output()
+            .ok()?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let version = text.lines().next()?.strip_prefix("etcd Version: ")?;
-        Some(format!("etcd {version}"))
+        let version = text.lines().next()?.strip_prefix(prefix)?;
+        Some(format!("{name} {version}"))
     });
     let jars = fs::read_dir(directory.join("kafka")).into_iter().flatten();
     let kafka = jars.flatten().filter_map(|jar| {
@@ -221,8 +268,8 @@ fn others(directory: &Path) -> String {
         let version = name.strip_prefix("kafka_2.13-")?.strip_suffix(".jar")?;
         Some(format!("Kafka {version}"))
     });
-    let all = etcd.into_iter().chain(kafka);
-    all.collect::<Vec<_>>().join(" and ")
+    let all = programs.chain(kafka);
+    all.collect::<Vec<_>>().join(", ")
 }
 
 /// Tries all ways once, then the best of them in turn with commits.
@@ -234,7 +281,15 @@ fn floor(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
         .iter()
         .map(|row| with(row, "tried"))
         .collect();
+    let p50 = |row: &&Value| row["p50_us"].as_f64().unwrap_or(f64::MAX);
+    let asleep = list(&all["tried"])
+        .iter()
+        .filter(|row| words(row, "method").contains(", sleep"));
+    let asleep = asleep.min_by(|a, b| p50(a).total_cmp(&p50(b)));
+    let asleep = words(asleep.ok_or("no method of the floor sleeps")?, "method");
     for _ in 0..report.either("7", "2").parse()? {
+        let floor = report.measure(&["floor", "--method", asleep, "--seconds", seconds])?;
+        rows.push(with(&floor, "floor that sleeps"));
         let floor = report.measure(&["floor", "--method", method, "--seconds", seconds])?;
         let commit = ["commit", "--clients", "1", "--warmup-seconds", "0.5"];
         let commit = report.measure(&[&commit[..], &["--seconds", seconds]].concat())?;
@@ -276,6 +331,8 @@ fn compare(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     if report.arguments.quick {
         arguments.extend(["--in-flight", "1,256,1024", "--record-size", "256"]);
         arguments.extend(["--rate", "1000", "--seconds", "0.5", "--rounds", "1"]);
+    } else {
+        arguments.extend(["--in-flight", "1,16,256,1024", "--record-size", "256,16384"]);
     }
     report.measure(&arguments)
 }
@@ -286,13 +343,10 @@ fn disturbed(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
 }
 
 fn pipeline(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
-    let mut arguments = vec!["settings", "--clients", "1", "--load", "0.5"];
-    arguments.extend(["--delay-ms", report.either("0,0.1,0.5,2.5", "0,0.5")]);
-    arguments.extend(["--rounds", report.either("5", "1"), "--seconds", "0.8"]);
-    for setting in ["2", "4", "8"].map(|depth| format!("fetch.pipeline.depth={depth}")) {
-        arguments.push("--set");
-        arguments.push(setting.leak());
-    }
+    let mut arguments = vec!["settings", "--clients", "1", "--load", "0.1,0.25,0.5"];
+    arguments.extend(["--delay-ms", report.either("0,0.5,2.5,10", "0.5")]);
+    arguments.extend(["--rounds", report.either("3", "1"), "--seconds", "0.7"]);
+    arguments.extend(["--set", BASELINE_PULL, "--set", "fetch.pipeline.depth=4"]);
     report.measure(&arguments)
 }
 

@@ -352,12 +352,13 @@ keys! {
         "The same, without the lower limit, for tests. This key overrides \
          `metadata.log.segment.bytes`.";
     FETCH_PIPELINE_DEPTH = "fetch.pipeline.depth",
-        Kind::Int { min: 1, max: FETCH_PIPELINE_DEPTH_MAX as i64, unit: "" }, Value("1"),
+        Kind::Int { min: 1, max: FETCH_PIPELINE_DEPTH_MAX as i64, unit: "" },
+        Derived("follows the round trip to the leader"),
         "The number of Fetch requests that a follower keeps in flight to its leader. With 1, the \
          follower sends the next one after it has fsynced the previous records, as in Kafka. With \
-         higher values, new records arrive during that fsync. This pays off if a message between \
-         the nodes takes some tenths of a millisecond or more. Only Quorate leaders support them; \
-         towards a Kafka leader the node uses 1.";
+         higher values, new records arrive during that fsync. Without this key, the follower \
+         measures the round trip. It uses 1 below 0.8 ms, 4 at 1 ms and 16 from 5.6 ms on. Only \
+         Quorate leaders support a pipeline; towards a Kafka leader the node uses 1.";
     FETCH_HW_LINGER = "fetch.hw.linger.ms", ms(0), Value("5"),
         "The time for which a leader may delay a response that carries only a newer high \
          watermark. New records sent in that time carry it too. Higher values save messages, but \
@@ -442,8 +443,8 @@ keys! {
          With more threads, the raft loop no longer decodes requests and encodes responses of \
          clients.";
     FRAME_BYTES_MAX = "quorate.frame.max.bytes", bytes(65536, 128 * MIB), Value("9437184"),
-        "The largest request. The default fits the largest batch, 8 MiB. The node closes a \
-         connection that sends a larger request.";
+        "The largest request. The default fits the largest batch, 8 MiB. A larger Produce \
+         gets MESSAGE_TOO_LARGE. Above 100 MiB, the node closes the connection.";
     CONNECTIONS_MAX = "quorate.connections.max", count(1, 1_000_000), Value("4000"),
         "The number of client connections at a time. The node closes further ones. If the limit \
          of open files is too low for this number, the node logs a warning and serves fewer.";

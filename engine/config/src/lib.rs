@@ -83,6 +83,8 @@ pub struct ServerConfig {
     pub fetch_bytes_max: i32,
     /// `fetch.pipeline.depth`
     pub fetch_pipeline_depth: usize,
+    /// `fetch.pipeline.depth` is absent, so the depth follows the round trip.
+    pub is_pipeline_adaptive: bool,
     /// `fetch.hw.linger.ms`
     pub fetch_hw_linger_ms: u64,
     /// `quorum.topic.name`
@@ -266,7 +268,10 @@ impl ServerConfig {
             retry_backoff_ms: faults.take(values.set_int(&keys::RETRY_BACKOFF)),
             retry_backoff_max_ms: faults.take(values.set_int(&keys::RETRY_BACKOFF_MAX)),
             fetch_bytes_max: faults.take(values.set_int(&keys::FETCH_MAX_BYTES)),
-            fetch_pipeline_depth: faults.take(values.set_int(&keys::FETCH_PIPELINE_DEPTH)),
+            fetch_pipeline_depth: faults
+                .take(values.int(&keys::FETCH_PIPELINE_DEPTH))
+                .unwrap_or(1),
+            is_pipeline_adaptive: matches!(values.text(&keys::FETCH_PIPELINE_DEPTH), Ok(None)),
             fetch_hw_linger_ms: faults.take(values.set_int(&keys::FETCH_HW_LINGER)),
             topic_name: faults.take(read_topic_name(&values)),
             topic_id: faults.take(read_topic_id(&values)),

@@ -18,10 +18,20 @@ use alloc::collections::VecDeque;
 /// The most Fetches that one replica may have in flight: the largest `fetch.pipeline.depth`.
 pub const FETCH_PIPELINE_DEPTH_MAX: usize = 16;
 
+/// The depth for a round trip. On a short one, more Fetches cost more CPU time than they save.
+fn depth_for(round_trip_us: u64) -> usize {
+    match usize::try_from(round_trip_us).unwrap_or(usize::MAX) {
+        ..800 => 1,
+        us => (2 + us / 400).min(FETCH_PIPELINE_DEPTH_MAX),
+    }
+}
+
 /// A session as the follower sees it.
 #[derive(Clone, Debug)]
 pub(crate) struct Following {
     id: i64,
+    /// The size of its window. It never shrinks: a flush must always make room for a Fetch.
+    depth: usize,
     /// How many answers it has brought.
     answers: u64,
     /// Without an answer, oldest first, each with when its answer is overdue.
@@ -34,6 +44,7 @@ impl Following {
     fn new(id: i64) -> Self {
         Self {
             id,
+            depth: 0,
             // To the Fetch that opened it.
             answers: 1,
             in_flight: VecDeque::new(),
@@ -226,6 +237,20 @@ impl Serving {
 }
 
 impl Raft {
+    /// Fits the depth of the pipeline to the round trip to the leader.
+    ///
+    /// A lower depth needs a new session and a new connection. So the depth falls only if twice the
+    /// round trip would lower it too.
+    pub fn on_round_trip(&mut self, round_trip_us: u64) {
+        let (depth, wanted) = (
+            &mut self.config.fetch_pipeline_depth,
+            depth_for(round_trip_us),
+        );
+        if wanted > *depth || depth_for(round_trip_us.saturating_mul(2)) < *depth {
+            *depth = wanted;
+        }
+    }
+
     /// The records of a Fetch answer end at `end` (exclusive), whoever attached them says. Only
     /// answers that have a [`next_offset`](FetchResponse::next_offset) need it.
     pub fn on_records_sent(&mut self, replica: ReplicaKey, token: RequestToken, end: Offset) {
@@ -349,12 +374,14 @@ impl Raft {
         let State::Follower(follower) = &mut self.state else {
             return;
         };
-        if let Some(id) = follower.offered_session.take() {
+        if let Some(id) = follower.offered_session.take()
+            && self.config.fetch_pipeline_depth > 1
+        {
             follower.session = Some(Following::new(id));
         }
         let goes_on = answer.next_offset == Some(end);
         match &mut follower.session {
-            Some(session) if goes_on => {
+            Some(session) if goes_on && session.depth <= self.config.fetch_pipeline_depth => {
                 if has_records {
                     session.unflushed.push_back(end);
                 }
@@ -378,7 +405,8 @@ impl Raft {
                 .pop_front_if(|end| *end <= flushed)
                 .is_some()
             {}
-            if session.in_window() >= depth {
+            session.depth = session.depth.max(depth);
+            if session.in_window() >= session.depth {
                 return;
             }
             let session = FetchSession {

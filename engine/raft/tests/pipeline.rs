@@ -91,6 +91,28 @@ fn follower_fetches_ahead_of_its_flushes_and_acknowledges_only_them() {
 }
 
 #[test]
+fn depth_follows_the_round_trip_and_each_flush_is_acknowledged() {
+    let (mut follower, mut end) = (Follower::new(1), 5);
+    for (round_trip_us, depth) in [
+        (100, 1),
+        (1_000, 4),
+        (700, 4),
+        (20_000, 16),
+        (1_200, 5),
+        (100, 1),
+    ] {
+        follower.replica.raft.on_round_trip(round_trip_us);
+        for _ in 0..2 {
+            end += 1;
+            follower.answer(0, &[batch(end - 1, end, 2)], Some(end));
+            follower.flush(end);
+            assert_eq!(follower.acknowledged().last(), Some(&end));
+        }
+        assert_eq!(follower.in_flight.len(), depth, "{round_trip_us} us");
+    }
+}
+
+#[test]
 fn leader_that_knows_no_sessions_is_asked_as_kafka_does_it() {
     let mut follower = Follower::new(3);
     for end in 6..9 {

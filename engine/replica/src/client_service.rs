@@ -153,6 +153,8 @@ pub struct ClientService {
     searches: list_offsets::Searches,
     node: NodeDescription,
     parked: Vec<Reader>,
+    /// No parked reader is due before then.
+    parked_until: Option<Instant>,
     reading: HashMap<ReadId, Reader>,
     /// Readers whose records are on the disk, and who wait for their turn to be read for.
     busy: VecDeque<Reader>,
@@ -194,6 +196,7 @@ impl ClientService {
             searches: list_offsets::Searches::default(),
             node: NodeDescription::default(),
             parked: Vec::new(),
+            parked_until: None,
             reading: HashMap::new(),
             busy: VecDeque::new(),
             busy_retry: Instant(0),
@@ -268,12 +271,11 @@ impl ClientService {
     /// When [`Self::on_tick`] has something to do next.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        let parked = self.parked.iter().map(|reader| reader.deadline).min();
         let sweep = (!self.appends.is_empty()).then_some(self.next_sweep);
         let busy = (!self.busy.is_empty()).then_some(self.busy_retry);
         let held = self.held.deadline();
         Instant::earliest([
-            parked,
+            self.parked_until,
             sweep,
             busy,
             held,

@@ -8,10 +8,10 @@
 #![forbid(unsafe_code)]
 
 pub mod client_service;
-pub mod directory;
 pub mod member;
 mod now;
 pub mod replica;
-pub mod tail;
 
 pub use now::Now;
+pub use quorate_net::peers::directory;
+pub use quorate_storage::tail;

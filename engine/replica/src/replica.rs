@@ -196,6 +196,11 @@ impl Replica {
         ])
     }
 
+    /// See [`Raft::on_round_trip`].
+    pub fn on_round_trip(&mut self, round_trip_us: u64) {
+        self.raft.on_round_trip(round_trip_us);
+    }
+
     /// A peer's request came in.
     pub fn on_request(&mut self, now: Now, token: RequestToken, request: &Request) {
         self.raft

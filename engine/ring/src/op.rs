@@ -143,6 +143,37 @@ impl Op {
         }
     }
 
+    /// For a short quiet send: an entry that ends within its submission, and its length. The kernel
+    /// posts a completion only if it did not take all bytes.
+    pub(crate) fn silent_entry(&self) -> Option<(squeue::Entry, i32)> {
+        let Op::Send {
+            socket,
+            buf,
+            from: 0,
+            quiet: true,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        (buf.len() <= SEND_BYTES_MAX).then(|| {
+            let send = opcode::Send::new(fd(socket), buf.as_ptr(), transfer_len(buf.len()));
+            let send = send.flags(libc::MSG_NOSIGNAL | libc::MSG_WAITALL | libc::MSG_DONTWAIT);
+            (
+                send.build().flags(squeue::Flags::SKIP_SUCCESS),
+                buf.len() as i32,
+            )
+        })
+    }
+
+    /// Makes an ordinary send of a quiet one that found its socket full. Returns whether it did.
+    pub(crate) fn waits_for_room(&mut self, result: i32) -> bool {
+        match self {
+            Op::Send { quiet, .. } => result == -libc::EAGAIN && std::mem::take(quiet),
+            _ => false,
+        }
+    }
+
     /// The socket that it waits for; None for disk and internal operations.
     pub(crate) fn socket(&self) -> Option<&Arc<OwnedFd>> {
         use Op::*;

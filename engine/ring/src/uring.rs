@@ -82,6 +82,8 @@ pub(crate) struct Uring {
     ready: Vec<Completion>,
     /// Quiet sends that ended: handed out with whatever ends a wait.
     quiet: Vec<Completion>,
+    /// Sends whose success the kernel does not report, and their lengths.
+    silent: Vec<(Key, i32)>,
     wake: Arc<WakeState>,
     wake_armed: bool,
     /// Timers in flight, and when they end; a few.
@@ -119,6 +121,7 @@ impl Uring {
             urgent: VecDeque::new(),
             ready: Vec::new(),
             quiet: Vec::new(),
+            silent: Vec::new(),
             wake,
             wake_armed: false,
             timers: Vec::new(),

@@ -44,6 +44,11 @@ impl World {
         while let Some(input) = running.inbox.pop_front() {
             self.take_input(node, running, input)?;
         }
+        // These scenarios stand for a depth that follows the round trip.
+        if self.scenario.fetch_pipeline_depth == 2 && self.scenario.mutant.is_none() {
+            let round_trip_us = [100, 1_000, 3_000, 900][(self.now / (300 * MS) % 4) as usize];
+            running.member.replica.on_round_trip(round_trip_us);
+        }
         running.member.finish_turn(now);
         while let Some(action) = running.member.next_action(now) {
             self.carry_out(node, running, action)?;

@@ -25,8 +25,8 @@ pub(super) struct Link {
     pub(super) login_ends: Option<Instant>,
     /// To be sent.
     pub(super) requests: VecDeque<(RequestId, Request)>,
-    /// Sent, by correlation id.
-    pub(super) on_the_wire: VecDeque<(i32, RequestId)>,
+    /// Sent, with the correlation id and the time.
+    pub(super) on_the_wire: VecDeque<(i32, RequestId, Instant)>,
     pub(super) directory_request: Option<i32>,
     pub(super) directory_asked: Instant,
     /// The peer has said where its clients find it, which may have changed since the last link.

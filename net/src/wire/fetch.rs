@@ -155,6 +155,8 @@ message! {
         responses: Vec<FetchTopicResponse> [0 +];
         /// Endpoints of the leaders named in the answer.
         node_endpoints: Vec<BrokerEndpoint> [16 +] [tag 0] [ignorable];
+        /// To Quorate's replicas: the time for which the leader held the request, in us; else -1.
+        held_us: i32 [12 +] [tag 10000] [default -1] [ignorable];
     }
 
     /// A topic of the answer.

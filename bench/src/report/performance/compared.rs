@@ -34,9 +34,9 @@ const INTRODUCTION: &str = "\
 ## Other systems
 
 Every system has three nodes on this machine. Records have 256 bytes. Kafka has three replicas
-and `acks=all`; \"flushed\" means `flush.messages=1`. `echo` is a server that only responds,
-without a disk and without other nodes. Rows with librdkafka use that client in place of the load
-generator.\n\n";
+and `acks=all`; \"flushed\" means `flush.messages=1`. NATS has a JetStream stream with three
+replicas and `sync_interval: always`. `echo` is a server that only responds, without a disk and
+without other nodes. Rows with librdkafka use that client in place of the load generator.\n\n";
 
 const LIMITS: &str = "
 Limits of this comparison:

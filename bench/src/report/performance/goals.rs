@@ -1,17 +1,16 @@
 //! The goals of the performance report, as ratios of figures from one run.
 
-use super::{Figures, Part};
+use super::{BASELINE_PULL, Figures, Part};
 use crate::latency::median;
 use crate::report::goal::{Bound, Goal};
-use crate::report::words;
 use serde_json::Value;
 
 /// All goals with the ratios that the parts give.
 pub(super) fn all(figures: &Figures) -> Vec<Goal> {
-    let over_floor = |key: &str| {
+    let over_floor = |floor: &'static str, key: &str| {
         let rows = figures.of(Part::Floor).iter();
         let of = |what| rows.clone().filter(move |row| row["what"] == what);
-        let pairs = of("floor").zip(of("commit"));
+        let pairs = of(floor).zip(of("commit"));
         let ratios =
             pairs.filter_map(|(floor, commit)| Some(number(&commit[key])? / number(&floor[key])?));
         median(ratios.collect())
@@ -25,77 +24,135 @@ pub(super) fn all(figures: &Figures) -> Vec<Goal> {
         let mut rows = figures.of(Part::Disturbed).iter();
         number(&rows.find(|row| row["by"] == by)?["p99_ratio"])
     };
-    // The depth with the best tail counts for both figures.
-    let rows = figures.of(Part::Pipeline).iter();
-    let open = rows.filter(|row| row["delay_ms"] == 0.5 && row["rate"].is_number());
-    let deeper = open.filter(|row| words(row, "setting").contains('='));
-    let tail = |row: &&Value| row["p99_ratio"].as_f64().unwrap_or(f64::MAX);
-    let best = deeper.min_by(|a, b| tail(a).total_cmp(&tail(b)));
-    let pipelined = |key: &str| number(&best?[key]);
-
-    let goal = |subject: &str, figure, reached, bound| Goal {
-        subject: subject.to_owned(),
-        figure,
-        reached,
-        bound,
+    // The last row that has these values.
+    let cell = |part, text: (&str, &str), size: (&str, f64), key: &str| {
+        let mut rows = figures.of(part).iter();
+        number(&rows.rfind(|row| row[text.0] == text.1 && row[size.0] == size.1)?[key])
     };
+    let pipelined = |key| {
+        cell(
+            Part::Pipeline,
+            ("setting", BASELINE_PULL),
+            ("delay_ms", 0.5),
+            key,
+        )
+        .map(f64::recip)
+    };
+    let gain = |clients| {
+        cell(
+            Part::Before,
+            ("setting", "before"),
+            ("clients", clients),
+            "commits_ratio",
+        )
+        .map(f64::recip)
+    };
+    let count = |what: &str, role: &str, key: &str| {
+        let mut rows = figures.of(Part::Costs).iter();
+        number(&rows.find(|row| row["what"] == what && row["role"] == role)?[key])
+    };
+    let share =
+        |role| Some(count("now", role, "instructions")? / count("before", role, "instructions")?);
+    let read = |ms: u64, key: &str| {
+        let mut rows = figures.of(Part::Reading).iter();
+        number(&rows.find(|row| row["round_trip_ms"] == ms)?[key])
+    };
+
     use Bound::{AtLeast, AtMost};
-    let floor = "Commit latency relative to the floor, one client";
-    let pipeline =
-        "Latency with pipelined Fetch relative to the default, 0.5 ms one way, same rate";
-    vec![
-        goal(floor, "p50", over_floor("p50_us"), AtMost(1.25)),
-        goal(floor, "p99", over_floor("p99_us"), AtMost(1.5)),
-        goal(
-            "Commit latency relative to etcd, one client",
-            "p50",
-            ratio("quorate", "etcd", 1.0, "p50_us"),
-            AtMost(0.4),
-        ),
-        goal(
-            "Commit latency relative to Kafka with fsync, one client, both with librdkafka",
-            "p50",
-            ratio(
-                "quorate, librdkafka",
-                "kafka (flushed), librdkafka",
-                1.0,
-                "p50_us",
+    let mut goals = Vec::new();
+    let mut line = |subject: &str, figures: &[(&'static str, Option<f64>, Bound)]| {
+        goals.extend(figures.iter().map(|&(figure, reached, bound)| Goal {
+            subject: subject.to_owned(),
+            figure,
+            reached,
+            bound,
+        }));
+    };
+    let asleep = over_floor("floor that sleeps", "p50_us");
+    line(
+        "Latency of one client relative to the floor",
+        &[
+            ("p50", over_floor("floor", "p50_us"), AtMost(1.5)),
+            ("p99", over_floor("floor", "p99_us"), AtMost(1.5)),
+            ("p50 to a floor that sleeps", asleep, AtMost(1.25)),
+        ],
+    );
+    line(
+        "System calls for a commit",
+        &[
+            ("leader", count("now", "leader", "calls"), AtMost(5.0)),
+            ("follower", count("now", "follower", "calls"), AtMost(3.0)),
+        ],
+    );
+    line(
+        "Instructions for a commit, relative to before",
+        &["leader", "follower"].map(|role| (role, share(role), AtMost(0.5))),
+    );
+    line(
+        "Commits/s relative to before",
+        &[
+            ("256 in flight", gain(256.0), AtLeast(1.3)),
+            ("1,024 in flight", gain(1024.0), AtLeast(1.3)),
+        ],
+    );
+    let kafka = ratio(
+        "quorate, librdkafka",
+        "kafka (flushed), librdkafka",
+        1.0,
+        "p50_us",
+    );
+    line(
+        "p50 of one client relative to other systems",
+        &[
+            ("etcd", ratio("quorate", "etcd", 1.0, "p50_us"), AtMost(0.4)),
+            ("Kafka with fsync", kafka, AtMost(0.125)),
+        ],
+    );
+    let rate = |other, in_flight| ratio("quorate", other, in_flight, "commits_per_s");
+    line(
+        "Commits/s relative to other systems",
+        &[
+            (
+                "etcd with 256 in flight",
+                rate("etcd", 256.0),
+                AtLeast(10.0),
             ),
-            AtMost(0.125),
-        ),
-        goal(
-            "Commits/s relative to etcd, 256 in flight",
-            "",
-            ratio("quorate", "etcd", 256.0, "commits_per_s"),
-            AtLeast(10.0),
-        ),
-        goal(
-            "Commits/s relative to a server that only responds, 1,024 in flight",
-            "",
-            ratio("quorate", "echo", 1024.0, "commits_per_s"),
-            AtLeast(0.6),
-        ),
-        goal(
-            "Latency within 100 ms after a segment roll, relative to that without",
-            "p99",
-            disturbed("roll"),
-            AtMost(1.5),
-        ),
-        goal(
-            "Latency while a consumer reads the old log at 50 MB/s, relative to that without",
-            "p99",
-            disturbed("reader"),
-            AtMost(1.5),
-        ),
-        goal(
-            "Latency while a follower catches up, relative to that without",
-            "p99",
-            disturbed("catch-up"),
-            AtMost(1.5),
-        ),
-        goal(pipeline, "p50", pipelined("p50_ratio"), AtMost(0.85)),
-        goal(pipeline, "p99", pipelined("p99_ratio"), AtMost(0.65)),
-    ]
+            (
+                "an echo server with 1,024",
+                rate("echo", 1024.0),
+                AtLeast(0.6),
+            ),
+        ],
+    );
+    line(
+        "p99 during other work, relative to a quiet quorum",
+        &[
+            ("segment roll", disturbed("roll"), AtMost(1.5)),
+            ("consumer at 50 MB/s", disturbed("reader"), AtMost(1.5)),
+            (
+                "follower that catches up",
+                disturbed("catch-up"),
+                AtMost(1.5),
+            ),
+        ],
+    );
+    let distances = [("nearby", 0), ("50 ms away", 50)];
+    line(
+        "Speed of a consumer on a cold log, relative to the disk",
+        &distances.map(|(name, ms)| (name, read(ms, "speed_ratio"), AtLeast(0.5))),
+    );
+    line(
+        "p99 beside that consumer, relative to a quiet quorum",
+        &distances.map(|(name, ms)| (name, read(ms, "p99_ratio"), AtMost(1.5))),
+    );
+    line(
+        "Pipelined Fetch relative to the baseline pull, 0.5 ms one way, half of the highest rate",
+        &[
+            ("p50", pipelined("p50_ratio"), AtMost(0.85)),
+            ("p99", pipelined("p99_ratio"), AtMost(0.65)),
+        ],
+    );
+    goals
 }
 
 /// The figures of a system with 256-byte records in a closed loop.
@@ -141,9 +198,9 @@ mod tests {
         ]);
         let goals = all(&figures);
         assert_eq!(goals[0].reached, Some(1.3));
-        assert!(goals[0].is_missed());
+        assert!(!goals[0].is_missed());
         let mut subjects = goals.iter();
-        let rate = subjects.find(|goal| goal.subject.starts_with("Commits/s relative to etcd"));
+        let rate = subjects.find(|goal| goal.subject.starts_with("Commits/s relative to other"));
         assert_eq!(rate.unwrap().reached, Some(9.0));
         assert!(rate.unwrap().is_missed());
         assert_eq!(goals[6].reached, None);

@@ -1,6 +1,6 @@
 //! The page of the performance report.
 
-use super::{Figures, Part, Written, compared, goals};
+use super::{BASELINE_PULL, Figures, Part, Written, compared, costs, goals};
 use crate::latency::median;
 use crate::report::goal::summary;
 use crate::report::origin::{Origin, command};
@@ -14,7 +14,8 @@ const INTRODUCTION: &str = "\
 # Performance
 
 A ratio compares figures of one run on one machine, where all systems take turns. Absolute figures
-depend on the machine.\n\n";
+depend on the machine. The floor is the disk and network work of a commit without any protocol.
+\"Before\" is an earlier Quorate. p50 is the median, and 99 of 100 commits are faster than p99.\n\n";
 
 const FLOOR: &str = "\
 ## Commit latency and the floor
@@ -49,8 +50,10 @@ One client. Turns with and without the other work alternate.\n\n";
 const PIPELINE: &str = "
 ## Pipelined Fetch
 
-A relay delays all messages between the voters. The given rate is half of the highest rate of the
-default depth. Ratios compare p50 and p99 with the default (`fetch.pipeline.depth=1`).\n\n";
+A relay delays all messages between the voters. The rates are a tenth, a quarter and half of the
+highest one. Ratios compare p50 and p99 with the baseline pull (`fetch.pipeline.depth=1`). By
+default, the depth follows the round trip. It is 1 without a delay, so those ratios show the
+noise.\n\n";
 
 const SETTINGS: &str = "
 ## Settings
@@ -69,6 +72,7 @@ pub(super) fn write(
     *out += &summary(&goals::all(figures));
     method(out, report, origins)?;
     floor(out, figures.of(Part::Floor))?;
+    costs::write(out, figures);
     stages(out, figures.of(Part::Stages))?;
     writes(out, figures.of(Part::Writes));
     compared::write(out, report, figures)?;
@@ -109,11 +113,12 @@ fn method(out: &mut String, report: &Report<'_>, origins: &[Origin]) -> Written 
     }
     let arguments = report.arguments;
     let quick = if arguments.quick { " --quick" } else { "" };
-    let report = format!("report performance --date {}{quick}", arguments.date);
+    let report = format!("report{quick}");
     writeln!(
         out,
         "The command writes this page with its pictures and CSV files (`performance-*.csv`), which \
-         have all figures. `--part` measures one part again.\n\n{}",
+         have all figures. `--part` measures one part again, and so do `report scale` and \
+         `report peers`.\n\n{}",
         command(&format!("--features peers -- {report}")).replace("sh\n", "sh\nbench/peers/get\n")
     )?;
     Ok(())
@@ -132,7 +137,7 @@ fn floor(out: &mut String, rows: &[Value]) -> Written {
         format!("{middle:.digits$} ({low:.digits$} to {high:.digits$})")
     };
     *out += &table::header(&["", "p50 us", "p99 us"]);
-    for what in ["floor", "commit"] {
+    for what in ["floor", "floor that sleeps", "commit"] {
         let figure = |key| of(what).filter_map(|row| row[key].as_f64()).collect();
         *out += &table::line(&[
             what.to_owned(),
@@ -259,32 +264,34 @@ fn pipeline(out: &mut String, rows: &[Value]) {
         return;
     }
     out.push_str(PIPELINE);
-    let is_deeper = |row: &&Value| words(row, "setting").contains('=');
+    let is_deeper =
+        |row: &&Value| row["setting"] != BASELINE_PULL && !words(row, "setting").contains("relay");
     let depths = distinct(rows.iter().filter(is_deeper), "setting");
-    let columns = ["delay one way", "load", "default: p50 us", "p99 us"].map(str::to_owned);
+    let columns = ["delay one way", "load", "baseline: p50 us", "p99 us"].map(str::to_owned);
     let depth = |setting: &Value| {
         let text = setting.as_str().unwrap_or_default();
-        format!("depth {}", text.rsplit('=').next().unwrap_or_default())
+        text.replace("fetch.pipeline.depth=", "depth ")
     };
     let columns = columns.into_iter().chain(depths.iter().map(depth));
     *out += &table::header(&columns.collect::<Vec<_>>());
-    for default in rows.iter().filter(|row| row["setting"] == "defaults") {
-        let load = match default["rate"].as_f64() {
+    for baseline in rows.iter().filter(|row| row["setting"] == BASELINE_PULL) {
+        let load = match baseline["rate"].as_f64() {
             Some(rate) => format!("{rate} commits/s"),
-            None => format!("{} in flight", default["clients"]),
+            None => format!("{} in flight", baseline["clients"]),
         };
         let mut cells = vec![
-            format!("{} ms", default["delay_ms"].as_f64().unwrap_or_default()),
+            format!("{} ms", baseline["delay_ms"].as_f64().unwrap_or_default()),
             load,
-            number(default, "p50_us", 0),
-            number(default, "p99_us", 0),
+            number(baseline, "p50_us", 0),
+            number(baseline, "p99_us", 0),
         ];
         for depth in &depths {
             let mut rows = rows.iter().filter(|row| row["setting"] == *depth);
             let keys = ["delay_ms", "rate", "clients"];
-            cells.push(ratios(
-                rows.find(|row| keys.iter().all(|key| row[key] == default[key])),
-            ));
+            let row = rows.find(|row| keys.iter().all(|key| row[key] == baseline[key]));
+            let ratio = |key: &str| Some(row?[key].as_f64()? / baseline[key].as_f64()?);
+            let [p50, p99] = ["p50_ratio", "p99_ratio"].map(|key| ratio(key).unwrap_or(f64::NAN));
+            cells.push(format!("{p50:.2}, {p99:.2}"));
         }
         *out += &table::line(&cells);
     }

@@ -374,6 +374,12 @@ impl RaftLoop {
         for (peer, process) in self.peers.take_introductions() {
             self.member.replica.on_introduced(now, peer, &process);
         }
+        if !self.peers.has_events() {
+            return;
+        }
+        if let Some(round_trip_us) = self.peers.take_round_trip_us() {
+            self.member.replica.on_round_trip(round_trip_us);
+        }
         let mut events = std::mem::take(&mut self.peer_events);
         self.peers.take_events(&mut events);
         for event in events.drain(..) {

@@ -1,12 +1,12 @@
 //! Serves the raft APIs of the controller listener: frames' requests to the core, its answers back.
 
 use bytes::Bytes;
+use foldhash::{HashMap, HashMapExt};
 use quorate_net::connection_set::{ConnectionId, ConnectionSet, Origin};
 use quorate_net::raft_wire::{self, FromWire, Identity};
 use quorate_net::{ApiRequest, ApiResponse};
 use quorate_observe::metrics::ReplicationStages;
 use quorate_raft::{Instant, Introduction, Request, RequestToken, Response};
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Raft requests that are not answered yet, by the token the core knows them by.
@@ -138,7 +138,13 @@ impl RaftService {
         if !records.is_empty() {
             self.sent_at.insert(origin.connection, now);
         }
-        let wire = raft_wire::response_to_wire(&self.identity, version, response, records);
+        let mut wire = raft_wire::response_to_wire(&self.identity, version, response, records);
+        if let ApiResponse::Fetch(fetch) = &mut wire
+            && self.senders.contains_key(&origin.connection)
+        {
+            let held_us = now.0.saturating_sub(origin.received.0) / 1000;
+            fetch.held_us = i32::try_from(held_us).unwrap_or(-1);
+        }
         connections.respond(origin, &wire);
     }
 }

@@ -495,6 +495,9 @@ impl Node {
         peers.report_to(problems.clone());
         peers.count_in(Arc::clone(&self.traffic));
         peers.introduce(&process);
+        if self.config.is_pipeline_adaptive {
+            peers.measure_round_trips();
+        }
         let mut observer = Observer::new(
             Arc::clone(&self.metrics),
             respondent,

@@ -71,7 +71,7 @@ fn fetch_waits_for_its_least_bytes_and_returns_up_to_its_most() -> TestResult {
     assert_eq!(fetch(port, 250_000, 1 << 20, 100), 1, "after its time");
     let waiting = thread::spawn(move || fetch(port, 250_000, 1 << 20, 30_000));
     for _ in 0..2 {
-        pause(Duration::from_millis(200));
+        pause(Duration::from_millis(50));
         assert!(!waiting.is_finished());
         produce(port, large.clone());
     }

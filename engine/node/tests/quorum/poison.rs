@@ -17,7 +17,6 @@ use std::time::Duration;
 
 const CORRUPT_MESSAGE: i16 = 2;
 const MESSAGE_TOO_LARGE: i16 = 10;
-const UNSUPPORTED_FOR_MESSAGE_FORMAT: i16 = 43;
 const UNSUPPORTED_COMPRESSION_TYPE: i16 = 76;
 const INVALID_RECORD: i16 = 87;
 
@@ -91,7 +90,7 @@ fn poison() -> Vec<(&'static str, Vec<u8>, i16)> {
         ("a broken CRC", broken_crc, CORRUPT_MESSAGE),
         ("half a batch", cut, CORRUPT_MESSAGE),
         ("nothing", Vec::new(), CORRUPT_MESSAGE),
-        ("magic 1", old_magic, UNSUPPORTED_FOR_MESSAGE_FORMAT),
+        ("magic 1", old_magic, INVALID_RECORD),
         ("two batches", [good(), good()].concat(), invalid),
         (
             "a control batch",

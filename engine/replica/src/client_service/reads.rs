@@ -15,7 +15,7 @@ use quorate_net::wire::fetch::{
     FetchTopicResponse,
 };
 use quorate_net::{ApiKey, ApiResponse};
-use quorate_raft::{Epoch, ErrorCode, LeaderInfo, Offset};
+use quorate_raft::{Epoch, ErrorCode, Instant, LeaderInfo, Offset};
 
 /// Records in one response, at most. It is Kafka's default of `fetch.max.bytes`.
 const FETCH_BYTES_MAX: usize = 55 << 20;
@@ -144,7 +144,7 @@ impl ClientService {
                 }
                 CommittedRead::Busy => return self.wait_for_room(now, reader),
                 CommittedRead::AtEnd | CommittedRead::NotAvailable if may_wait => {
-                    return self.parked.push(reader);
+                    return self.park_reader(reader);
                 }
                 CommittedRead::AtEnd => break ErrorCode::NONE,
                 CommittedRead::NotAvailable => break ErrorCode::OFFSET_NOT_AVAILABLE,
@@ -153,6 +153,11 @@ impl ClientService {
             }
         };
         answers.push(self.failed_read(replica, reader, error));
+    }
+
+    fn park_reader(&mut self, reader: Reader) {
+        self.parked_until = Instant::earliest([self.parked_until, Some(reader.deadline)]);
+        self.parked.push(reader);
     }
 
     fn wait_for_room(&mut self, now: Now, reader: Reader) {
@@ -198,7 +203,7 @@ impl ClientService {
         match records {
             // A compacted log may have nothing more from there on.
             Ok(records) if records.is_empty() && reader.deadline > now.instant => {
-                self.parked.push(reader);
+                self.park_reader(reader);
             }
             Ok(records) if self.serves_reads(replica) => {
                 match reader.take(replica, vec![records]) {
@@ -258,6 +263,7 @@ impl ClientService {
         replica: &mut Replica,
         answers: &mut Vec<Answer>,
     ) {
+        self.parked_until = None;
         for reader in std::mem::take(&mut self.parked) {
             self.read(now, replica, reader, answers);
         }
@@ -265,6 +271,7 @@ impl ClientService {
 
     /// Tells whoever waits for records to look for the leader.
     pub(super) fn fail_readers(&mut self, replica: &Replica, answers: &mut Vec<Answer>) {
+        self.parked_until = None;
         for reader in std::mem::take(&mut self.parked) {
             answers.push(self.failed_read(replica, reader, ErrorCode::NOT_LEADER_OR_FOLLOWER));
         }
@@ -290,14 +297,20 @@ impl ClientService {
         answers: &mut Vec<Answer>,
     ) {
         let is_exhausted = self.room.last == 0;
-        let due = |reader: &mut Reader| is_exhausted || reader.deadline <= now.instant;
-        for mut reader in self.parked.extract_if(.., due).collect::<Vec<_>>() {
-            match reader.rewind() {
-                true => self.read(now, replica, reader, answers),
-                false => answers.push(self.ended_wait(replica, reader)),
+        if self
+            .parked_until
+            .is_some_and(|at| is_exhausted || at <= now.instant)
+        {
+            let due = |reader: &mut Reader| is_exhausted || reader.deadline <= now.instant;
+            for mut reader in self.parked.extract_if(.., due).collect::<Vec<_>>() {
+                match reader.rewind() {
+                    true => self.read(now, replica, reader, answers),
+                    false => answers.push(self.ended_wait(replica, reader)),
+                }
             }
+            self.parked_until = self.parked.iter().map(|reader| reader.deadline).min();
         }
-        if now.instant >= self.busy_retry {
+        if !self.busy.is_empty() && now.instant >= self.busy_retry {
             self.retry_busy(now, replica, answers);
         }
     }

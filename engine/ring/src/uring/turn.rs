@@ -182,8 +182,14 @@ impl Uring {
         slot.turn = self.turns;
         self.in_flight += 1;
         self.bounded_in_flight += usize::from(slot.op.ends_by_itself());
-        let known = self.registered.known(&slot.op);
-        let mut entry = slot.op.entry(known).user_data(key.to_user_data());
+        let entry = match slot.op.silent_entry() {
+            Some((entry, len)) => {
+                self.silent.push((key, len));
+                entry
+            }
+            None => slot.op.entry(self.registered.known(&slot.op)),
+        };
+        let mut entry = entry.user_data(key.to_user_data());
         if link {
             entry = entry.flags(squeue::Flags::IO_LINK);
         }
@@ -297,7 +303,22 @@ impl Uring {
         while let Some(entry) = self.next_completion() {
             self.counters.completions += 1;
             let key = Key::from_user_data(entry.user_data());
+            if matches!(self.slots.get_mut(key).op, Op::Send { quiet: true, .. }) {
+                self.silent.retain(|(silent, _)| *silent != key);
+            }
             self.complete(key, entry.result(), entry.flags(), out);
+        }
+        // The kernel has taken all entries and reported all failures, so the others succeeded.
+        if !self.silent.is_empty()
+            && self.unsubmitted() == 0
+            && !self.uring.submission().cq_overflow()
+        {
+            let mut silent = mem::take(&mut self.silent);
+            for (key, len) in silent.drain(..) {
+                self.counters.completions += 1;
+                self.complete(key, len, 0, out);
+            }
+            self.silent = silent;
         }
     }
 
@@ -327,7 +348,7 @@ impl Uring {
         if cqueue::more(flags) {
             return;
         }
-        if slot.op.goes_on(result) {
+        if slot.op.goes_on(result) || slot.op.waits_for_room(result) {
             slot.submitted = false;
             self.in_flight -= 1;
             self.backlog.push_back(Pending { key, link: false });

@@ -18,6 +18,7 @@ on_both_engines! {
     connect_reaches_a_listener_and_hears_a_refusal,
     connect_that_nobody_answers_ends_when_it_is_shut_down_or_cancelled,
     received_bytes_go_behind_those_already_there,
+    quiet_sends_into_a_full_socket_lose_nothing,
     large_send_goes_in_parts_and_loses_nothing,
     quiet_send_is_told_with_what_comes_next_or_when_the_wait_is_over,
     send_to_a_closed_connection_is_an_error_not_a_signal,
@@ -265,6 +266,7 @@ fn quiet_send_is_told_with_what_comes_next_or_when_the_wait_is_over(engine: Engi
     ring.turn(PATIENCE, &mut out).unwrap();
     if engine == Engine::Uring {
         assert_eq!(users(&out), [1, 2], "the send alone ended the wait");
+        assert_eq!(ring.counters().enters, 1);
     }
     while out.len() < 2 {
         ring.turn(PATIENCE, &mut out).unwrap();
@@ -280,6 +282,49 @@ fn quiet_send_is_told_with_what_comes_next_or_when_the_wait_is_over(engine: Engi
     ring.turn(PATIENCE, &mut out).unwrap();
     assert_eq!(users(&out), [3, 4]);
     drop(answering.join().unwrap());
+}
+
+fn quiet_sends_into_a_full_socket_lose_nothing(engine: Engine) {
+    // Long sends are cut short, and single bytes are refused as a whole.
+    for (length, count) in [(50_001, 20), (1, 2_000)] {
+        let (mut ours, socket) = pair();
+        rustix::net::sockopt::set_socket_send_buffer_size(&socket, 4096).unwrap();
+        rustix::net::sockopt::set_tcp_nodelay(&socket, true).unwrap();
+        ours.set_nonblocking(true).unwrap();
+        let mut ring = ring(engine, 8);
+        let mut sent = Vec::new();
+        while let Ok(count) =
+            rustix::net::send(&socket, &[0; 999], rustix::net::SendFlags::DONTWAIT)
+        {
+            sent.resize(sent.len() + count, 0);
+        }
+        let (mut received, mut out) = (Vec::new(), Vec::new());
+        for number in 0..count {
+            let mut rest = vec![number as u8; length];
+            sent.extend(&rest);
+            while !rest.is_empty() {
+                ring.send_quietly(&socket, rest, 1);
+                ring.turn(Wait::No, &mut out).unwrap();
+                while out.is_empty() {
+                    ours.read_to_end(&mut received).unwrap_err();
+                    ring.turn(Wait::No, &mut out).unwrap();
+                }
+                let CompletionKind::Sent { buf, result } = out.remove(0).kind else {
+                    panic!("only sends are in flight");
+                };
+                rest = buf[result.unwrap()..].to_vec();
+            }
+        }
+        drop((ring, socket));
+        ours.set_nonblocking(false).unwrap();
+        ours.read_to_end(&mut received).unwrap();
+        assert!(
+            received == sent,
+            "{} of {} bytes",
+            received.len(),
+            sent.len()
+        );
+    }
 }
 
 fn large_send_goes_in_parts_and_loses_nothing(engine: Engine) {

@@ -42,7 +42,8 @@ impl Directory {
     }
 
     /// Whether a peer is one of Kafka's nodes.
-    pub(crate) fn is_kafka(&self, id: NodeId) -> bool {
+    #[must_use]
+    pub fn is_kafka(&self, id: NodeId) -> bool {
         self.without_clients.contains(&id)
     }
 

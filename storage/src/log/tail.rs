@@ -3,9 +3,9 @@
 //! Holds every batch that is not flushed yet, and flushed ones up to a bound in bytes. It never
 //! reads the disk; what it no longer has is read through the segment index.
 
+use crate::StampedBatch;
 use bytes::{Bytes, BytesMut};
 use quorate_raft::{Epoch, Offset};
-use quorate_storage::StampedBatch;
 use std::collections::VecDeque;
 
 /// Batches are copied into chunks of this size, so that neighbours in the log are neighbours in
@@ -46,7 +46,7 @@ impl Tail {
         }
         self.chunk.extend_from_slice(batch);
         let mut stamped = self.chunk.split();
-        quorate_storage::format::stamp(&mut stamped, base_offset, epoch);
+        crate::format::stamp(&mut stamped, base_offset, epoch);
         stamped.freeze()
     }
 

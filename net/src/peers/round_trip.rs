@@ -1,0 +1,48 @@
+//! Measures the round trip to the leader with the Fetches that a follower sends anyway.
+//!
+//! Queues and busy loops only ever add time. So the shortest round trip of a period counts.
+
+use super::Peers;
+use crate::ApiResponse;
+use quorate_raft::Instant;
+
+/// A period has at least this duration, and this many responses.
+const PERIOD_MS: u64 = 1_000;
+const RESPONSES_MIN: u32 = 16;
+
+#[derive(Default)]
+pub(super) struct RoundTrip {
+    since: Instant,
+    responses: u32,
+    shortest_us: u64,
+}
+
+impl RoundTrip {
+    pub(super) fn on_response(&mut self, sent: Instant, now: Instant, response: &ApiResponse) {
+        if let ApiResponse::Fetch(fetch) = response
+            && let Ok(held_us) = u64::try_from(fetch.held_us)
+        {
+            if self.responses == 0 {
+                (self.since, self.shortest_us) = (now, u64::MAX);
+            }
+            let us = (now.0.saturating_sub(sent.0) / 1000).saturating_sub(held_us);
+            self.shortest_us = self.shortest_us.min(us);
+            self.responses = self.responses.saturating_add(1);
+        }
+    }
+}
+
+impl Peers {
+    /// Starts the measurements for [`Self::take_round_trip_us`].
+    pub fn measure_round_trips(&mut self) {
+        self.round_trip = Some(RoundTrip::default());
+    }
+
+    /// The round trip to the leader, once for each period.
+    pub fn take_round_trip_us(&mut self) -> Option<u64> {
+        let period = self.round_trip.as_mut()?;
+        let is_over =
+            period.responses >= RESPONSES_MIN && self.now.ms_since(period.since) >= PERIOD_MS;
+        is_over.then(|| std::mem::take(period).shortest_us)
+    }
+}
