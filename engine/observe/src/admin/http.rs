@@ -225,7 +225,9 @@ mod tests {
             text.starts_with("HTTP/1.1 405 Method Not Allowed\r\n"),
             "{text}"
         );
-        assert!(text.contains("\r\nContent-Length: 3\r\n") && text.contains("\r\nAllow: GET\r\n"));
+        assert!(
+            text.contains("\r\nContent-Length: 3\r\n") && text.contains("\r\nAllow: GET, HEAD\r\n")
+        );
         assert!(text.ends_with("\r\n\r\nno\n"), "{text}");
     }
 }
