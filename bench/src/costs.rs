@@ -134,7 +134,7 @@ fn count(setup: &Setup<'_>, plan: &Plan) -> Result<Vec<Row>, Box<dyn Error>> {
 fn counters(quorum: &Quorum, id: i32) -> Result<[f64; 3], Box<dyn Error>> {
     let calls = number_after(
         &quorum.metrics(id)?,
-        "quorate_ring_enters_total{loop=\"raft\"}",
+        "quorate_ring_enters_total ",
     )?;
     let mut threads = fs::read_dir(format!("/proc/{}/task", quorum.process(id)?))?
         .flatten()
