@@ -23,6 +23,8 @@ ALONE = "0055_producer_latency"
 CHANGES = [
     # This topic must not exist, so it gets no quorum.
     ("0030-offset_commit.c", "unk_topic = test_mk_topic_name(__FUNCTION__, 1)", 'unk_topic = "no"'),
+    # The last case needs transactions. A case without a name ends the list.
+    ("0055-producer_latency.c", '"transactions (35ms)"', "NULL"),
     # The first record has offset 1.
     ("0061-consumer_lag.cpp", "(msgcnt + addcnt) -", "(1 + msgcnt + addcnt) -"),
     # The second half needs transactions.
