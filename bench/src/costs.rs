@@ -24,7 +24,7 @@ exec valgrind -q --tool=callgrind --separate-threads=yes --compress-strings=no -
   --callgrind-out-file=%p ./program "$@"
 "#;
 
-/// Everything is slower under callgrind. Timers must not add work that an ordinary commit lacks.
+/// Callgrind and busy machines are slow. Timers must not add work that an ordinary commit lacks.
 const SLOW_SETTINGS: [&str; 4] = [
     "fetch.hw.linger.ms=400",
     "fetch.pipeline.depth=1",
@@ -67,9 +67,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         warm_up: Duration::ZERO,
         ..Plan::one_client(arguments.seconds)
     };
-    let setup = arguments.home.setup();
+    let settings = &SLOW_SETTINGS.map(str::to_owned);
+    let setup = Setup {
+        settings,
+        ..arguments.home.setup()
+    };
     let mut rows = count(&setup, &plan)?;
-    if Command::new("valgrind").arg("--version").output().is_ok() {
+    if valgrind_version() >= Some((3, 27)) {
         let own = setup
             .parent
             .join(format!("quorate-bench-{}-profiles", std::process::id()));
@@ -78,7 +82,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         let _ = fs::remove_dir_all(own);
         profiled?;
     } else {
-        eprintln!("instructions and allocations are not counted. Install valgrind for them");
+        eprintln!("instructions and allocations are not counted. Install valgrind 3.27 or later");
     }
     for row in &rows {
         let known =
@@ -100,6 +104,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         );
     }
     told::finish(arguments.json, &rows)
+}
+
+/// Valgrind 3.19 stops all threads while one waits on a ring.
+fn valgrind_version() -> Option<(u32, u32)> {
+    let output = Command::new("valgrind").arg("--version").output().ok()?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    let mut numbers = text.split(['-', '.']).flat_map(str::parse);
+    numbers.next().zip(numbers.next())
 }
 
 /// A warm quorum, its leader and a follower.
@@ -132,10 +144,7 @@ fn count(setup: &Setup<'_>, plan: &Plan) -> Result<Vec<Row>, Box<dyn Error>> {
 
 /// Calls, switches and microseconds of the raft thread so far.
 fn counters(quorum: &Quorum, id: i32) -> Result<[f64; 3], Box<dyn Error>> {
-    let calls = number_after(
-        &quorum.metrics(id)?,
-        "quorate_ring_enters_total ",
-    )?;
+    let calls = number_after(&quorum.metrics(id)?, "quorate_ring_enters_total ")?;
     let mut threads = fs::read_dir(format!("/proc/{}/task", quorum.process(id)?))?
         .flatten()
         .map(|one| one.path());
@@ -164,10 +173,8 @@ fn profile(
     std::os::unix::fs::symlink(path::absolute(program)?, link)?;
     fs::write(&wrapper, WRAPPER)?;
     fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755))?;
-    let settings = &SLOW_SETTINGS.map(str::to_owned);
     let (quorum, ids) = start(&Setup {
         program: Some(&wrapper),
-        settings,
         ..*setup
     })?;
     let processes = [quorum.process(ids[0])?, quorum.process(ids[1])?];

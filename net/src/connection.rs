@@ -5,6 +5,7 @@
 //! that a stranger sends can do more than end this connection.
 //! `connection_set.rs` has the sockets. The raft loop of the node takes the requests.
 
+mod streaming;
 mod too_large;
 
 use crate::apis::{self, ApiRequest, ApiResponse, ListenerKind, RequestError};
@@ -147,6 +148,7 @@ pub struct Connection {
     fetches: usize,
     /// Framed answers in order, free to leave.
     output: Vec<u8>,
+    stream: streaming::Stream,
     buffers: Vec<Vec<u8>>,
     answer_lost: Option<EncodeError>,
     /// The login that this listener asks for.
@@ -168,6 +170,7 @@ impl Connection {
             ready_bytes: 0,
             fetches: 0,
             output: Vec::new(),
+            stream: streaming::Stream::default(),
             buffers: Vec::new(),
             answer_lost: None,
             login: None,
@@ -388,6 +391,9 @@ impl Connection {
     /// before.
     pub fn respond_with(&mut self, slot: Slot, response: &ApiResponse) -> Result<(), EncodeError> {
         assert_eq!(response.api(), slot.api, "answer of another API");
+        if self.stream(slot, response).is_some() {
+            return Ok(());
+        }
         let version = slot.version;
         self.respond(slot, |out| response.encode(version, out))
     }
@@ -438,6 +444,9 @@ impl Connection {
     /// Bytes to send, if there are any. Send what was taken before first; give the buffer back to
     /// [`Connection::recycle`] when it is sent.
     pub fn take_output(&mut self) -> Option<Vec<u8>> {
+        if self.stream.bytes > 0 {
+            return Some(self.next_piece());
+        }
         if self.output.is_empty() {
             return None;
         }
@@ -457,7 +466,7 @@ impl Connection {
     /// Whether there is something to send.
     #[must_use]
     pub fn has_output(&self) -> bool {
-        !self.output.is_empty()
+        !self.output.is_empty() || self.stream.bytes > 0
     }
 
     /// Whether to read from the socket: not while too many requests wait for their answers or too
@@ -479,7 +488,7 @@ impl Connection {
     /// counted.
     #[must_use]
     pub fn unsent(&self) -> usize {
-        self.output.len() + self.ready_bytes
+        self.stream.bytes + self.output.len() + self.ready_bytes
     }
 
     /// Whether a request has begun to arrive and is not whole.

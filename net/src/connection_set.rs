@@ -202,8 +202,17 @@ impl ConnectionSet {
     }
 
     /// Accepts on listeners that are silent, closes idle connections.
+    #[inline]
     pub fn on_tick(&mut self, ring: &mut Ring, now: Instant) {
         self.now = now;
+        let is_waiting =
+            !self.silent_listeners.is_empty() || self.leaving.next_deadline().is_some();
+        if is_waiting || now >= self.next_sweep {
+            self.fire_timers(ring, now);
+        }
+    }
+
+    fn fire_timers(&mut self, ring: &mut Ring, now: Instant) {
         let listeners = &self.listeners;
         let tag = self.tag;
         self.silent_listeners.retain(|(index, at)| {
@@ -577,7 +586,14 @@ impl ConnectionSet {
     }
 
     /// Ends a turn: starts the sends and receives that are due. One pass over what changed.
+    #[inline]
     pub fn flush(&mut self, ring: &mut Ring) {
+        if !self.dirty.is_empty() || !self.starved.is_empty() || self.favoured.is_some() {
+            self.start_io(ring);
+        }
+    }
+
+    fn start_io(&mut self, ring: &mut Ring) {
         self.feed_starved();
         let is_short = self.limits.requests.is_used();
         let is_tight = self.limits.answers.is_tight();

@@ -54,7 +54,7 @@ const ANSWER_PATIENCE: Duration = Duration::from_millis(500);
 
 /// A state that is younger than this is shown again: however many ask, the raft loop is asked
 /// fifty times a second at most.
-const FRESH_MS: u64 = 20;
+pub(crate) const FRESH_MS: u64 = 20;
 
 /// What does not change while a node runs.
 #[derive(Clone, Debug)]

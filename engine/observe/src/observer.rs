@@ -6,6 +6,7 @@
 mod damage;
 mod filling_disk;
 
+use crate::admin::FRESH_MS;
 use crate::admin::inquiry::{Change, NodeStatus, Respondent};
 use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
 use damage::Damage;
@@ -48,6 +49,9 @@ pub struct Observer {
     damage: Damage,
     filling_disk: FillingDisk,
     disk_free: Option<u64>,
+    /// The admin listener may read gauges until then, without asking again.
+    read_until: Instant,
+    gauges_at: Instant,
 }
 
 /// What was appended in this turn.
@@ -86,6 +90,8 @@ impl Observer {
             damage: Damage::default(),
             filling_disk: FillingDisk::default(),
             disk_free: None,
+            read_until: Instant(0),
+            gauges_at: Instant(0),
             read_fault_lines: READ_FAULT_LINES,
         }
     }
@@ -300,6 +306,18 @@ impl Observer {
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.metrics
+    }
+
+    /// Whether this turn must write its gauges: always for a reader, and otherwise now and then.
+    pub fn wants_gauges(&mut self, now: Instant) -> bool {
+        if self.respondent.is_asked() {
+            self.read_until = now.plus_ms(2 * FRESH_MS);
+        }
+        let is_due = now < self.read_until || now >= self.gauges_at;
+        if is_due {
+            self.gauges_at = now.plus_ms(FRESH_MS);
+        }
+        is_due
     }
 
     /// Describes the node to whoever has asked.

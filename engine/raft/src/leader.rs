@@ -154,7 +154,7 @@ impl Leader {
             let progress = parked
                 .request
                 .session
-                .and(self.progress_of(parked.request.replica));
+                .and_then(|_| self.progress_of(parked.request.replica));
             let session = progress.and_then(|progress| progress.session.as_mut());
             let known = session.map_or(&mut parked.high_watermark, |session| &mut session.told);
             if high_watermark > *known {

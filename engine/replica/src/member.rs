@@ -116,12 +116,11 @@ pub struct Member {
     is_turn_over: bool,
 }
 
-/// The next item of `queue`. If it is empty, `refill` gets its memory to fill it again.
-fn next<T>(queue: &mut VecDeque<T>, refill: impl FnOnce(&mut Vec<T>)) -> Option<T> {
-    if queue.is_empty() {
-        let mut items = Vec::from(std::mem::take(queue));
-        refill(&mut items);
-        *queue = items.into();
+/// The next item of `queue`. If it is empty, it trades its memory for the `waiting` items.
+fn next<T>(queue: &mut VecDeque<T>, waiting: &mut Vec<T>) -> Option<T> {
+    if queue.is_empty() && !waiting.is_empty() {
+        let empty = Vec::from(std::mem::take(queue));
+        *queue = std::mem::replace(waiting, empty).into();
     }
     queue.pop_front()
 }
@@ -166,8 +165,7 @@ impl Member {
     /// that responses leave early.
     pub fn next_action(&mut self, now: Now) -> Option<Action> {
         loop {
-            if let Some(effect) = next(&mut self.effects, |items| self.replica.take_effects(items))
-            {
+            if let Some(effect) = next(&mut self.effects, &mut self.replica.effects) {
                 let action = self.on_effect(now, effect);
                 if action.is_some() {
                     return action;
@@ -175,9 +173,7 @@ impl Member {
             } else if let Some(task) = self.tasks.pop_front() {
                 return Some(task);
             // After the reports of commits: metrics and checkers know them before clients do.
-            } else if let Some(answer) = next(&mut self.leaving, |items| {
-                std::mem::swap(&mut self.answers, items);
-            }) {
+            } else if let Some(answer) = next(&mut self.leaving, &mut self.answers) {
                 return Some(Action::Answer(answer));
             } else if std::mem::take(&mut self.is_turn_over) {
                 self.advance_stage(now);
@@ -320,7 +316,9 @@ impl Member {
         self.service.look_who_leads(now, &self.replica);
         let (replica, answers) = (&mut self.replica, &mut self.answers);
         let question = self.service.next_question(now, replica, answers);
-        self.tasks.extend(question.map(Action::AskLeader));
+        if let Some(question) = question {
+            self.tasks.push_back(Action::AskLeader(question));
+        }
         while let Some(forward) = self.service.next_forward() {
             self.tasks.push_back(Action::Forward(forward));
         }

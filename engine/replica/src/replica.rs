@@ -103,7 +103,7 @@ enum PendingRead {
 pub struct Replica {
     raft: Raft,
     outputs: Outputs,
-    effects: Vec<Effect>,
+    pub(crate) effects: Vec<Effect>,
     tail: Tail,
     index: SegmentIndex,
     reads: HashMap<ReadId, (Generation, PendingRead)>,

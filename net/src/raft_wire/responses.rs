@@ -328,7 +328,7 @@ fn fetch_response_to_wire(
         .filter(|_| version >= 17);
     let endpoint = endpoint.map(|(node_id, endpoint)| BrokerEndpoint {
         node_id,
-        host: endpoint.host.to_string(),
+        host: String::from(&*endpoint.host),
         port: i32::from(endpoint.port),
         rack: None,
     });

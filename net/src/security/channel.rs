@@ -36,6 +36,8 @@ const HANDSHAKE: u8 = 0x16;
 struct Encrypted {
     session: Connection,
     spare: Vec<u8>,
+    /// No data may follow this end's close_notify.
+    is_closed: bool,
 }
 
 impl Channel {
@@ -74,6 +76,7 @@ impl Channel {
             end: Some(Box::new(Encrypted {
                 session,
                 spare: Vec::new(),
+                is_closed: false,
             })),
             undecided: None,
         }
@@ -124,6 +127,11 @@ impl Channel {
             }
             let state = end.session.process_new_packets();
             let state = state.map_err(|error| SecurityError::new(explain(&error)))?;
+            // Some clients wait for the reply before they close the socket.
+            if state.peer_has_closed() {
+                end.is_closed = true;
+                end.session.send_close_notify();
+            }
             let mut left = state.plaintext_bytes_to_read();
             let mut reader = end.session.reader();
             while left > 0 {
@@ -145,7 +153,7 @@ impl Channel {
         let Some(end) = &mut self.end else {
             return clear;
         };
-        if let Some(clear) = clear {
+        if let Some(clear) = clear.filter(|_| !end.is_closed) {
             let written = end.session.writer().write_all(&clear);
             written.expect("there is no limit");
             speaker.recycle(clear);

@@ -207,7 +207,7 @@ impl Field for Vec<Bytes> {
     fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
         write_length32(Some(self.iter().map(Bytes::len).sum()), w, layout, at)?;
         for part in self {
-            w.put(part);
+            w.records(part);
         }
         Ok(())
     }

@@ -83,6 +83,7 @@ pub(crate) struct Properties {
     pub(crate) ignorable: bool,
 }
 
+// Properties are constants, so inlining removes most checks.
 impl Properties {
     /// Whether this version has the field.
     pub(crate) const fn is_in(&self, layout: Layout) -> bool {
@@ -100,6 +101,7 @@ impl Properties {
     }
 
     /// Reads the field; null only where that is allowed.
+    #[inline(always)]
     pub(crate) fn read<T: Field>(
         &self,
         reader: &mut Reader<'_>,
@@ -113,6 +115,7 @@ impl Properties {
     }
 
     /// Writes an ordinary field, or checks that leaving it out says the same.
+    #[inline(always)]
     pub(crate) fn write_plain<T: Field + PartialEq>(
         &self,
         value: &T,
@@ -138,6 +141,7 @@ impl Properties {
     }
 
     /// Whether the tagged section must carry the field.
+    #[inline(always)]
     pub(crate) fn is_tagged_now<T: PartialEq>(
         &self,
         value: &T,

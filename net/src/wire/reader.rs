@@ -131,6 +131,7 @@ impl<'a> Reader<'a> {
     }
 
     /// An unsigned varint: at most 5 bytes, at most 2^32 - 1.
+    #[inline]
     pub(crate) fn uvarint(&mut self, field: &'static str) -> Result<u32, DecodeError> {
         let mut value = 0_u32;
         for shift in [0, 7, 14, 21, 28] {
@@ -237,6 +238,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The next tagged field; until [`Reader::end_tag`] only its own bytes can be read.
+    #[inline]
     pub(crate) fn next_tag(&mut self, tags: &mut Tags) -> Result<Option<Tag>, DecodeError> {
         if tags.left == 0 {
             return Ok(None);

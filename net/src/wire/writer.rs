@@ -1,11 +1,14 @@
 //! Writes Kafka's primitives into a growing buffer.
 
 use super::EncodeError;
+use bytes::Bytes;
 
 /// Bytes that are being written. Appends only; what stood there before is left alone.
 #[derive(Debug, Default)]
 pub struct Writer {
     bytes: Vec<u8>,
+    /// If it is there, records are not copied. It gets them, each with its position in `bytes`.
+    pub(crate) left_out: Option<Vec<(usize, Bytes)>>,
     /// Where lengths and counts stand, for tests that break each of them.
     #[cfg(test)]
     pub(crate) lengths: Vec<LengthAt>,
@@ -65,8 +68,17 @@ impl Writer {
     }
 
     /// Appends `bytes` as they are.
+    #[inline]
     pub fn put(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
+    }
+
+    /// Appends records, or notes where they belong.
+    pub(crate) fn records(&mut self, records: &Bytes) {
+        match &mut self.left_out {
+            Some(left_out) => left_out.push((self.bytes.len(), records.clone())),
+            None => self.put(records),
+        }
     }
 
     /// Appends a big-endian int32.
@@ -80,9 +92,13 @@ impl Writer {
     }
 
     /// Appends an unsigned varint.
-    pub(crate) fn uvarint(&mut self, value: u32) {
-        let (encoded, size) = uvarint_bytes(value);
-        self.put(&encoded[..size]);
+    #[inline]
+    pub(crate) fn uvarint(&mut self, mut value: u32) {
+        while value >= 0x80 {
+            self.bytes.push((value & 0x7f) as u8 | 0x80);
+            value >>= 7;
+        }
+        self.bytes.push((value & 0x7f) as u8);
     }
 
     /// A compact length; `None` is null.
@@ -153,8 +169,11 @@ impl Writer {
         let length = self.len() - size_at - 1;
         let size = checked_i32(length, field)?.cast_unsigned();
         let (encoded, width) = uvarint_bytes(size);
-        self.bytes
-            .splice(size_at..=size_at, encoded[..width].iter().copied());
+        self.bytes[size_at] = encoded[0];
+        if width > 1 {
+            self.bytes
+                .splice(size_at..=size_at, encoded[..width].iter().copied());
+        }
         self.mark_moved(size_at, width);
         Ok(())
     }

@@ -6,7 +6,9 @@
 //! followers are pushed ahead of the disk write, so that all disks work at once.
 
 mod cluster_refusals;
+mod deadlines;
 mod error;
+mod gauges;
 mod open_cluster;
 mod processes;
 
@@ -33,7 +35,7 @@ use quorate_replica::Now;
 use quorate_replica::client_service::{Answer, ClientService, Lane, Reply};
 use quorate_replica::member::{Action, Member, Stage};
 use quorate_replica::replica::Replica;
-use quorate_ring::{Completion, Ring, Wait};
+use quorate_ring::{Completion, Ring};
 use quorate_storage::StorageError;
 use std::io;
 use std::sync::Arc;
@@ -142,6 +144,8 @@ pub struct RaftLoop {
     open_cluster: OpenCluster,
     failure: Option<LoopError>,
     completions: Vec<Completion>,
+    /// The last completions concern more than the log writer.
+    has_news: bool,
 }
 
 impl RaftLoop {
@@ -173,6 +177,7 @@ impl RaftLoop {
             open_cluster: parts.open_cluster,
             failure: None,
             completions: Vec::new(),
+            has_news: false,
         }
     }
 
@@ -186,14 +191,7 @@ impl RaftLoop {
             self.work(now);
             let worked = self.clock.instant();
             self.publish(now, worked);
-            self.submit(now, worked);
-            let wait = self.wait(now);
-            self.ring
-                .turn(wait, &mut self.completions)
-                .map_err(LoopError::Ring)?;
-            now = self.clock.read();
-            self.observer.on_returned(worked, now.instant);
-            self.take_completions(now);
+            now = self.wait_for_news(now, worked)?;
         }
         self.failure.map_or(Ok(()), Err)
     }
@@ -205,7 +203,9 @@ impl RaftLoop {
         self.take_peer_events(now);
         self.forget_gone(now);
         self.member.service.set_room(self.unread.room());
-        self.serve_peers(now);
+        if self.controllers.has_ready() {
+            self.serve_peers(now);
+        }
         let now = self.serve_clients(now);
         self.tick_connections(now);
         if self.stop.second_signal().is_some() {
@@ -216,49 +216,6 @@ impl RaftLoop {
         self.member.finish_turn(now);
         self.carry_out(now);
         self.report_processes(now);
-    }
-
-    /// Tells the operator's side what the turn was like, and how things stand if it asked.
-    fn publish(&mut self, now: Now, worked: Instant) {
-        let Member {
-            replica, service, ..
-        } = &self.member;
-        let observer = &mut self.observer;
-        observer.know_disk_free(self.background.disk_free());
-        observer.on_worked(now.instant, worked, replica);
-        let is_stopping = self.member.stage() != Stage::Running;
-        observer.maybe_answer(now, replica, is_stopping);
-        let metrics = observer.metrics();
-        metrics.raft.ring.publish(self.ring.counters());
-        metrics.controllers.publish_set(&self.controllers);
-        if let Some(clients) = &self.clients {
-            metrics.clients[0].publish_set(clients);
-        }
-        let raft = &metrics.raft;
-        raft.waiting_appends.set_size(service.waiting_appends());
-        raft.waiting_fetches.set_size(service.waiting_fetches());
-        if let Log::Split { commands, .. } = &self.log {
-            raft.log_commands.set_size(commands.waiting());
-        }
-        if !self.lanes.is_empty() {
-            let waiting = self.lanes.iter().map(|lane| lane.requests.waiting());
-            raft.client_requests.set_size(waiting.sum());
-        }
-    }
-
-    fn wait(&self, now: Now) -> Wait {
-        if self.member.stage() == Stage::Done || self.has_more_work() {
-            return Wait::No;
-        }
-        let clients = self.clients.as_ref();
-        let deadline = Instant::earliest([
-            self.member.next_deadline(),
-            // Nothing is tried again on a disk that failed.
-            self.log.next_deadline().filter(|_| self.failure.is_none()),
-            self.controllers.next_deadline(),
-            clients.and_then(ConnectionSet::next_deadline),
-        ]);
-        self.wait.until(deadline.map(|at| at.since(now.instant)))
     }
 
     /// Whether something was left for the next turn that can be done in it.
@@ -359,6 +316,7 @@ impl RaftLoop {
     }
 
     fn on_log_outcome(&mut self, now: Now, outcome: Result<Option<LogDone>, StorageError>) {
+        self.has_news |= !matches!(outcome, Ok(None));
         match outcome {
             Ok(Some(done)) => {
                 self.observer.on_log(&done);
@@ -479,6 +437,7 @@ impl RaftLoop {
         while left > 0
             && !self.is_held_back()
             && let Some(clients) = &mut self.clients
+            && clients.has_ready()
             && let Some((origin, request)) = clients.next_request()
         {
             left = left.saturating_sub(origin.weight(&request));
@@ -690,13 +649,6 @@ impl RaftLoop {
 }
 
 impl Log {
-    fn next_deadline(&self) -> Option<Instant> {
-        match self {
-            Self::Fused(driver) => driver.next_deadline(),
-            Self::Split { .. } => None,
-        }
-    }
-
     fn on_command(&mut self, command: LogCommand) {
         match self {
             Self::Fused(driver) => driver.on_command(command),

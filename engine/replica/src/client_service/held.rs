@@ -73,7 +73,8 @@ impl ClientService {
         replica: &mut Replica,
         answers: &mut Vec<Answer>,
     ) {
-        if !self.refuses_appends && self.held.is_open(now.instant, replica) {
+        let waits = !self.refuses_appends && self.held.is_open(now.instant, replica);
+        if waits || self.held.requests.is_empty() {
             return;
         }
         for (asker, request) in std::mem::take(&mut self.held.requests) {

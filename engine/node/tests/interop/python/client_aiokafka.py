@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-import os
 import sys
 
 import access
@@ -73,8 +72,6 @@ async def find(bootstrap, topic, time_ms):
     async with AIOKafkaConsumer(topic, bootstrap_servers=bootstrap, **how_to_get_in()) as consumer:
         found = await consumer.offsets_for_times({partition: time_ms})
         print(found[partition].offset, flush=True)
-        # Over TLS, closing waits 30 s for each node to answer the client's close_notify.
-        os._exit(0)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,70 @@
+//! All deadlines of the raft loop, and its wait for the next event that concerns the member.
+
+use super::{Log, LoopError, RaftLoop};
+use quorate_net::connection_set::ConnectionSet;
+use quorate_raft::Instant;
+use quorate_replica::Now;
+use quorate_replica::member::Stage;
+use quorate_ring::{Completion, CompletionKind, Wait};
+
+impl RaftLoop {
+    /// Submits, waits and takes the completions. Returns the time of the last one.
+    ///
+    /// The end of a write only starts the fsync, so the wait goes on after it.
+    pub(super) fn wait_for_news(
+        &mut self,
+        mut now: Now,
+        mut worked: Instant,
+    ) -> Result<Now, LoopError> {
+        let (of_member, wakes) = (self.member.next_deadline(), self.ring.counters().wakes);
+        loop {
+            self.submit(now, worked);
+            let deadline = Instant::earliest([of_member, self.deadline_of_io()]);
+            let wait = match self.member.stage() == Stage::Done || self.has_more_work() {
+                true => Wait::No,
+                false => self.wait.until(deadline.map(|at| at.since(now.instant))),
+            };
+            self.ring
+                .turn(wait, &mut self.completions)
+                .map_err(LoopError::Ring)?;
+            now = self.clock.read();
+            self.observer.on_returned(worked, now.instant);
+            self.has_news =
+                !are_only_writes(&self.completions) || self.ring.counters().wakes != wakes;
+            self.take_completions(now);
+            if self.has_news || self.has_more_work() || deadline.is_some_and(|at| at <= now.instant)
+            {
+                return Ok(now);
+            }
+            worked = now.instant;
+            self.observer.metrics().raft.idle_since.set(worked.0);
+        }
+    }
+
+    fn deadline_of_io(&self) -> Option<Instant> {
+        let of_log = match &self.log {
+            // Nothing is tried again on a disk that failed.
+            Log::Fused(driver) if self.failure.is_none() => driver.next_deadline(),
+            _ => None,
+        };
+        let of_clients = self.clients.as_ref().and_then(ConnectionSet::next_deadline);
+        Instant::earliest([of_log, self.controllers.next_deadline(), of_clients])
+    }
+}
+
+/// Whether a write ended, and nothing else except successful sends.
+fn are_only_writes(completions: &[Completion]) -> bool {
+    let kinds = completions.iter().map(|completion| &completion.kind);
+    let mut others = kinds
+        .filter(|kind| {
+            !matches!(
+                kind,
+                CompletionKind::Sent {
+                    result: Ok(1..),
+                    ..
+                }
+            )
+        })
+        .peekable();
+    others.peek().is_some() && others.all(|kind| matches!(kind, CompletionKind::Wrote { .. }))
+}

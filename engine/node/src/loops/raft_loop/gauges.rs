@@ -1,0 +1,39 @@
+//! Publishes the metrics of the raft loop. Many turns share one update of the gauges.
+
+use super::{Log, RaftLoop};
+use quorate_raft::Instant;
+use quorate_replica::Now;
+use quorate_replica::member::{Member, Stage};
+
+impl RaftLoop {
+    /// Tells the operator's side what the turn was like, and how things stand if it asked.
+    pub(super) fn publish(&mut self, now: Now, worked: Instant) {
+        let Member {
+            replica, service, ..
+        } = &self.member;
+        let observer = &mut self.observer;
+        observer.know_disk_free(self.background.disk_free());
+        observer.on_worked(now.instant, worked, replica);
+        if !observer.wants_gauges(worked) {
+            return;
+        }
+        let metrics = observer.metrics();
+        metrics.raft.ring.publish(self.ring.counters());
+        metrics.controllers.publish_set(&self.controllers);
+        if let Some(clients) = &self.clients {
+            metrics.clients[0].publish_set(clients);
+        }
+        let raft = &metrics.raft;
+        raft.waiting_appends.set_size(service.waiting_appends());
+        raft.waiting_fetches.set_size(service.waiting_fetches());
+        if let Log::Split { commands, .. } = &self.log {
+            raft.log_commands.set_size(commands.waiting());
+        }
+        if !self.lanes.is_empty() {
+            let waiting = self.lanes.iter().map(|lane| lane.requests.waiting());
+            raft.client_requests.set_size(waiting.sum());
+        }
+        let is_stopping = self.member.stage() != Stage::Running;
+        observer.maybe_answer(now, replica, is_stopping);
+    }
+}

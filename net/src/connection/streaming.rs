@@ -1,0 +1,123 @@
+//! Large responses to consumers leave piece by piece. One copy of 50 MB would stop the loop, and
+//! all commits, for tens of milliseconds.
+
+use super::{Connection, Slot};
+use crate::apis::{ApiResponse, ListenerKind};
+use crate::frame::LENGTH_SIZE;
+use crate::wire::{ResponseHeader, Writer};
+use bytes::{Buf, Bytes};
+use std::collections::VecDeque;
+
+/// It is more than one send of a ring takes. So the end of a piece always wakes the loop.
+const PIECE_BYTES: usize = 128 << 10;
+
+/// The bytes that leave before the output of a connection.
+#[derive(Debug, Default)]
+pub(super) struct Stream {
+    parts: VecDeque<Bytes>,
+    pub(super) bytes: usize,
+}
+
+impl Stream {
+    fn push(&mut self, part: Bytes) {
+        if !part.is_empty() {
+            self.bytes += part.len();
+            self.parts.push_back(part);
+        }
+    }
+}
+
+impl Connection {
+    /// Takes a large response that is the next to leave. `None`: it must be written as a whole.
+    pub(super) fn stream(&mut self, slot: Slot, response: &ApiResponse) -> Option<()> {
+        let (ListenerKind::Client, ApiResponse::Fetch(fetch)) = (self.kind, response) else {
+            return None;
+        };
+        let partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);
+        let bytes: usize = partitions
+            .flat_map(|one| &one.records)
+            .map(Bytes::len)
+            .sum();
+        if bytes <= PIECE_BYTES || self.index_of(&slot) > 0 {
+            return None;
+        }
+        let mut out = Writer::new();
+        out.left_out = Some(Vec::new());
+        out.int32(0);
+        let correlation_id = slot.correlation_id;
+        ResponseHeader { correlation_id }.encode(slot.api, slot.version, &mut out);
+        response.encode(slot.version, &mut out).ok()?;
+        out.int32_at(0, i32::try_from(out.len() - LENGTH_SIZE + bytes).ok()?);
+        let left_out = out.left_out.take()?;
+        let (frame, mut from) = (Bytes::from(out.into_bytes()), 0);
+        self.stream.push(std::mem::take(&mut self.output).into());
+        for (position, records) in left_out {
+            self.stream.push(frame.slice(from..position));
+            self.stream.push(records);
+            from = position;
+        }
+        self.stream.push(frame.slice(from..));
+        self.skip(slot);
+        Some(())
+    }
+
+    /// The last piece takes the output along, because its end may not wake the loop.
+    pub(super) fn next_piece(&mut self) -> Vec<u8> {
+        let mut piece = self.buffers.pop().unwrap_or_default();
+        piece.reserve_exact(PIECE_BYTES);
+        let stream = &mut self.stream;
+        while piece.len() < PIECE_BYTES
+            && let Some(part) = stream.parts.front_mut()
+        {
+            let count = part.len().min(PIECE_BYTES - piece.len());
+            piece.extend_from_slice(&part[..count]);
+            part.advance(count);
+            stream.bytes -= count;
+            stream.parts.pop_front_if(|part| part.is_empty());
+        }
+        if stream.bytes == 0 {
+            piece.append(&mut self.output);
+        }
+        piece
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::fetch::{FetchPartitionResponse, FetchResponse, FetchTopicResponse};
+    use crate::{ApiKey, Limits};
+
+    #[test]
+    fn pieces_add_up_to_the_whole_responses_in_their_order() {
+        let pieces = |kind, version| {
+            let mut connection = Connection::new(kind, Limits::default());
+            for size in [10, 500_001, 20, 100_000, 30] {
+                let records = vec![vec![1; size].into(), vec![2; size].into()];
+                let partitions = vec![FetchPartitionResponse {
+                    records,
+                    ..Default::default()
+                }];
+                let responses = vec![FetchTopicResponse {
+                    partitions,
+                    ..Default::default()
+                }];
+                let response = FetchResponse {
+                    responses,
+                    ..Default::default()
+                };
+                let slot = connection.open_slot(ApiKey::Fetch, version, 7);
+                connection.respond_with(slot, &response.into()).unwrap();
+            }
+            let unsent = connection.unsent();
+            let pieces: Vec<_> = std::iter::from_fn(|| connection.take_output()).collect();
+            assert_eq!(pieces.concat().len(), unsent);
+            pieces
+        };
+        for version in [4, 17] {
+            let streamed = pieces(ListenerKind::Client, version);
+            assert_eq!(streamed.len(), 10);
+            assert!([streamed.concat()] == pieces(ListenerKind::Controller, version)[..]);
+        }
+    }
+}
