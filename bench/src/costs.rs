@@ -25,7 +25,8 @@ exec valgrind -q --tool=callgrind --separate-threads=yes --compress-strings=no -
 "#;
 
 /// Callgrind and busy machines are slow. Timers must not add work that an ordinary commit lacks.
-const SLOW_SETTINGS: [&str; 4] = [
+const SLOW_SETTINGS: [&str; 5] = [
+    "log.flush.method=parallel",
     "fetch.hw.linger.ms=400",
     "fetch.pipeline.depth=1",
     "commit.slow.ms=0",

@@ -341,6 +341,14 @@ impl Quorum {
         }
     }
 
+    /// Moves the leadership to this voter.
+    pub(crate) fn make_leader(&self, id: i32) -> Result<(), Box<dyn Error>> {
+        match self.wait_until_whole()? == id || self.voters().transfer(id).status()?.success() {
+            true => Ok(()),
+            false => Err(format!("voter {id} did not become the leader").into()),
+        }
+    }
+
     /// Starts the newcomer. It makes it a voter with [`Self::add_newcomer`].
     pub(crate) fn start_newcomer(&mut self) -> io::Result<()> {
         self.run(NEWCOMER)

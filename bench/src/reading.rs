@@ -8,7 +8,7 @@ use crate::commit::{Plan, load};
 use crate::consumer::Consumer;
 use crate::disturbed::reader::fill;
 use crate::latency::{Latencies, median};
-use crate::quorum::{Home, Quorum, TOPIC};
+use crate::quorum::{Home, Quorum, Setup, TOPIC};
 use crate::told;
 use quorate_ring::give_way_to_loops;
 use rustix::fs::{Advice, fadvise};
@@ -55,7 +55,11 @@ struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
-    let quorum = Quorum::start(&arguments.home.setup())?;
+    // As in production, the thread that reads may use another CPU than the raft thread.
+    let quorum = Quorum::start(&Setup {
+        is_unpinned: true,
+        ..arguments.home.setup()
+    })?;
     quorum.wait_until_whole()?;
     let bytes = arguments.megabytes * 1_000_000;
     fill(&quorum.servers(), TOPIC, bytes, 500)?;

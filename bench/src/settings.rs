@@ -139,6 +139,8 @@ impl Trial {
             ..setup
         });
         let quorum = quorum.map_err(|error| format!("{setting}: {error}"))?;
+        // Voters are pinned by their ids. With two CPUs, only voter 2 has one of its own.
+        quorum.make_leader(2)?;
         quorum
             .wait_until_quiet()
             .map_err(|error| format!("{setting}: {error}"))?;

@@ -18,6 +18,7 @@ pub(crate) mod log_writer;
 pub(crate) mod producers;
 pub(crate) mod proof;
 pub(crate) mod read;
+mod read_buffer;
 pub(crate) mod scan;
 pub(crate) mod seal;
 pub(crate) mod segment_index;

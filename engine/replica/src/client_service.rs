@@ -17,6 +17,7 @@ mod leader_says;
 mod list_offsets;
 mod produce;
 mod producer_ids;
+mod read_ahead;
 mod reader;
 mod reads;
 mod reassignments;
@@ -155,6 +156,7 @@ pub struct ClientService {
     parked: Vec<Reader>,
     /// No parked reader is due before then.
     parked_until: Option<Instant>,
+    ahead: read_ahead::ReadAhead,
     reading: HashMap<ReadId, Reader>,
     /// Readers whose records are on the disk, and who wait for their turn to be read for.
     busy: VecDeque<Reader>,
@@ -197,6 +199,7 @@ impl ClientService {
             node: NodeDescription::default(),
             parked: Vec::new(),
             parked_until: None,
+            ahead: read_ahead::ReadAhead::default(),
             reading: HashMap::new(),
             busy: VecDeque::new(),
             busy_retry: Instant(0),
@@ -276,6 +279,7 @@ impl ClientService {
         let held = self.held.deadline();
         Instant::earliest([
             self.parked_until,
+            self.ahead.deadline(),
             sweep,
             busy,
             held,
@@ -473,6 +477,7 @@ impl ClientService {
             self.answer_committed(high_watermark, answers);
         }
         self.sweep_readers(now, replica, answers);
+        self.ahead.on_tick(now.instant, replica);
         self.sweep_appends(now, replica, answers);
         self.groups.on_tick(now.instant, answers);
         self.searches.advance(replica, answers);

@@ -84,6 +84,10 @@ pub(crate) struct Uring {
     quiet: Vec<Completion>,
     /// Sends whose success the kernel does not report, and their lengths.
     silent: Vec<(Key, i32)>,
+    /// Short writes in the submission queue.
+    short_writes: u32,
+    /// Sends in the submission queue whose end must wake the loop.
+    loud_sends: usize,
     wake: Arc<WakeState>,
     wake_armed: bool,
     /// Timers in flight, and when they end; a few.
@@ -122,6 +126,8 @@ impl Uring {
             ready: Vec::new(),
             quiet: Vec::new(),
             silent: Vec::new(),
+            short_writes: 0,
+            loud_sends: 0,
             wake,
             wake_armed: false,
             timers: Vec::new(),

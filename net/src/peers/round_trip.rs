@@ -10,11 +10,16 @@ use quorate_raft::Instant;
 const PERIOD_MS: u64 = 1_000;
 const RESPONSES_MIN: u32 = 16;
 
+/// If all responses are large, the time includes the leader's work on them. It is about one
+/// microsecond for this many bytes of small records.
+const BYTES_PER_US: u64 = 50;
+
 #[derive(Default)]
 pub(super) struct RoundTrip {
     since: Instant,
     responses: u32,
     shortest_us: u64,
+    fewest_bytes: u64,
 }
 
 impl RoundTrip {
@@ -23,10 +28,15 @@ impl RoundTrip {
             && let Ok(held_us) = u64::try_from(fetch.held_us)
         {
             if self.responses == 0 {
-                (self.since, self.shortest_us) = (now, u64::MAX);
+                (self.since, self.shortest_us, self.fewest_bytes) = (now, u64::MAX, u64::MAX);
             }
             let us = (now.0.saturating_sub(sent.0) / 1000).saturating_sub(held_us);
             self.shortest_us = self.shortest_us.min(us);
+            let partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);
+            let parts = partitions.flat_map(|partition| &partition.records);
+            self.fewest_bytes = self
+                .fewest_bytes
+                .min(parts.map(|part| part.len() as u64).sum());
             self.responses = self.responses.saturating_add(1);
         }
     }
@@ -43,6 +53,11 @@ impl Peers {
         let period = self.round_trip.as_mut()?;
         let is_over =
             period.responses >= RESPONSES_MIN && self.now.ms_since(period.since) >= PERIOD_MS;
-        is_over.then(|| std::mem::take(period).shortest_us)
+        let period = is_over.then(|| std::mem::take(period))?;
+        Some(
+            period
+                .shortest_us
+                .saturating_sub(period.fewest_bytes / BYTES_PER_US),
+        )
     }
 }

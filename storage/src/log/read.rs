@@ -5,6 +5,7 @@ use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
 use crate::format::BatchHeader;
 use crate::log::index_file::find_entry;
+use crate::log::read_buffer::ReadBuffer;
 use crate::log::scan::{ScanError, Scanned, Scanner};
 use crate::segment::{BLOCK_BYTES, SegmentFile, segment_path};
 use bytes::Bytes;
@@ -78,7 +79,8 @@ impl ReadPlan {
         let scanner = Scanner::of_some(&file, position, self.end_position, wanted);
         let mut scanner = scanner.during(Operation::Read, &path)?;
         let there = usize::try_from(self.end_position.saturating_sub(position));
-        let mut out = Vec::with_capacity(there.unwrap_or(usize::MAX).min(self.max_bytes));
+        let mut buffer = ReadBuffer::new(there.unwrap_or(usize::MAX).min(self.max_bytes));
+        let out = &mut buffer.bytes;
         loop {
             let batch = match self.next_batch(&mut scanner, next) {
                 Ok(Some(batch)) => batch,
@@ -88,14 +90,14 @@ impl ReadPlan {
                 Err(error) => return Err(error),
             };
             next = batch.header.end_offset();
-            if !self.take(&batch, &mut out) {
+            if !self.take(&batch, out) {
                 break;
             }
         }
         if next <= self.from {
             return Err(self.gone());
         }
-        Ok(Bytes::from(out))
+        Ok(buffer.freeze())
     }
 
     /// The batch at `next`, checked; `None` at the end of the segment.

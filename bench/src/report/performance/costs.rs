@@ -8,11 +8,13 @@ use std::error::Error;
 const COUNTS: &str = "
 ## Counts for one commit
 
-One client, records of 256 bytes, raft threads only. Calls are those of `io_uring_enter`. Callgrind
+One client, records of 256 bytes, `log.flush.method=parallel`, raft threads only.
+Calls are those of `io_uring_enter`. Callgrind
 counts allocations and instructions in user space. \"before\" is the last program whose turns did
 all work after every event. `bench/peers/get` builds it.\n\n";
 
-const BEFORE: &str = "\nBoth programs in turn, \"defaults\" being this one:\n\n";
+const BEFORE: &str =
+    "\nBoth programs in turn, \"defaults\" being this one. Voter 2 leads in both:\n\n";
 
 const SCALE: &str = "
 ## Cost as the work grows
@@ -26,7 +28,7 @@ const READING: &str = "
 
 A consumer reads 5 GB from the beginning with Fetches of 50 MiB, while one client commits. It waits
 one round trip before each Fetch; TCP's window is not modelled. The last row has no consumer: a
-plain program reads the same files at half of the disk's speed.\n\n";
+plain program reads the same files at half of the disk's speed. The voters are not pinned.\n\n";
 
 fn before(report: &Report<'_>) -> String {
     report

@@ -132,7 +132,10 @@ impl ClientService {
             if !self.serves_reads(replica) {
                 break ErrorCode::NOT_LEADER_OR_FOLLOWER;
             }
-            match replica.read_below(reader.next, reader.bytes_max, reader.end(replica)) {
+            let is_kept = reader.next >= replica.earliest_offset();
+            let ahead = self.ahead.take(now.instant, &reader).filter(|_| is_kept);
+            let read = || replica.read_below(reader.next, reader.bytes_max, reader.end(replica));
+            match ahead.unwrap_or_else(read) {
                 CommittedRead::Records(records) => {
                     if let Some(records) = reader.take(replica, records) {
                         return answers.push(self.full_read(replica, reader, records));
@@ -198,7 +201,7 @@ impl ClientService {
         answers: &mut Vec<Answer>,
     ) {
         let Some(mut reader) = self.reading.remove(&id) else {
-            return;
+            return self.ahead.on_read(id, records.ok());
         };
         match records {
             // A compacted log may have nothing more from there on.
@@ -206,6 +209,7 @@ impl ClientService {
                 self.park_reader(reader);
             }
             Ok(records) if self.serves_reads(replica) => {
+                self.ahead.follow(now.instant, &reader, &records);
                 match reader.take(replica, vec![records]) {
                     Some(records) => answers.push(self.full_read(replica, reader, records)),
                     None => self.read(now, replica, reader, answers),

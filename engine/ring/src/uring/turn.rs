@@ -14,6 +14,9 @@ use std::{hint, io, mem};
 /// about 20 ns.
 const SPINS_PER_CLOCK: u32 = 16;
 
+/// A lone commit writes one or two blocks.
+const SHORT_WRITE_BYTES: usize = 8 * 1024;
+
 /// How long dropping a ring waits for the kernel to give buffers back before it leaks them.
 const DROP_WAIT: Duration = Duration::from_secs(2);
 
@@ -187,7 +190,13 @@ impl Uring {
                 self.silent.push((key, len));
                 entry
             }
-            None => slot.op.entry(self.registered.known(&slot.op)),
+            None => {
+                let written = slot.op.written_buffer();
+                self.short_writes +=
+                    u32::from(written.is_some_and(|buf| buf.len() <= SHORT_WRITE_BYTES));
+                self.loud_sends += usize::from(matches!(slot.op, Op::Send { .. }));
+                slot.op.entry(self.registered.known(&slot.op))
+            }
         };
         let mut entry = entry.user_data(key.to_user_data());
         if link {
@@ -222,7 +231,10 @@ impl Uring {
     fn sleep(&mut self) -> io::Result<()> {
         let wakeable = self.wake_armed && self.urgent.is_empty();
         let result = if wakeable && self.wake.prepare_to_sleep() {
-            self.enter(1)
+            // Two short writes end within microseconds of each other, and one alone is of no use.
+            // If the disk stalls, a second event or any timer ends this wait.
+            let is_pair = self.short_writes == 2 && self.loud_sends == 0;
+            self.enter(1 + u32::from(is_pair))
         } else {
             self.enter_if_useful()
         };
@@ -262,6 +274,7 @@ impl Uring {
     /// One io_uring_enter: submits what is in the queue and waits for `want` completions.
     pub(super) fn enter(&mut self, want: u32) -> io::Result<()> {
         self.counters.enters += 1;
+        (self.short_writes, self.loud_sends) = (0, 0);
         self.counters.overflows += u64::from(self.uring.submission().cq_overflow());
         match self.enter_kernel(want) {
             Ok(submitted) => {
