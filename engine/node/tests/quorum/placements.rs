@@ -9,9 +9,10 @@
 
 use crate::common;
 
-use common::{Load, TestResult, get, read_all, stop_and_compare, voters};
-use quorate_testbed::Voters;
+use common::{Load, TestResult, get, read_all, s, stop_and_compare, voters, wait_for};
+use quorate_testbed::{Network, Voters, Way};
 use std::fs;
+use std::time::Duration;
 
 const SPLIT: &str = "
 quorate.cores=split
@@ -82,4 +83,24 @@ fn voters_change_over_to_pipelined_fetches_under_load_and_lose_nothing() -> Test
         }
         Ok(())
     })
+}
+
+#[test]
+fn distant_follower_pipelines_its_fetches_by_itself() -> TestResult {
+    let voters = voters(3).network(Network::default()).start()?;
+    let leader = voters.leader()?.leader_id;
+    let follower = leader % 3 + 1;
+    let way = Way {
+        delay: Duration::from_millis(5),
+        ..Way::default()
+    };
+    voters.network().set_way(leader, follower, way);
+    wait_for("a pipeline", s(30), || {
+        voters.append("record\n").ok()?;
+        let metrics = get(&voters.admin_address(follower), "/metrics").ok()?.body;
+        metrics
+            .contains("\nquorate_fetch_pipelined 1\n")
+            .then_some(())
+    });
+    Ok(())
 }

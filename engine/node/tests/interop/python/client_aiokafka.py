@@ -71,6 +71,8 @@ async def find(bootstrap, topic, time_ms):
     partition = TopicPartition(topic, 0)
     async with AIOKafkaConsumer(topic, bootstrap_servers=bootstrap, **how_to_get_in()) as consumer:
         found = await consumer.offsets_for_times({partition: time_ms})
+        # Over TLS, this takes 30 s if a node does not answer the client's close_notify.
+        await asyncio.wait_for(consumer.stop(), 10)
         print(found[partition].offset, flush=True)
 
 
