@@ -213,7 +213,13 @@ fn measure(report: &Report<'_>, part: Part) -> Result<Vec<Value>, Box<dyn Error>
         Part::Costs => return costs::count(report),
         Part::Before => costs::beside_before(report),
         Part::Scale => report.measure(&["scale", "--sizes", report.either("5", "1")]),
-        Part::Reading => report.measure(&["reading", "--megabytes", report.either("5000", "200")]),
+        Part::Reading => report.measure(&[
+            "reading",
+            "--megabytes",
+            report.either("5000", "200"),
+            "--rounds",
+            "1",
+        ]),
         Part::Compare => compare(report),
         Part::Disturbed => disturbed(report),
         Part::Pipeline => pipeline(report),
@@ -338,7 +344,7 @@ fn compare(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
 }
 
 fn disturbed(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
-    let rounds = report.either("7", "2");
+    let rounds = report.either("3", "2");
     report.measure(&["disturbed", "--rounds", rounds, "--seconds", "1.5"])
 }
 

@@ -115,7 +115,7 @@ fn a_misspelt_key_is_named_with_its_line_and_the_nearest_right_one() -> TestResu
         .lines()
         .position(|line| line.starts_with("controler"));
     fs::write(voter.config(1), misspelt)?;
-    let line = format!(":{}", line.expect("the key") + 1);
+    let line = format!("Line {}:", line.expect("the key") + 1);
     let words = ["controler.quorum.voters", "controller.quorum.voters", &line];
     assert_refused(&server(voter.config(1)), &words);
     Ok(())

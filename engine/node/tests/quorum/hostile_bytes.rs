@@ -175,7 +175,7 @@ fn wrong_lengths_end_the_connection() -> TestResult {
             -1,
             i32::MIN,
             i32::MAX,
-            9 * 1024 * 1024 + 1,
+            100 * 1024 * 1024 + 1,
             512 * 1024 * 1024,
         ];
         for length in lengths {
@@ -183,6 +183,10 @@ fn wrong_lengths_end_the_connection() -> TestResult {
             stranger.send(&length.to_be_bytes());
             assert!(stranger.is_ended(), "length {length}");
         }
+        // Only a Produce above the limit gets a response.
+        let mut stranger = Stranger::connect(&besieged.address(kind));
+        stranger.send(&[0, 0x90, 0, 1, 0, 18]);
+        assert!(stranger.is_ended(), "one byte above the limit");
         // A question is short; one that announces a megabyte is not listened to.
         let mut stranger = Stranger::connect(&besieged.address(kind));
         stranger.send(&[0, 0x10, 0, 0, 0, 18, 0, 3]);
@@ -224,7 +228,12 @@ fn client_ids_are_checked() -> TestResult {
     for kind in KINDS {
         let address = besieged.address(kind);
         let mut well_meant = Stranger::connect(&address);
-        for good in [&[0xff, 0xff][..], &[0, 0], &[0, 1, b'x']] {
+        for good in [
+            &[0xff, 0xff][..],
+            &[0, 0],
+            &[0, 1, b'x'],
+            &[0, 2, 0xc3, 0x28],
+        ] {
             well_meant.send(&header(good));
             assert!(well_meant.receive().is_ok(), "{good:?}");
         }
@@ -235,11 +244,10 @@ fn client_ids_are_checked() -> TestResult {
             well_meant.receive().is_ok(),
             "a null client id in a flexible header"
         );
-        let bad: [&[u8]; 5] = [
+        let bad: [&[u8]; 4] = [
             &[0xff, 0xfe],
             &[0x80, 0],
             &[0x7f, 0xff, b'x'],
-            &[0, 2, 0xc3, 0x28],
             &[0, 9, b'x'],
         ];
         for bad in bad {
