@@ -67,8 +67,12 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     /// Date of the measurement, which the report shows
-    #[arg(long, value_name = "YYYY-MM-DD", default_value_t = time::UtcDateTime::now().date().to_string())]
+    #[arg(long, value_name = "YYYY-MM-DD", default_value_t = today())]
     date: String,
+}
+
+fn today() -> String {
+    time::UtcDateTime::now().date().to_string()
 }
 
 /// Writes a report, and prints the path of its page.

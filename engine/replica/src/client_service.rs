@@ -25,7 +25,6 @@ mod refusals;
 mod unsupported;
 mod voters;
 
-use crate::directory::Directory;
 use crate::now::Now;
 use crate::replica::{ReadId, Replica};
 use checks::Checks;
@@ -39,6 +38,7 @@ pub use producer_ids::{ProducerIds, random_u64};
 use quorate_net::apis::api_versions_response;
 use quorate_net::apis::refusals::with_error;
 use quorate_net::connection_set::{AnswerRoom, ConnectionId, ConnectionSet, Origin};
+use quorate_net::peers::directory::Directory;
 use quorate_net::problems::Problems;
 use quorate_net::raft_wire::Identity;
 use quorate_net::raft_wire::process_to_wire;

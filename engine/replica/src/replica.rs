@@ -20,7 +20,6 @@ mod times;
 mod voters;
 
 use crate::now::Now;
-use crate::tail::Tail;
 use bytes::Bytes;
 use catch_up::CatchUp;
 pub use committed::CommittedRead;
@@ -35,6 +34,7 @@ use quorate_raft::{
     RequestFailure, RequestId, RequestToken, Response,
 };
 use quorate_storage::format::{BatchHeader, LeaderChange, batches, leader_change_batch};
+use quorate_storage::tail::Tail;
 use quorate_storage::{
     LogEvent, ProducerStates, ReadError, ReadPlan, SegmentIndex, StampedBatch, voters_in,
 };

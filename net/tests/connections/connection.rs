@@ -297,7 +297,7 @@ fn frame_above_the_limit_is_refused_by_its_length_alone() {
         frame_bytes_max: 1000,
         ..Limits::default()
     };
-    let mut connection = Connection::new(ListenerKind::Client, limits);
+    let mut connection = Connection::new(ListenerKind::Controller, limits);
     connection.received(&1001_i32.to_be_bytes());
     let error = connection.next_request().expect_err("too large");
     let expected = FrameError::TooLarge {
@@ -330,7 +330,7 @@ fn frame_too_short_for_a_header_is_refused() {
 
 #[test]
 fn unknown_api_is_refused() {
-    for api_key in [-1, 4, 12, 23, 59, i16::MAX] {
+    for api_key in [-1, 4, 23, 24, 59, i16::MAX] {
         let mut content = api_key.to_be_bytes().to_vec();
         content.extend([0, 0, 0, 0, 0, 1, 0xff, 0xff]);
         let error = refusal(ListenerKind::Client, &raw_frame(&content));
@@ -374,11 +374,12 @@ fn client_id_is_checked_like_every_length() {
     let mut connection = connection(ListenerKind::Client);
     connection.received(&with_client_id(&[0xff, 0xff]));
     assert_eq!(take(&mut connection).header.client_id, None);
-    let wrong: [&[u8]; 5] = [
+    connection.received(&with_client_id(&[0, 1, 0xff]));
+    assert_eq!(take(&mut connection).header.client_id.unwrap(), "ÿ");
+    let wrong: [&[u8]; 4] = [
         &[0xff, 0xfe],
         &[0x80, 0],
         &[0x7f, 0xff, b'x'],
-        &[0, 1, 0xff],
         &[0, 2, b'x'],
     ];
     for client_id in wrong {
@@ -441,8 +442,8 @@ fn each_listener_tells_what_it_serves() {
         (
             ListenerKind::Client,
             vec![
-                0, 1, 2, 3, 8, 9, 10, 11, 17, 18, 22, 23, 29, 30, 31, 32, 35, 36, 44, 45, 46, 50,
-                51, 55, 57, 60, 80, 81,
+                0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 29, 30,
+                31, 32, 33, 35, 36, 37, 42, 43, 44, 45, 46, 47, 50, 51, 55, 57, 60, 75, 80, 81,
             ],
         ),
         (
@@ -527,7 +528,9 @@ fn a_large_frame_is_refused_by_its_first_bytes_unless_it_brings_records() {
     };
     for (api, length, is_taken) in [
         (ApiKey::Produce, limits.frame_bytes_max, true),
-        (ApiKey::Produce, limits.frame_bytes_max + 1, false),
+        // It is discarded, and gets MESSAGE_TOO_LARGE.
+        (ApiKey::Produce, limits.frame_bytes_max + 1, true),
+        (ApiKey::Produce, (100 << 20) + 1, false),
         (ApiKey::Metadata, limits.question_bytes_max, true),
         (ApiKey::Metadata, limits.question_bytes_max + 1, false),
     ] {

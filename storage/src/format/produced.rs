@@ -163,10 +163,7 @@ mod tests {
     #[test]
     fn faults_get_kafkas_error_codes() {
         assert_eq!(code_after(17, &[0; 4]), ErrorCode::CORRUPT_MESSAGE);
-        assert_eq!(
-            code_after(16, &[1]),
-            ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT
-        );
+        assert_eq!(code_after(16, &[1]), ErrorCode::INVALID_RECORD);
         let invalid = ErrorCode::INVALID_RECORD;
         assert_eq!(code_after(21, &[0, 0x20]), invalid, "control");
         assert_eq!(code_after(21, &[0, 0x10]), invalid, "transactional");

@@ -8,7 +8,7 @@
 //! taken away or cut (`trust.rs`). A marker of version 0 has none.
 //!
 //! `"knows_groups":true` says that the stored states include the offsets of consumer groups.
-//! Release 0.2.0 replicates such offsets but does not store them, so its manifest does not count.
+//! Release 0.2.0 replicates such offsets but does not store them, so a start reads its whole log.
 
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
@@ -31,6 +31,8 @@ pub(crate) struct CleanShutdown {
     pub epoch: Epoch,
     /// See [`manifest`]. `None` if the next start is to read everything.
     pub manifest: Option<u32>,
+    /// Whether the stored states include the offsets of consumer groups.
+    pub knows_groups: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -77,7 +79,7 @@ pub(crate) fn write_clean_shutdown<D: Disk>(
         log_end_offset: marker.log_end_offset.0,
         epoch: marker.epoch.0,
         manifest: marker.manifest,
-        knows_groups: true,
+        knows_groups: marker.knows_groups,
     };
     let mut text = serde_json::to_vec(&json).expect("numbers can be written as JSON");
     text.push(b'\n');
@@ -113,9 +115,8 @@ pub(crate) fn read_clean_shutdown<D: Disk>(
     Ok(Some(CleanShutdown {
         log_end_offset: Offset(json.log_end_offset),
         epoch: Epoch(json.epoch),
-        manifest: json
-            .manifest
-            .filter(|_| json.version == 1 && json.knows_groups),
+        manifest: json.manifest.filter(|_| json.version == 1),
+        knows_groups: json.knows_groups,
     }))
 }
 

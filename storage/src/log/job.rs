@@ -392,6 +392,7 @@ impl<D: Disk> Close<D> {
         }
         disk.sync_dir(dir).during(Operation::FlushDir, dir)?;
         let marker = CleanShutdown {
+            knows_groups: true,
             log_end_offset: self.end_offset,
             epoch: self.epoch,
             manifest,

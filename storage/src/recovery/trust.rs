@@ -42,7 +42,9 @@ pub(crate) fn trust<D: Disk>(
     let producers = ProducerStates::restore(what.producers, end, &stored)?;
     let voters = read_voter_sets(disk, what.dir).ok()?;
     let lengths = segment_lengths(disk, what.dir, &directory.segments).ok()?;
-    if Some(manifest(&lengths, &epochs, &stored, &voters)) != marker.manifest {
+    if !marker.knows_groups
+        || Some(manifest(&lengths, &epochs, &stored, &voters)) != marker.manifest
+    {
         return None;
     }
     let filled = lengths.iter().filter(|(_, bytes)| *bytes > 0);

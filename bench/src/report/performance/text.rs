@@ -15,7 +15,8 @@ const INTRODUCTION: &str = "\
 
 A ratio compares figures of one run on one machine, where all systems take turns. Absolute figures
 depend on the machine. The floor is the disk and network work of a commit without any protocol.
-\"Before\" is an earlier Quorate. p50 is the median, and 99 of 100 commits are faster than p99.\n\n";
+\"Before\" is an earlier Quorate. p50 is the median, and 99 of 100 commits are faster than \
+p99.\n\n";
 
 const FLOOR: &str = "\
 ## Commit latency and the floor

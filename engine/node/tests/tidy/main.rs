@@ -87,14 +87,7 @@ const PARTS: &[(&str, &[&str])] = &[
     ),
     (
         "engine/replica",
-        &[
-            "member",
-            "client_service",
-            "replica",
-            "tail",
-            "directory",
-            "now",
-        ],
+        &["member", "client_service", "replica", "now"],
     ),
     (
         "net",

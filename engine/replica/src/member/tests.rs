@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::client_service::{BatchRules, ProducerIds};
-use crate::directory::Directory;
 use quorate_net::connection_set::ConnectionId;
+use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
 use quorate_net::wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
 use quorate_net::{ApiKey, ApiResponse, Slot};

@@ -88,6 +88,7 @@ fn only_we_refuse(error: &EncodeError) -> bool {
         EncodeError::Null { .. } => true,
         EncodeError::FieldNotInVersion { field, .. } => [
             "FetchRequest.replica_state",
+            "FetchPartition.is_repair",
             "FetchPartitionResponse.diverging_epoch",
             "FetchPartitionResponse.snapshot_id",
         ]
