@@ -130,7 +130,9 @@ fn refused_produce_ends_the_run() {
 
 #[test]
 fn offset_that_falls_ends_the_run() {
-    let error = error_of(|n| (ErrorCode::NONE, Offset(if n == 30 { 3 } else { n })));
+    // With more clients, this could be the first offset of its connection.
+    let leader = start_server(|n| (ErrorCode::NONE, Offset(if n == 5 { 3 } else { n })));
+    let error = load::run(&leader, &plan(1)).err().unwrap().to_string();
     assert!(error.contains("has base offset 3, although"), "{error}");
 }
 
