@@ -87,17 +87,32 @@ fn voters_change_over_to_pipelined_fetches_under_load_and_lose_nothing() -> Test
 
 #[test]
 fn distant_follower_pipelines_its_fetches_by_itself() -> TestResult {
-    let voters = voters(3).network(Network::default()).start()?;
-    let leader = voters.leader()?.leader_id;
-    let follower = leader % 3 + 1;
+    let mut voters = voters(3).network(Network::default()).format()?;
+    // Voters behind a network have no admin listener by default.
+    let admin = format!("127.0.0.1:{}", voters.free_port(0));
+    let text = fs::read_to_string(voters.config(3))?;
+    let others: Vec<_> = text
+        .lines()
+        .filter(|line| !line.starts_with("admin.listener"))
+        .collect();
+    fs::write(
+        voters.config(3),
+        format!("{}\nadmin.listener={admin}\n", others.join("\n")),
+    )?;
+    voters.start_all()?;
+    if voters.leader()?.leader_id == 3 {
+        wait_for("a handover", s(30), || {
+            voters.transfer(1).status().unwrap().success().then_some(())
+        });
+    }
     let way = Way {
         delay: Duration::from_millis(5),
         ..Way::default()
     };
-    voters.network().set_way(leader, follower, way);
+    (1..=2).for_each(|id| voters.network().set_way(id, 3, way));
     wait_for("a pipeline", s(30), || {
-        voters.append("record\n").ok()?;
-        let metrics = get(&voters.admin_address(follower), "/metrics").ok()?.body;
+        voters.append("record\n").unwrap();
+        let metrics = get(&admin, "/metrics").ok()?.body;
         metrics
             .contains("\nquorate_fetch_pipelined 1\n")
             .then_some(())
