@@ -498,3 +498,15 @@ fn supported_feature(name: &str, levels: RangeInclusive<i16>) -> SupportedFeatur
         max_version: *levels.end(),
     }
 }
+
+impl ApiResponse {
+    /// The bytes of records in a response to a Fetch; 0 for other responses.
+    pub(crate) fn record_bytes(&self) -> usize {
+        let Self::Fetch(fetch) = self else {
+            return 0;
+        };
+        let partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);
+        let parts = partitions.flat_map(|partition| &partition.records);
+        parts.map(Bytes::len).sum()
+    }
+}

@@ -30,15 +30,8 @@ impl Stream {
 impl Connection {
     /// Takes a large response that is the next to leave. `None`: it must be written as a whole.
     pub(super) fn stream(&mut self, slot: Slot, response: &ApiResponse) -> Option<()> {
-        let (ListenerKind::Client, ApiResponse::Fetch(fetch)) = (self.kind, response) else {
-            return None;
-        };
-        let partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);
-        let bytes: usize = partitions
-            .flat_map(|one| &one.records)
-            .map(Bytes::len)
-            .sum();
-        if bytes <= PIECE_BYTES || self.index_of(&slot) > 0 {
+        let bytes = response.record_bytes();
+        if self.kind != ListenerKind::Client || bytes <= PIECE_BYTES || self.index_of(&slot) > 0 {
             return None;
         }
         let mut out = Writer::new();

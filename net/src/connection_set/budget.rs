@@ -133,12 +133,12 @@ impl AnswerBudget {
 
     /// Counts an answer that is on its way to another loop; that loop takes it off again.
     pub fn charge(&self, answer: &ApiResponse) {
-        self.add(record_bytes(answer));
+        self.add(answer.record_bytes());
     }
 
     /// The answer is where it belongs, and counted there.
     pub fn discharge(&self, answer: &ApiResponse) {
-        self.sub(record_bytes(answer));
+        self.sub(answer.record_bytes());
     }
 
     pub(super) fn add(&self, bytes: usize) {
@@ -166,16 +166,6 @@ impl AnswerRoom {
         self.plenty = self.plenty.saturating_sub(bytes);
         self.last = self.last.saturating_sub(bytes);
     }
-}
-
-/// Answers with records are the large ones.
-fn record_bytes(answer: &ApiResponse) -> usize {
-    let ApiResponse::Fetch(fetch) = answer else {
-        return 0;
-    };
-    let partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);
-    let parts = partitions.flat_map(|partition| &partition.records);
-    parts.map(bytes::Bytes::len).sum()
 }
 
 #[cfg(test)]

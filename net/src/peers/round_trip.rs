@@ -32,11 +32,7 @@ impl RoundTrip {
             }
             let us = (now.0.saturating_sub(sent.0) / 1000).saturating_sub(held_us);
             self.shortest_us = self.shortest_us.min(us);
-            let partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);
-            let parts = partitions.flat_map(|partition| &partition.records);
-            self.fewest_bytes = self
-                .fewest_bytes
-                .min(parts.map(|part| part.len() as u64).sum());
+            self.fewest_bytes = self.fewest_bytes.min(response.record_bytes() as u64);
             self.responses = self.responses.saturating_add(1);
         }
     }
