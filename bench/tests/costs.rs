@@ -1,25 +1,15 @@
 //! The counts for one commit must not rise, and the measurements of scale and reading work.
 
+mod common;
+
 use serde_json::Value;
-use std::process::Command;
 use std::sync::Mutex;
 
 fn bench(arguments: &str) -> Value {
     // Timers add calls to commits that other tests slow down.
     static ALONE: Mutex<()> = Mutex::new(());
     let _alone = ALONE.lock();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-bench"));
-    command
-        .args(arguments.split(' '))
-        .arg("--json")
-        .current_dir(env!("CARGO_TARGET_TMPDIR"));
-    let output = command.output().unwrap();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    serde_json::from_slice(&output.stdout).unwrap()
+    common::bench(&arguments.split(' ').collect::<Vec<_>>())
 }
 
 #[test]

@@ -2,21 +2,9 @@
 
 #![allow(missing_docs)]
 
-use serde_json::Value;
-use std::process::Command;
+mod common;
 
-/// Runs a command on the build's disk (/tmp may be a tmpfs) and gives what it says.
-fn bench(arguments: &[&str]) -> Value {
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate-bench"))
-        .args(arguments)
-        .arg("--json")
-        .current_dir(env!("CARGO_TARGET_TMPDIR"))
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
-    serde_json::from_slice(&output.stdout).unwrap()
-}
+use common::bench;
 
 #[test]
 fn echo_answers_everybody() {

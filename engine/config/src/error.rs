@@ -24,7 +24,7 @@ pub enum ConfigError {
     Syntax {
         /// The file.
         path: PathBuf,
-        /// What is wrong, with its line.
+        /// The fault, with its line.
         source: PropertiesError,
     },
     /// A key that does not exist.
@@ -54,9 +54,9 @@ pub enum ConfigError {
         path: PathBuf,
         /// The entry.
         entry: Box<Property>,
-        /// What the key takes.
+        /// The values that the key takes.
         allowed: keys::Kind,
-        /// What exactly is wrong, if more can be said.
+        /// The exact fault, if more can be said.
         fault: Option<Box<ValueFault>>,
     },
     /// A key that must be given.
@@ -66,7 +66,7 @@ pub enum ConfigError {
         path: PathBuf,
         /// The key.
         key: &'static str,
-        /// What it takes.
+        /// The values that it takes.
         allowed: keys::Kind,
     },
     /// Neither of two keys of which one is needed.

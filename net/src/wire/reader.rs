@@ -75,7 +75,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// What was read last, as text that may have been Latin-1.
+    /// The last bytes read, as text that may have been Latin-1.
     pub(crate) fn last_latin1(&self, length: usize) -> String {
         let read = &self.bytes[..self.position];
         let last = &read[read.len().saturating_sub(length)..];

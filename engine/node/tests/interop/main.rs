@@ -59,7 +59,7 @@ enum Producer {
 }
 
 impl Producer {
-    /// What its program is told.
+    /// The input of its program.
     fn settings(self) -> &'static str {
         match self {
             Self::DefaultsOnce | Self::DefaultsAtLeastOnce => "defaults",
@@ -75,7 +75,7 @@ struct Client {
     program: &'static str,
     producer: Producer,
     reading: Reading,
-    /// What its debug log says of ApiVersions, the newest version that it knows. Empty if the
+    /// The text in its debug log for ApiVersions, the newest version that it knows. Empty if the
     /// client does not log its requests.
     api_versions: &'static str,
 }
