@@ -2,14 +2,18 @@
 //!
 //! Never shared: an `AlignedBuf` has one owner, which may be an operation in flight.
 
+use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
+use std::ffi::c_void;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
-use std::ptr::NonNull;
+use std::ptr::{self, NonNull};
 
 /// Alignment of the memory of every [`AlignedBuf`] and unit of its length, in bytes. Covers the
 /// direct-I/O alignment of all common disks (512 and 4096).
 pub const BUFFER_ALIGNMENT: usize = 4096;
+
+const HUGE_PAGE_BYTES: usize = 2 << 20;
 
 /// Bytes fit for O_DIRECT: address and length are multiples of [`BUFFER_ALIGNMENT`].
 pub struct AlignedBuf {
@@ -19,6 +23,8 @@ pub struct AlignedBuf {
     /// Bytes allocated and initialised; a multiple of the alignment.
     capacity: usize,
     registration: Option<Registration>,
+    /// Address and length of its own mapping. `None`: the allocator has the memory.
+    mapping: Option<(*mut c_void, usize)>,
 }
 
 /// Where the kernel knows a buffer's pages, so that it need not look them up for each operation.
@@ -49,8 +55,42 @@ impl AlignedBuf {
                 len: layout.size(),
                 capacity: layout.size(),
                 registration: None,
+                mapping: None,
             },
             None => handle_alloc_error(layout),
+        }
+    }
+
+    /// Like [`Self::zeroed`], in huge pages if the kernel has some and `len` fills half of one.
+    ///
+    /// A disk gets a transfer as a list of contiguous ranges, and a virtual disk may pay for each.
+    /// The first write to a huge page is slow, so this suits buffers that are kept.
+    ///
+    /// # Panics
+    /// As [`Self::zeroed`].
+    pub fn contiguous(len: usize) -> AlignedBuf {
+        let size = layout_of(len).size();
+        if size < HUGE_PAGE_BYTES / 2 {
+            return Self::zeroed(len);
+        }
+        let pages = size.next_multiple_of(HUGE_PAGE_BYTES);
+        // Older kernels do not align a mapping. The surplus is never touched.
+        let mapped = pages + HUGE_PAGE_BYTES;
+        let access = ProtFlags::READ | ProtFlags::WRITE;
+        // SAFETY: the kernel chooses the address, so no other memory is replaced.
+        let base = unsafe { mmap_anonymous(ptr::null_mut(), mapped, access, MapFlags::PRIVATE) };
+        let Ok(base) = base else {
+            return Self::zeroed(len);
+        };
+        let start = base.map_addr(|address| address.next_multiple_of(HUGE_PAGE_BYTES));
+        // SAFETY: the range is within the new mapping, and this advice changes no content.
+        let _ = unsafe { madvise(start, pages, Advice::LinuxHugepage) };
+        AlignedBuf {
+            start: NonNull::new(start.cast()).expect("no mapping begins at address 0"),
+            len: size,
+            capacity: size,
+            registration: None,
+            mapping: Some((base, mapped)),
         }
     }
 
@@ -112,6 +152,11 @@ impl DerefMut for AlignedBuf {
 
 impl Drop for AlignedBuf {
     fn drop(&mut self) {
+        if let Some((base, mapped)) = self.mapping {
+            // SAFETY: mapped in `contiguous` with this length and unmapped only here.
+            let _ = unsafe { munmap(base, mapped) };
+            return;
+        }
         let layout = layout_of(self.capacity);
         // SAFETY: allocated in `zeroed` with this same layout and freed only here.
         unsafe { dealloc(self.start.as_ptr(), layout) }
@@ -144,6 +189,17 @@ mod tests {
             buf[got - 1] = 7;
             assert_eq!(buf[got - 1], 7);
         }
+    }
+
+    #[test]
+    fn large_contiguous_buffers_are_zeroed_and_begin_at_a_huge_page() {
+        for len in [1 << 20, 2 << 20, (2 << 20) + 1] {
+            let mut buf = AlignedBuf::contiguous(len);
+            assert!(*buf == *AlignedBuf::zeroed(len));
+            assert_eq!(buf.as_ptr() as usize % HUGE_PAGE_BYTES, 0);
+            buf.fill(7);
+        }
+        assert_eq!(AlignedBuf::contiguous(64 << 10).mapping, None);
     }
 
     #[test]

@@ -286,7 +286,7 @@ impl<F: DiskFile> SpareInProgress<F> {
         let file = self.open(disk, dir, &path)?;
         let count = bytes.min(self.layout.file_bytes() - self.done);
         let largest = STEP_BYTES_MAX.min(self.layout.file_bytes());
-        let largest = || AlignedBuf::zeroed(largest as usize);
+        let largest = || AlignedBuf::contiguous(largest as usize);
         let zeros = self.zeros.get_or_insert_with(largest);
         write_blocks(&*file, &zeros[..count as usize], self.done)
             .map_err(|source| StorageError::new(Operation::Write, &path, self.done, source))?;

@@ -68,7 +68,9 @@ impl GroupBuffers {
     pub(super) fn new(group_bytes_max: usize) -> Self {
         // A full group behind a tail block that is full but for a byte.
         let buffer_bytes = group_bytes_max + BLOCK_BYTES;
-        let data = [(); 3].map(|()| AlignedBuf::zeroed(buffer_bytes));
+        let mut data = [(); 3].map(|()| AlignedBuf::contiguous(buffer_bytes));
+        // No commit should wait for the kernel to find pages.
+        data.iter_mut().for_each(|buffer| buffer.fill(0));
         Self {
             buffer_bytes: data[0].capacity(),
             data: data.into(),
