@@ -444,7 +444,7 @@ impl Connection {
     /// Bytes to send, if there are any. Send what was taken before first; give the buffer back to
     /// [`Connection::recycle`] when it is sent.
     pub fn take_output(&mut self) -> Option<Vec<u8>> {
-        if self.stream.bytes > 0 {
+        if self.is_streaming() {
             return Some(self.next_piece());
         }
         if self.output.is_empty() {
@@ -466,7 +466,7 @@ impl Connection {
     /// Whether there is something to send.
     #[must_use]
     pub fn has_output(&self) -> bool {
-        !self.output.is_empty() || self.stream.bytes > 0
+        !self.output.is_empty() || self.is_streaming()
     }
 
     /// Whether to read from the socket: not while too many requests wait for their answers or too

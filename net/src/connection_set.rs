@@ -13,8 +13,11 @@
 mod budget;
 pub mod descriptors;
 mod leaving;
+#[cfg(test)]
+mod one_client;
 mod open;
 mod origin;
+mod pauses;
 mod pressure;
 mod starved;
 mod told;
@@ -26,6 +29,7 @@ use crate::security::{Gate, SecurityError, Verdict, Visitor};
 use crate::{ApiRequest, ApiResponse, Connection, ConnectionError, Limits, ListenerKind};
 use leaving::Leaving;
 use open::{Entry, Open};
+use pauses::Pauses;
 use quorate_raft::Instant;
 use quorate_ring::{CompletionKind, Ring};
 use std::collections::VecDeque;
@@ -120,6 +124,7 @@ pub struct ConnectionSet {
     /// Connections to look after at the end of the turn.
     dirty: Vec<u32>,
     leaving: Leaving,
+    pauses: Pauses,
     next_sweep: Instant,
     now: Instant,
     stats: SetStats,
@@ -152,6 +157,7 @@ impl ConnectionSet {
             ready: VecDeque::new(),
             dirty: Vec::new(),
             leaving: Leaving::default(),
+            pauses: Pauses::default(),
             next_sweep: Instant(0),
             now: Instant(0),
             stats: SetStats::default(),
@@ -198,13 +204,17 @@ impl ConnectionSet {
         // Another loop may make the room that these wait for.
         let waits = self.waits_for_answers() || !self.starved.is_empty();
         let retry = waits.then(|| self.now.plus_ms(EXHAUSTED_RETRY_MS));
-        Instant::earliest([accept, sweep, retry, self.leaving.next_deadline()])
+        let pause = self.pauses.end;
+        Instant::earliest([accept, sweep, retry, pause, self.leaving.next_deadline()])
     }
 
     /// Accepts on listeners that are silent, closes idle connections.
     #[inline]
     pub fn on_tick(&mut self, ring: &mut Ring, now: Instant) {
         self.now = now;
+        if self.pauses.end.is_some_and(|end| end <= now) {
+            self.end_pause();
+        }
         let is_waiting =
             !self.silent_listeners.is_empty() || self.leaving.next_deadline().is_some();
         if is_waiting || now >= self.next_sweep {
@@ -415,6 +425,9 @@ impl ConnectionSet {
                         }
                     }
                     open.name_sender(&mut inbound);
+                    if let ApiRequest::Produce(_) = inbound.request {
+                        self.pauses.on_produce(open.received, inbound.frame_bytes);
+                    }
                     open.requests_open += 1;
                     open.in_flight_bytes += inbound.frame_bytes;
                     let origin = Origin {
@@ -609,8 +622,9 @@ impl ConnectionSet {
                 continue;
             }
             let user = self.tag | u64::from(index);
-            if !open.sending
-                && let Some(output) = open.visitor.channel.take_output(&mut open.protocol)
+            let is_piece = open.protocol.is_streaming();
+            let must_wait = open.sending || (is_piece && open.is_paused);
+            if !must_wait && let Some(output) = open.visitor.channel.take_output(&mut open.protocol)
             {
                 open.sending = true;
                 open.sent = 0;
@@ -619,6 +633,9 @@ impl ConnectionSet {
                 open.sent_at = self.now;
                 if self.kind == ListenerKind::Controller && output.len() >= SHARE_BYTES {
                     large.push(index);
+                }
+                if is_piece {
+                    self.pauses.on_piece(index, open, output.len(), self.now);
                 }
                 ring.send_quietly(&open.socket, output, user | SEND << OP_SHIFT);
             }

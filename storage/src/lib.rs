@@ -40,13 +40,14 @@ pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterS
 pub use log::group::{GroupIo, GroupLocation};
 pub use log::group_offsets::GroupOffsets;
 pub use log::heal::{FetchRecords, Repaired, SegmentRepair};
+pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
 pub use log::log_writer::{Io, LogWriter};
 pub use log::producers::{
     BATCHES_KEPT, ProducerBatch, ProducerLimits, ProducerSnapshot, ProducerStates, SequenceCheck,
     SequenceError, sequence_after,
 };
-pub use log::read::ReadPlan;
+pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadState};
 pub use log::segment_index::SegmentIndex;
 pub use log::state_file::{
     open_quorum_state, read_quorum_state, read_voter_holders, write_quorum_state,

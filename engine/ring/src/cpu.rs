@@ -31,6 +31,22 @@ pub fn give_way_to_loops() {
     let _ = setpriority_process(None, 10);
 }
 
+/// Gives the calling thread only the CPU time that no other thread wants (`SCHED_IDLE`). The thread
+/// cannot undo this. If the kernel refuses, [`give_way_to_loops`] applies.
+pub fn run_only_when_idle() {
+    give_way_to_loops();
+    let priority: libc::c_int = 0;
+    // SAFETY: the kernel's sched_param is one integer, which is only read. musl has no wrapper.
+    unsafe {
+        libc::syscall(
+            libc::SYS_sched_setscheduler,
+            0,
+            libc::SCHED_IDLE,
+            &raw const priority,
+        )
+    };
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -44,6 +60,21 @@ mod tests {
         })
         .join()
         .unwrap();
+    }
+
+    #[test]
+    fn only_the_calling_thread_becomes_idle() {
+        // SAFETY: takes no pointer.
+        let policy = || unsafe { libc::sched_getscheduler(0) };
+        let before = policy();
+        let other = std::thread::spawn(move || {
+            run_only_when_idle();
+            policy()
+        });
+        assert_eq!(
+            (other.join().unwrap(), policy()),
+            (libc::SCHED_IDLE, before)
+        );
     }
 
     #[test]

@@ -9,7 +9,7 @@ use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
 
 /// It is more than one send of a ring takes. So the end of a piece always wakes the loop.
-const PIECE_BYTES: usize = 128 << 10;
+const PIECE_BYTES: usize = 256 << 10;
 
 /// The bytes that leave before the output of a connection.
 #[derive(Debug, Default)]
@@ -52,6 +52,31 @@ impl Connection {
         self.stream.push(frame.slice(from..));
         self.skip(slot);
         Some(())
+    }
+
+    /// Whether pieces of a large response are left.
+    pub(crate) fn is_streaming(&self) -> bool {
+        self.stream.bytes > 0
+    }
+
+    /// Offers the next piece to `send` without a copy, unless it is the last of its part. `send`
+    /// returns the bytes that it took. Returns whether it took any.
+    #[cfg(feature = "server")]
+    pub(crate) fn lend_piece(&mut self, send: impl FnOnce(&[u8]) -> usize) -> bool {
+        // Without a copy, more bytes leave in the same time.
+        const LENT_BYTES: usize = 3 * PIECE_BYTES;
+        let Some(part) = self
+            .stream
+            .parts
+            .front_mut()
+            .filter(|part| part.len() > LENT_BYTES)
+        else {
+            return false;
+        };
+        let count = send(&part[..LENT_BYTES]);
+        part.advance(count);
+        self.stream.bytes -= count;
+        count > 0
     }
 
     /// The last piece takes the output along, because its end may not wake the loop.
@@ -109,7 +134,7 @@ mod tests {
         };
         for version in [4, 17] {
             let streamed = pieces(ListenerKind::Client, version);
-            assert_eq!(streamed.len(), 10);
+            assert_eq!(streamed.len(), 4);
             assert!([streamed.concat()] == pieces(ListenerKind::Controller, version)[..]);
         }
     }

@@ -23,6 +23,10 @@ pub(super) struct Open {
     pub(super) spare: Option<Vec<u8>>,
     pub(super) receiving: bool,
     pub(super) sending: bool,
+    /// It waits between two pieces of a response.
+    pub(super) is_paused: bool,
+    /// The count of appended bytes up to which it has used its credit.
+    pub(super) credit_from: u64,
     /// Bytes of the buffer being sent that the kernel has, and that it has not.
     pub(super) sent: usize,
     pub(super) unsent: usize,
@@ -80,6 +84,8 @@ impl Open {
             spare: Some(Vec::with_capacity(RECEIVE_BYTES_MIN)),
             receiving: false,
             sending: false,
+            is_paused: false,
+            credit_from: 0,
             sent: 0,
             unsent: 0,
             is_ready: false,

@@ -147,72 +147,17 @@ impl ConnectionSet {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::connection_set::{AnswerBudget, ConnectionCount, RequestBudget, SetLimits};
-    use crate::{Limits, ListenerKind};
-    use quorate_ring::{Ring, RingConfig, Wait};
+    use crate::connection_set::one_client::One;
     use std::io::Write;
-    use std::net::{TcpListener, TcpStream};
-    use std::os::fd::OwnedFd;
-    use std::sync::Arc;
-    use std::time::Duration;
-
-    /// A set with one client, under a clock that only the test moves.
-    struct One {
-        ring: Ring,
-        set: ConnectionSet,
-        client: TcpStream,
-        now: Instant,
-    }
 
     impl One {
-        fn new() -> Self {
-            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-            let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-            let limits = SetLimits {
-                connections: ConnectionCount::new(10),
-                requests: RequestBudget::new(64 << 20),
-                answers: AnswerBudget::new(64 << 20),
-                idle_ms: 600_000,
-                connection: Limits::default(),
-            };
-            let listeners = vec![Arc::new(OwnedFd::from(listener))];
-            let set = ConnectionSet::new(ListenerKind::Client, 1, listeners, limits);
-            let ring = Ring::new(&RingConfig::default()).unwrap();
-            let now = Instant(0).plus_ms(1);
-            let mut one = Self {
-                ring,
-                set,
-                client,
-                now,
-            };
-            while one.set.open() == 0 {
-                one.turn();
-            }
-            one
-        }
-
-        fn turn(&mut self) {
-            self.set.on_tick(&mut self.ring, self.now);
-            self.set.flush(&mut self.ring);
-            let timeout = Some(Duration::from_millis(10));
-            let mut done = Vec::new();
-            self.ring.turn(Wait::Until { timeout }, &mut done).unwrap();
-            for completion in done {
-                let (user, kind) = (completion.user, completion.kind);
-                self.set.on_completion(&mut self.ring, self.now, user, kind);
-            }
-            assert!(self.set.next_request().is_none(), "no request is whole");
-            self.set.flush(&mut self.ring);
-        }
-
         /// Sends `bytes` each second. Whether the connection is still open after `seconds`.
         fn survives(&mut self, seconds: u64, bytes: &[u8]) -> bool {
             for _ in 0..seconds {
                 let before = self.set.request_bytes;
                 self.client.write_all(bytes).unwrap();
                 while self.set.request_bytes < before + bytes.len() {
-                    self.turn();
+                    assert!(self.turn().is_none(), "no request is whole");
                 }
                 self.now = self.now.plus_ms(1_000);
                 self.turn();

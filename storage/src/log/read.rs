@@ -6,10 +6,12 @@ use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
 use crate::format::BatchHeader;
 use crate::log::index_file::find_entry;
 use crate::log::read_buffer::ReadBuffer;
-use crate::log::scan::{ScanError, Scanned, Scanner};
+use crate::log::read_history::ReadHistory;
+use crate::log::scan::{ScanError, Scanned, Scanner, WINDOW_BYTES};
 use crate::segment::{BLOCK_BYTES, SegmentFile, segment_path};
 use bytes::Bytes;
 use quorate_raft::{EpochStart, Generation, Offset};
+use quorate_ring::AlignedBuf;
 use std::io;
 use std::path::PathBuf;
 
@@ -18,7 +20,20 @@ use std::path::PathBuf;
 /// them, which is looked at before it is found to be too much.
 const BESIDE_BYTES: usize = 4 * BLOCK_BYTES;
 
-/// One planned read. Within one segment: a read that reaches its end is continued by the next plan.
+/// Smaller reads need the kernel's read-ahead, and so the page cache.
+pub const LARGE_READ_BYTES: usize = 512 << 10;
+
+/// One huge page. It holds the largest batch that Kafka's clients send by default.
+const LARGE_WINDOW_BYTES: usize = 2 << 20;
+
+/// The state that a thread keeps from one read to the next.
+#[derive(Debug, Default)]
+pub struct ReadState {
+    window: Option<AlignedBuf>,
+    history: ReadHistory,
+}
+
+/// One planned read. A read that ends with its segment is continued by the next plan.
 #[derive(Clone, Debug)]
 pub struct ReadPlan {
     pub(crate) dir: PathBuf,
@@ -34,6 +49,9 @@ pub struct ReadPlan {
     pub(crate) from: Offset,
     pub(crate) below: Offset,
     pub(crate) max_bytes: usize,
+    /// The read of the next segment, if this one has too few bytes.
+    pub(crate) then: Option<Box<ReadPlan>>,
+    pub(crate) is_for_consumer: bool,
 }
 
 /// Where a read begins.
@@ -53,6 +71,12 @@ impl ReadPlan {
         self.generation
     }
 
+    /// Whether the read is large, and no commit can depend on it.
+    #[must_use]
+    pub fn may_wait(&self) -> bool {
+        self.is_for_consumer && self.max_bytes >= LARGE_READ_BYTES
+    }
+
     /// Carries the read out. Blocks.
     ///
     /// Gives whole batches from the one that holds `from`, at least one if it ends at or below
@@ -63,8 +87,59 @@ impl ReadPlan {
     /// first batch, or of one on the way to it, is wrong. `Storage` if the disk failed. Of a log
     /// that was cut since, any of them.
     pub fn run<D: Disk>(&self, disk: &D) -> Result<Bytes, ReadError> {
+        let mut once = ReadState {
+            window: Some(AlignedBuf::zeroed(0)),
+            history: ReadHistory::default(),
+        };
+        self.run_with(disk, &mut once, &mut |_| true)
+    }
+
+    /// Like [`Self::run`], for a thread that does many reads. `go_on` gets the size of each batch,
+    /// and can end the read after it.
+    ///
+    /// # Errors
+    /// As [`Self::run`].
+    pub fn run_with<D: Disk>(
+        &self,
+        disk: &D,
+        state: &mut ReadState,
+        go_on: &mut impl FnMut(usize) -> bool,
+    ) -> Result<Bytes, ReadError> {
+        let there = self.bytes_left() + self.then.as_deref().map_or(0, Self::bytes_left);
+        let mut buffer = ReadBuffer::new(there.min(self.max_bytes as u64) as usize);
+        let out = &mut buffer.bytes;
+        let next = self.read_segment(disk, state, out, go_on)?;
+        if let Some(then) = &self.then
+            && then.from == next
+            && out.len() < self.max_bytes
+        {
+            // After a failure, the next read begins in that segment and reports it.
+            let _ = then.read_segment(disk, state, out, go_on);
+        }
+        Ok(buffer.freeze())
+    }
+
+    /// Bytes of the segment that the read can give, at most.
+    fn bytes_left(&self) -> u64 {
+        match self.start {
+            Start::At((_, position)) => self.end_position.saturating_sub(position),
+            Start::Indexed => self.end_position,
+        }
+    }
+
+    /// Adds batches to `out`, and returns the offset after them.
+    fn read_segment<D: Disk>(
+        &self,
+        disk: &D,
+        state: &mut ReadState,
+        out: &mut Vec<u8>,
+        go_on: &mut impl FnMut(usize) -> bool,
+    ) -> Result<Offset, ReadError> {
+        let is_large = self.max_bytes >= LARGE_READ_BYTES;
         let mode = if self.is_last {
             OpenMode::Direct
+        } else if is_large && !state.history.has(self.base, self.from) {
+            OpenMode::ReadDirect
         } else {
             OpenMode::Read
         };
@@ -74,30 +149,55 @@ impl ReadPlan {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(self.gone()),
             Err(error) => return Err(StorageError::new(Operation::Open, &path, 0, error).into()),
         };
-        let (mut next, position) = self.find_start(disk, &file);
-        let wanted = self.max_bytes.saturating_add(BESIDE_BYTES);
-        let scanner = Scanner::of_some(&file, position, self.end_position, wanted);
+        let window = state.window.take();
+        let window = window.unwrap_or_else(|| AlignedBuf::contiguous(LARGE_WINDOW_BYTES));
+        // An fsync may have to wait for one read, so each is short.
+        let step = self
+            .max_bytes
+            .saturating_add(BESIDE_BYTES)
+            .min(WINDOW_BYTES);
+        let scanner = Scanner::reusing(window, &file, 0, self.end_position, step);
         let mut scanner = scanner.during(Operation::Read, &path)?;
-        let there = usize::try_from(self.end_position.saturating_sub(position));
-        let mut buffer = ReadBuffer::new(there.unwrap_or(usize::MAX).min(self.max_bytes));
-        let out = &mut buffer.bytes;
-        loop {
-            let batch = match self.next_batch(&mut scanner, next) {
-                Ok(Some(batch)) => batch,
-                Ok(None) => break,
-                // What is before the fault is sound; the next read begins at the fault.
-                Err(_) if !out.is_empty() => break,
-                Err(error) => return Err(error),
+        scanner.set_step(step);
+        let first = self.find_start(disk, &mut scanner);
+        scanner.set_step(step);
+        let next = self.copy_batches(&mut scanner, first, out, go_on);
+        let window = scanner.into_window();
+        state.window = (window.len() <= LARGE_WINDOW_BYTES).then_some(window);
+        next.inspect(|next| state.history.add(self.base, *next))
+    }
+
+    /// The scanner is at the batch with offset `next`. Returns the offset after the last copy.
+    fn copy_batches<F: DiskFile>(
+        &self,
+        scanner: &mut Scanner<&F>,
+        mut next: Offset,
+        out: &mut Vec<u8>,
+        go_on: &mut impl FnMut(usize) -> bool,
+    ) -> Result<Offset, ReadError> {
+        while next < self.below && (out.is_empty() || self.has_room(scanner, out.len())) {
+            let batch = match self.next_batch(scanner, next) {
+                Ok(Some(batch)) if batch.header.end_offset() <= self.below => batch,
+                Ok(None) if next <= self.from => return Err(self.gone()),
+                Err(error) if out.is_empty() => return Err(error),
+                // The batches before a fault are sound. The next read begins at the fault.
+                _ => break,
             };
             next = batch.header.end_offset();
-            if !self.take(&batch, out) {
-                break;
+            if next > self.from {
+                out.extend_from_slice(batch.bytes);
+                if !go_on(batch.bytes.len()) {
+                    break;
+                }
             }
         }
-        if next <= self.from {
-            return Err(self.gone());
-        }
-        Ok(buffer.freeze())
+        Ok(next)
+    }
+
+    /// Whether the next batch fits after `taken` bytes. Only its header is read.
+    fn has_room<F: DiskFile>(&self, scanner: &mut Scanner<&F>, taken: usize) -> bool {
+        let room = self.max_bytes.saturating_sub(taken);
+        room > 0 && matches!(scanner.peek(), Ok(Some(header)) if header.size <= room)
     }
 
     /// The batch at `next`, checked; `None` at the end of the segment.
@@ -128,21 +228,29 @@ impl ReadPlan {
         segment_path(&self.dir, self.base, SegmentFile::Log)
     }
 
-    /// Offset and position of a batch at or before `from`. Without a sound index that is the
-    /// segment's first: a damaged index costs time, never records.
-    fn find_start<D: Disk>(&self, disk: &D, file: &D::File) -> (Offset, u64) {
-        match self.start {
+    /// Moves the scanner to a batch at or before `from`, and returns its offset. Without a sound
+    /// index that is the segment's first: a damaged index costs time, never records.
+    fn find_start<D: Disk>(&self, disk: &D, scanner: &mut Scanner<&D::File>) -> Offset {
+        let (offset, position) = match self.start {
             Start::At(start) => start,
-            Start::Indexed => self.look_up(disk, file).unwrap_or((self.base, 0)),
-        }
+            Start::Indexed => {
+                let found = self.look_up(disk, scanner).or_else(|| {
+                    // A long read also fails at a bad block far after the entry.
+                    scanner.set_step(BESIDE_BYTES);
+                    self.look_up(disk, scanner)
+                });
+                found.unwrap_or((self.base, 0))
+            }
+        };
+        scanner.seek(position);
+        offset
     }
 
-    fn look_up<D: Disk>(&self, disk: &D, file: &D::File) -> Option<(Offset, u64)> {
+    fn look_up<D: Disk>(&self, disk: &D, scanner: &mut Scanner<&D::File>) -> Option<(Offset, u64)> {
         let path = segment_path(&self.dir, self.base, SegmentFile::OffsetIndex);
         let index = disk.open(&path, OpenMode::Read).ok()?;
         let entry = find_entry(&index, self.base, self.from).ok()??;
-        let end = self.end_position;
-        let mut scanner = Scanner::of_some(file, entry.position, end, BESIDE_BYTES).ok()?;
+        scanner.seek(entry.position);
         let header = scanner.next().ok()??.header;
         (header.last_offset() == entry.last_offset).then_some((header.base_offset, entry.position))
     }
@@ -162,20 +270,6 @@ impl ReadPlan {
             }),
             _ => Ok(()),
         }
-    }
-
-    /// Adds the batch if it is wanted; whether the read goes on.
-    fn take(&self, batch: &Scanned<'_>, out: &mut Vec<u8>) -> bool {
-        let end = batch.header.end_offset();
-        if end <= self.from {
-            return true;
-        }
-        let is_full = !out.is_empty() && out.len() + batch.bytes.len() > self.max_bytes;
-        if is_full || end > self.below {
-            return false;
-        }
-        out.extend_from_slice(batch.bytes);
-        out.len() < self.max_bytes && end < self.below
     }
 
     fn gone(&self) -> ReadError {

@@ -42,6 +42,8 @@ pub(crate) struct Scanner<R> {
     window: AlignedBuf,
     window_start: u64,
     window_filled: usize,
+    /// Bytes of one read from the file, at most.
+    step: usize,
 }
 
 impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
@@ -79,7 +81,18 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
             window,
             window_start: 0,
             window_filled: 0,
+            step: usize::MAX,
         })
+    }
+
+    /// Reads about `bytes` at once, however large the window or a batch is.
+    pub(crate) fn set_step(&mut self, bytes: usize) {
+        self.step = bytes.max(1).next_multiple_of(BLOCK_BYTES);
+    }
+
+    /// Continues with the batch at `position`.
+    pub(crate) fn seek(&mut self, position: u64) {
+        self.position = position;
     }
 
     /// The window, for the next scanner.
@@ -97,11 +110,8 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         self.position
     }
 
-    /// The next batch; `None` exactly at the limit.
-    ///
-    /// # Errors
-    /// `Fault` if there is no whole batch; the position stays.
-    pub(crate) fn next(&mut self) -> Result<Option<Scanned<'_>>, ScanError> {
+    /// The header of the next batch, whose CRC is not checked yet.
+    pub(crate) fn peek(&mut self) -> Result<Option<BatchHeader>, ScanError> {
         let left = self.limit.saturating_sub(self.position);
         if left == 0 {
             return Ok(None);
@@ -117,6 +127,18 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
                 found: left,
             }));
         }
+        Ok(Some(header))
+    }
+
+    /// The next batch; `None` exactly at the limit.
+    ///
+    /// # Errors
+    /// `Fault` if there is no whole batch; the position stays.
+    pub(crate) fn next(&mut self) -> Result<Option<Scanned<'_>>, ScanError> {
+        let Some(header) = self.peek()? else {
+            return Ok(None);
+        };
+        let size = header.size;
         let at = self.load(size)?;
         let bytes = &self.window[at..at + size];
         header.check_whole(bytes).map_err(ScanError::Fault)?;
@@ -135,20 +157,33 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         if self.position < self.window_start || self.position + count as u64 > window_end {
             self.refill(count).map_err(ScanError::Io)?;
         }
-        // The window begins at most a block before the position.
         Ok((self.position - self.window_start) as usize)
     }
 
+    /// Keeps the blocks from the position on, so that none is read twice.
     fn refill(&mut self, count: usize) -> io::Result<()> {
         let start = block_floor(self.position);
+        let loaded = self.window_start..self.window_start + self.window_filled as u64;
+        let kept = match loaded.contains(&start) {
+            true => (start - loaded.start) as usize..self.window_filled,
+            false => 0..0,
+        };
+        (self.window_start, self.window_filled) = (start, kept.len());
         if count + BLOCK_BYTES > self.window.len() {
-            self.window = AlignedBuf::zeroed(count + BLOCK_BYTES);
+            let mut larger = AlignedBuf::contiguous(count + BLOCK_BYTES);
+            larger[..kept.len()].copy_from_slice(&self.window[kept]);
+            self.window = larger;
+        } else {
+            self.window.copy_within(kept, 0);
         }
-        (self.window_start, self.window_filled) = (start, 0);
-        let there = usize::try_from(self.file_bytes - start).unwrap_or(usize::MAX);
-        let wanted = there.min(self.window.len());
-        read_blocks(&*self.file, &mut self.window, start, wanted)?;
-        self.window_filled = wanted;
+        while self.window_filled < (self.position - start) as usize + count {
+            let at = start + self.window_filled as u64;
+            let free = &mut self.window[self.window_filled..];
+            let step = free.len().min(self.step);
+            let wanted = (self.file_bytes - at).min(step as u64) as usize;
+            read_blocks(&*self.file, &mut free[..step], at, wanted)?;
+            self.window_filled += wanted;
+        }
         Ok(())
     }
 }
@@ -160,7 +195,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
 /// `UnexpectedEof` if the file is shorter; else what the file system says.
 pub(crate) fn read_blocks(
     file: &impl DiskFile,
-    buf: &mut AlignedBuf,
+    buf: &mut [u8],
     start: u64,
     wanted: usize,
 ) -> io::Result<()> {

@@ -267,7 +267,27 @@ impl SegmentIndex {
             from,
             below,
             max_bytes,
+            then: None,
+            is_for_consumer: false,
         })
+    }
+
+    /// Like [`Self::plan`], but the read continues in the next segment. A short response at the
+    /// end of each segment would cost a distant consumer one more round trip.
+    #[must_use]
+    pub fn plan_for_consumer(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        below: Offset,
+    ) -> Option<ReadPlan> {
+        let mut plan = self.plan(from, max_bytes, below)?;
+        let after = self.segments.partition_point(|one| one.base <= from);
+        let next = self.segments.get(after);
+        let then = next.and_then(|next| self.plan(next.base, max_bytes, below));
+        plan.then = then.map(Box::new);
+        plan.is_for_consumer = true;
+        Some(plan)
     }
 
     /// The repair of the segment that holds `offset`, if all of its records before `committed` are

@@ -7,7 +7,7 @@ use quorate_raft::{Epoch, Offset};
 use quorate_storage::format::{BatchBuilder, NewRecord, batches};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    FileDisk, Listed, ReadError, StampedBatch, dump, read_quorum_state, verify_dir,
+    FileDisk, Listed, ReadError, ReadState, StampedBatch, dump, read_quorum_state, verify_dir,
     write_quorum_state,
 };
 
@@ -43,6 +43,65 @@ fn a_read_gives_whole_batches_from_the_offset_on() {
     assert_eq!(read(&driver, 24, 10_000, 100), [24]);
     assert!(read(&driver, 25, 10_000, 100).is_empty());
     assert!(read(&driver, 5, 10_000, 5).is_empty());
+}
+
+#[test]
+fn read_of_a_consumer_continues_in_the_next_segment_within_its_limits() {
+    let (driver, written) = three_segments();
+    let mut state = ReadState::default();
+    let mut check = |max_bytes, below, go_on, end: usize| {
+        let plan = driver
+            .index
+            .plan_for_consumer(Offset(9), max_bytes, Offset(below))
+            .unwrap();
+        let read = plan.run_with(&driver.disk, &mut state, &mut |_| go_on);
+        assert!(
+            read.unwrap() == bytes_of(&written[9..end]).concat(),
+            "{max_bytes} {below} {end}"
+        );
+    };
+    check(1 << 20, 100, true, 22);
+    check(1 << 20, 13, true, 13);
+    check(2100, 100, true, 12);
+    check(2099, 100, true, 11);
+    check(1 << 20, 100, false, 10);
+    // Damage in either segment ends the read, and leaves no gap.
+    driver.disk.flip(&log_path(11), 100, 1);
+    check(1 << 20, 100, true, 11);
+    driver.disk.flip(&log_path(11), 100, 1);
+    driver.disk.flip(&log_path(0), 7100, 1);
+    check(1 << 20, 100, true, 10);
+}
+
+#[test]
+fn large_batches_are_read_once_in_steps_of_256_kib() {
+    for size in [200_000, 700_000, 2_500_000] {
+        let mut driver = open(&SimDisk::new(), config(16 << 20)).unwrap();
+        let written = driver.fill(1, 5, size);
+        let plan = driver
+            .index
+            .plan(Offset(0), 4 * size + 1, Offset(5))
+            .unwrap();
+        let (.., before) = driver.disk.counts();
+        let read = plan.run_with(&driver.disk, &mut ReadState::default(), &mut |_| true);
+        assert!(read.unwrap() == bytes_of(&written[..4]).concat());
+        let steps = (4 * size as u64).div_ceil(256 << 10);
+        let reads = driver.disk.counts().2 - before;
+        assert!(
+            (steps..=steps + 1).contains(&reads),
+            "{reads} reads for batches of {size}"
+        );
+    }
+}
+
+#[test]
+fn only_large_reads_of_consumers_may_wait() {
+    let (driver, _) = three_segments();
+    let (from, below) = (Offset(0), Offset(25));
+    let of_consumer = |bytes| driver.index.plan_for_consumer(from, bytes, below).unwrap();
+    assert!(of_consumer(1 << 20).may_wait());
+    assert!(!of_consumer(64 << 10).may_wait());
+    assert!(!driver.index.plan(from, 8 << 20, below).unwrap().may_wait());
 }
 
 #[test]

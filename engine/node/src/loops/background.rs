@@ -5,6 +5,7 @@
 //! | votes | writes votes; nothing else may hold them up |
 //! | files | rolls, truncates and closes the log, and prepares the next segment in small steps |
 //! | reads | reads records that are no longer in memory, for followers and consumers |
+//! | scans | does the large reads of consumers, while a CPU is idle |
 //! | checks | decompresses and checks batches of clients |
 //! | snapshots | makes snapshots, and repairs damaged segments |
 //! | downloads | stores snapshots that the leader sends, removes old ones, and searches by time |
@@ -12,6 +13,8 @@
 //! | watch | checks every few seconds the log directory and the free space of its disk |
 //!
 //! They decide nothing: results go back to the loop that asked.
+
+mod scans;
 
 pub use crate::loops::mailbox::Mailbox;
 use crate::loops::repair::{RepairDone, RepairTask};
@@ -27,10 +30,12 @@ use quorate_replica::replica::{ReadId, SnapshotDone, SnapshotTask};
 use quorate_ring::{Waker, give_way_to_loops};
 use quorate_storage::format::Decompressor;
 use quorate_storage::{
-    Appended, DirGone, DirWatch, FileDisk, Job, JobDone, ReadError, ReadPlan, SnapshotPace,
-    SnapshotRead, write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
+    Appended, DirGone, DirWatch, FileDisk, Job, JobDone, ReadError, ReadPlan, ReadState,
+    SnapshotPace, SnapshotRead, write_quorum_state, write_quorum_state_without_voters,
+    write_voter_holders,
 };
 use rustix::fs::statvfs;
+use scans::Scans;
 use std::collections::VecDeque;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -191,6 +196,7 @@ pub struct Background {
     votes: SyncSender<Assignment>,
     files: SyncSender<Assignment>,
     reads: SyncSender<Assignment>,
+    scans: Scans,
     snapshots: SyncSender<Assignment>,
     downloads: SyncSender<Assignment>,
     checks: SyncSender<Assignment>,
@@ -255,6 +261,7 @@ impl Background {
                 receiver,
                 prepare: VecDeque::new(),
                 decompressor: Decompressor::new(),
+                reads: ReadState::default(),
                 leader: Arc::new(Mutex::new(match guard.clone() {
                     Some(guard) => LeaderClient::secured(move || guard.peers()),
                     None => LeaderClient::default(),
@@ -272,10 +279,12 @@ impl Background {
                 })?;
             io::Result::Ok(tasks)
         };
+        let reads = start("reads", true)?;
         Ok(Self {
             votes: start("votes", false)?,
             files: start("files", false)?,
-            reads: start("reads", true)?,
+            scans: Scans::start(Arc::clone(&counts), reads.clone())?,
+            reads,
             snapshots: start("snapshots", true)?,
             downloads: start("downloads", true)?,
             checks: start("checks", true)?,
@@ -307,6 +316,9 @@ impl Background {
     /// If `TASKS_MAX` tasks of its kind wait already: the loops bound what they have under way.
     pub fn start_task(&self, task: Task) {
         count_of(&self.counts, &task).fetch_add(1, Ordering::Relaxed);
+        let Some(task) = self.scans.offer(task, &self.results) else {
+            return;
+        };
         let thread = match &task {
             Task::PersistElection { .. } => &self.votes,
             Task::Storage(_) | Task::StoreHolders { .. } => &self.files,
@@ -345,6 +357,7 @@ struct Worker {
     receiver: Receiver<Assignment>,
     prepare: VecDeque<(Job<FileDisk>, Arc<Mailbox<Done>>)>,
     decompressor: Decompressor,
+    reads: ReadState,
     /// Kept from one question to the next.
     leader: Arc<Mutex<LeaderClient>>,
     guard: Option<Arc<Guard>>,
@@ -442,7 +455,7 @@ impl Worker {
             },
             Task::Read { id, plan } => Done::Read {
                 id,
-                result: plan.run(&FileDisk),
+                result: plan.run_with(&FileDisk, &mut self.reads, &mut |_| true),
             },
             Task::ReadSnapshot { id, read } => Done::Read {
                 id,

@@ -115,6 +115,7 @@ impl ClientLoop {
             self.send_requests();
             self.connections.on_tick(&mut self.ring, now);
             self.connections.flush(&mut self.ring);
+            self.connections.send_pieces(&mut self.ring);
             self.metrics.publish_set(&self.connections);
             self.ring.turn(self.next_wait(), &mut completions)?;
             let now = self.clock.read().instant;

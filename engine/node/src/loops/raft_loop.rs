@@ -645,6 +645,9 @@ impl RaftLoop {
                 }
             }
         }
+        if let Some(clients) = &mut self.clients {
+            clients.send_pieces(ring);
+        }
     }
 }
 

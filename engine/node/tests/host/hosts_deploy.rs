@@ -120,6 +120,7 @@ fn numbers() -> BTreeMap<&'static str, libc::c_long> {
         SYS_rt_sigtimedwait,
         SYS_sched_getaffinity,
         SYS_sched_setaffinity,
+        SYS_sched_setscheduler,
         SYS_sched_yield,
         SYS_sendmmsg,
         SYS_sendmsg,

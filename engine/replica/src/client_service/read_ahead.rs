@@ -7,10 +7,9 @@ use super::reader::Reader;
 use crate::replica::{CommittedRead, ReadId, Replica};
 use bytes::{Buf, Bytes};
 use quorate_raft::{Instant, Offset};
+use quorate_storage::LARGE_READ_BYTES;
 use quorate_storage::format::BatchHeader;
 
-/// The kernel's own read-ahead serves smaller Fetches.
-const FETCH_BYTES_MIN: usize = 4 << 20;
 /// Records that no Fetch takes are dropped after this time.
 const KEEP_MS: u64 = 2_000;
 const BATCHES_PER_TURN: usize = 1_000;
@@ -36,7 +35,7 @@ enum Step {
 impl ReadAhead {
     /// A reader gets these records from the disk.
     pub(super) fn follow(&mut self, now: Instant, reader: &Reader, records: &Bytes) {
-        let is_wanted = reader.bytes_max >= FETCH_BYTES_MIN && !records.is_empty();
+        let is_wanted = reader.bytes_max >= LARGE_READ_BYTES && !records.is_empty();
         if is_wanted && matches!(self.step, Step::Idle) {
             self.step = Step::Searching(records.clone());
             (self.bytes_max, self.until) = (reader.bytes_max, now.plus_ms(KEEP_MS));

@@ -79,7 +79,10 @@ impl Replica {
             Some(parts) if parts.is_empty() => CommittedRead::AtEnd,
             Some(parts) => CommittedRead::Records(parts),
             None if !self.may_read_disk() || !self.has_room_for_consumer() => CommittedRead::Busy,
-            None => match self.index.plan(from, bytes_max, high_watermark) {
+            None => match self
+                .index
+                .plan_for_consumer(from, bytes_max, high_watermark)
+            {
                 Some(plan) => CommittedRead::Pending(self.start_read(plan, PendingRead::Consumer)),
                 None => CommittedRead::AtEnd,
             },
@@ -124,7 +127,7 @@ impl Replica {
                 match self.tail.read(start, bytes_max, end) {
                     Some(parts) => Ok(parts.concat().into()),
                     None if !self.may_read_disk() => Err(ErrorCode::KAFKA_STORAGE_ERROR),
-                    None => match self.index.plan(start, bytes_max, end) {
+                    None => match self.index.plan_for_consumer(start, bytes_max, end) {
                         Some(plan) => {
                             let read = (self.raft.generation(), PendingRead::Consumer);
                             self.reads.insert(id, read);

@@ -1,0 +1,62 @@
+//! For tests: a set with one client, under a clock that only the test moves.
+
+use super::{ConnectionSet, Origin};
+use crate::connection_set::{AnswerBudget, ConnectionCount, RequestBudget, SetLimits};
+use crate::{Limits, ListenerKind};
+use quorate_raft::Instant;
+use quorate_ring::{Ring, RingConfig, Wait};
+use std::net::{TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(super) struct One {
+    pub(super) ring: Ring,
+    pub(super) set: ConnectionSet,
+    pub(super) client: TcpStream,
+    pub(super) now: Instant,
+}
+
+impl One {
+    pub(super) fn new() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let limits = SetLimits {
+            connections: ConnectionCount::new(10),
+            requests: RequestBudget::new(64 << 20),
+            answers: AnswerBudget::new(64 << 20),
+            idle_ms: 600_000,
+            connection: Limits::default(),
+        };
+        let listeners = vec![Arc::new(OwnedFd::from(listener))];
+        let set = ConnectionSet::new(ListenerKind::Client, 1, listeners, limits);
+        let ring = Ring::new(&RingConfig::default()).unwrap();
+        let now = Instant(0).plus_ms(1);
+        let mut one = Self {
+            ring,
+            set,
+            client,
+            now,
+        };
+        while one.set.open() == 0 {
+            one.turn();
+        }
+        one
+    }
+
+    pub(super) fn turn(&mut self) -> Option<Origin> {
+        self.set.on_tick(&mut self.ring, self.now);
+        self.set.flush(&mut self.ring);
+        let timeout = Some(Duration::from_millis(10));
+        let mut done = Vec::new();
+        self.ring.turn(Wait::Until { timeout }, &mut done).unwrap();
+        for completion in done {
+            let (user, kind) = (completion.user, completion.kind);
+            self.set.on_completion(&mut self.ring, self.now, user, kind);
+        }
+        let request = self.set.next_request();
+        self.set.flush(&mut self.ring);
+        self.set.send_pieces(&mut self.ring);
+        request.map(|(origin, _)| origin)
+    }
+}

@@ -1,0 +1,238 @@
+//! Pauses between the pieces of a large response, while clients append.
+//!
+//! A loop that sends piece after piece never sleeps, and the threads that a commit needs wait for
+//! its CPU. A piece costs least just after a commit has started, because the loop then only waits
+//! for the disk and the followers. So each Produce ends the pause.
+//!
+//! A connection sends as many bytes as clients append without a pause, so no consumer falls behind.
+
+use super::ConnectionSet;
+use super::open::Open;
+use quorate_raft::Instant;
+use quorate_ring::Ring;
+use rustix::net::{SendFlags, send};
+
+/// The pause that no Produce ends, in ns, by the time since the last Produce, in ms. The short
+/// pause lets a client or follower run that a stall has made late.
+const PAUSES: [(u64, u64); 2] = [(5, 1_500_000), (100, 500_000)];
+
+/// Older appends give a connection no credit.
+const CREDIT_BYTES_MAX: u64 = 4 << 20;
+
+#[derive(Default)]
+pub(super) struct Pauses {
+    produced_at: Option<Instant>,
+    produced_bytes: u64,
+    has_new_commit: bool,
+    connections: Vec<u32>,
+    /// The latest end of the pause of all `connections`.
+    pub(super) end: Option<Instant>,
+}
+
+impl Pauses {
+    pub(super) fn on_produce(&mut self, now: Instant, bytes: usize) {
+        self.produced_bytes += bytes as u64;
+        self.produced_at = Some(now);
+        if self.end.is_some() && !self.has_new_commit {
+            // The timer must not send a piece before this commit has started.
+            (self.has_new_commit, self.end) = (true, Some(now.plus_ms(1)));
+        }
+    }
+
+    /// A piece of this size leaves. The connection pauses after it if that is needed.
+    pub(super) fn on_piece(&mut self, index: u32, open: &mut Open, bytes: usize, now: Instant) {
+        if self.credit(open) >= bytes as u64 {
+            open.credit_from = self.produced_bytes - self.credit(open) + bytes as u64;
+        } else if let Some(end) = self.end_of_next(now) {
+            open.is_paused = true;
+            self.connections.push(index);
+            self.end.get_or_insert(end);
+        }
+    }
+
+    fn credit(&self, open: &Open) -> u64 {
+        (self.produced_bytes - open.credit_from).min(CREDIT_BYTES_MAX)
+    }
+
+    fn end_of_next(&self, now: Instant) -> Option<Instant> {
+        let quiet_ms = now.ms_since(self.produced_at?);
+        let (_, pause_ns) = PAUSES.iter().find(|(below_ms, _)| quiet_ms < *below_ms)?;
+        Some(Instant(now.0 + pause_ns))
+    }
+}
+
+impl ConnectionSet {
+    /// Sends the next piece of each large response, if a commit has started in this turn.
+    ///
+    /// Call it last in a turn: the operations of the commit reach the kernel first.
+    #[inline]
+    pub fn send_pieces(&mut self, ring: &mut Ring) {
+        if self.pauses.has_new_commit {
+            ring.submit();
+            self.end_pause();
+            self.flush(ring);
+        }
+    }
+
+    pub(super) fn end_pause(&mut self) {
+        let next_end = self.pauses.end_of_next(self.now);
+        let mut connections = std::mem::take(&mut self.pauses.connections);
+        // Only one connection gets a large piece, so that many cannot stop the loop for long.
+        let mut may_lend = next_end.is_some();
+        connections.retain(|&index| {
+            let open = self.slots[index as usize].open.as_mut();
+            let Some(open) = open.filter(|open| open.is_paused) else {
+                return false;
+            };
+            // The ring goes on from piece to piece while the credit lasts.
+            let has_credit = self.pauses.credit(open) >= CREDIT_BYTES_MAX / 4;
+            let is_sent = may_lend && !has_credit && open.send_piece(self.now);
+            may_lend &= !is_sent;
+            open.is_paused = is_sent;
+            self.settle(index);
+            is_sent
+        });
+        self.pauses.has_new_commit = false;
+        self.pauses.end = next_end.filter(|_| !connections.is_empty());
+        self.pauses.connections = connections;
+    }
+}
+
+impl Open {
+    /// Sends a piece at once, which saves a copy and several turns. `false` leaves it to the ring,
+    /// which also waits for a full socket and reports errors.
+    fn send_piece(&mut self, now: Instant) -> bool {
+        let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
+        let is_possible = !self.sending && !self.closing && !self.visitor.channel.is_encrypted();
+        let send = |piece: &[u8]| send(&self.socket, piece, flags).unwrap_or(0);
+        let is_sent = is_possible && self.protocol.lend_piece(send);
+        if is_sent {
+            (self.active, self.sent_at) = (now, now);
+        }
+        is_sent
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::connection_set::Origin;
+    use crate::connection_set::one_client::One;
+    use crate::frame::write_frame;
+    use crate::wire::fetch::{
+        FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopicResponse,
+    };
+    use crate::wire::produce::ProduceRequest;
+    use crate::{ApiKey, ApiRequest, RequestHeader, Writer};
+    use std::io::{Read, Write};
+
+    fn records() -> Vec<u8> {
+        (0..1_500_000_u32).flat_map(u32::to_be_bytes).collect()
+    }
+
+    fn ask(one: &mut One, api: ApiKey, request: &ApiRequest) -> Origin {
+        let header = RequestHeader {
+            api_key: api.code(),
+            api_version: 4,
+            correlation_id: 0,
+            client_id: None,
+        };
+        let mut out = Writer::new();
+        let written = write_frame(&mut out, |out| {
+            header.encode(api, out)?;
+            request.encode(4, out)
+        });
+        written.unwrap();
+        one.client.write_all(out.as_bytes()).unwrap();
+        (0..3_000)
+            .find_map(|_| one.turn())
+            .expect("the request arrives")
+    }
+
+    fn produce(one: &mut One) {
+        let _ = ask(
+            one,
+            ApiKey::Produce,
+            &ApiRequest::Produce(ProduceRequest::default()),
+        );
+    }
+
+    /// A large response begins just after a Produce.
+    fn streaming() -> One {
+        let mut one = One::new();
+        one.client.set_nonblocking(true).unwrap();
+        let origin = ask(
+            &mut one,
+            ApiKey::Fetch,
+            &ApiRequest::Fetch(FetchRequest::default()),
+        );
+        produce(&mut one);
+        let partitions = vec![FetchPartitionResponse {
+            records: vec![records().into()],
+            ..Default::default()
+        }];
+        let responses = vec![FetchTopicResponse {
+            partitions,
+            ..Default::default()
+        }];
+        one.set.respond(
+            origin,
+            &FetchResponse {
+                responses,
+                ..Default::default()
+            }
+            .into(),
+        );
+        one
+    }
+
+    /// Turns until the set waits for neither the kernel nor the client. Returns the new bytes.
+    fn drain(one: &mut One, received: &mut Vec<u8>) -> usize {
+        let before = received.len();
+        loop {
+            one.turn();
+            let open = one.set.slots[0].open.as_ref().unwrap();
+            let is_done = !open.sending && quorate_ring::delivered(&open.socket).unwrap().is_all;
+            let _ = one.client.read_to_end(received);
+            if is_done {
+                return received.len() - before;
+            }
+        }
+    }
+
+    #[test]
+    fn each_produce_or_timer_lets_one_piece_leave_until_appends_end() {
+        let (mut one, mut received) = (streaming(), Vec::new());
+        let piece = 1..=768 << 10;
+        assert!(piece.contains(&drain(&mut one, &mut received)));
+        assert_eq!(drain(&mut one, &mut received), 0);
+        produce(&mut one);
+        assert!(piece.contains(&drain(&mut one, &mut received)));
+        one.now = one.set.next_deadline().unwrap();
+        assert!(piece.contains(&drain(&mut one, &mut received)));
+        one.now = one.now.plus_ms(100);
+        drain(&mut one, &mut received);
+        assert!(received.ends_with(&records()));
+        assert_eq!(one.set.answer_bytes(), 0);
+    }
+
+    #[test]
+    fn as_many_bytes_as_were_appended_leave_without_a_pause() {
+        let (mut one, mut received) = (streaming(), Vec::new());
+        drain(&mut one, &mut received);
+        one.set.pauses.on_produce(one.now, 3 << 20);
+        assert!((3 << 20..4 << 20).contains(&drain(&mut one, &mut received)));
+    }
+
+    #[test]
+    fn client_that_leaves_during_a_pause_frees_its_memory() {
+        let mut one = streaming();
+        drain(&mut one, &mut Vec::new());
+        one.client.shutdown(std::net::Shutdown::Both).unwrap();
+        while one.set.open() > 0 {
+            one.turn();
+        }
+        one.now = one.now.plus_ms(2);
+        one.turn();
+        assert_eq!((one.set.answer_bytes(), one.set.next_deadline()), (0, None));
+    }
+}

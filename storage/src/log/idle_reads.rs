@@ -1,0 +1,121 @@
+//! Reads on a thread that gets only idle CPU time, and the notice that this thread starves.
+//!
+//! Such a thread hardly delays commits. On a host without idle time it hardly runs, so its reads
+//! then go to an ordinary thread for a while.
+
+#![allow(clippy::disallowed_methods)] // the thread measures its own speed
+
+use crate::disk::Disk;
+use crate::error::ReadError;
+use crate::log::read::{ReadPlan, ReadState};
+use bytes::Bytes;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+/// The slowest acceptable read has about 60 MB/s.
+const NS_PER_BYTE_MAX: u64 = 16;
+/// A short stall of the disk or the host is no starvation.
+const LAG_NS_MAX: u64 = 300_000_000;
+/// The thread gets no reads for this time after it starved.
+const REST: Duration = Duration::from_secs(10);
+/// Bytes between two looks at the clock.
+const LOOK_BYTES: usize = 64 << 10;
+
+/// The progress of one such thread. The loop and the thread share it without a lock.
+#[derive(Debug)]
+pub struct IdleReads {
+    origin: Instant,
+    /// The time that its reads are behind the slowest acceptable speed.
+    lag_ns: AtomicU64,
+    /// The lag includes all time before this one.
+    counted_ns: AtomicU64,
+    rests_until_ns: AtomicU64,
+}
+
+impl Default for IdleReads {
+    fn default() -> Self {
+        Self {
+            origin: Instant::now(),
+            lag_ns: AtomicU64::new(0),
+            counted_ns: AtomicU64::new(0),
+            rests_until_ns: AtomicU64::new(0),
+        }
+    }
+}
+
+impl IdleReads {
+    /// Accepts a read that may wait, unless the thread starved lately. Returns the present time.
+    #[must_use]
+    pub fn accept(&self, plan: &ReadPlan) -> Option<Instant> {
+        let now = Instant::now();
+        (plan.may_wait() && !self.rests(now)).then_some(now)
+    }
+
+    /// Carries out a read that has waited `since` then. It ends early if the thread starves.
+    ///
+    /// # Errors
+    /// As [`ReadPlan::run`].
+    pub fn run<D: Disk>(
+        &self,
+        plan: &ReadPlan,
+        since: Instant,
+        disk: &D,
+        state: &mut ReadState,
+    ) -> Result<Bytes, ReadError> {
+        let mut unseen = 0;
+        plan.run_with(disk, state, &mut |bytes| {
+            unseen += bytes;
+            unseen < LOOK_BYTES || self.keeps_up(since, Instant::now(), std::mem::take(&mut unseen))
+        })
+    }
+
+    fn keeps_up(&self, since: Instant, now: Instant, bytes: usize) -> bool {
+        let from = self
+            .counted_ns
+            .swap(self.ns(now), Relaxed)
+            .max(self.ns(since));
+        let lag = self.lag_ns.load(Relaxed) + self.ns(now).saturating_sub(from);
+        let mut lag = lag.saturating_sub(bytes as u64 * NS_PER_BYTE_MAX);
+        if lag > LAG_NS_MAX {
+            self.rests_until_ns.store(self.ns(now + REST), Relaxed);
+            lag = 0;
+        }
+        self.lag_ns.store(lag, Relaxed);
+        !self.rests(now)
+    }
+
+    fn rests(&self, now: Instant) -> bool {
+        self.ns(now) < self.rests_until_ns.load(Relaxed)
+    }
+
+    fn ns(&self, at: Instant) -> u64 {
+        at.duration_since(self.origin).as_nanos() as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One read of 1 MB starts each second. Returns the number of the read that starves.
+    fn first_starved(reads: &IdleReads, times_ms: impl IntoIterator<Item = u64>) -> Option<usize> {
+        (0..).zip(times_ms).position(|(second, ms)| {
+            let since = reads.origin + Duration::from_secs(second);
+            !reads.keeps_up(since, since + Duration::from_millis(ms), 1_000_000)
+        })
+    }
+
+    #[test]
+    fn single_stalls_and_time_without_work_are_no_starvation() {
+        let times = (0..200).map(|read| if read % 50 == 0 { 250 } else { 2 });
+        assert_eq!(first_starved(&IdleReads::default(), times), None);
+    }
+
+    #[test]
+    fn slow_reads_add_up_and_the_thread_rests_for_10_s() {
+        let reads = IdleReads::default();
+        assert_eq!(first_starved(&reads, [66; 20]), Some(6));
+        assert!(reads.rests(reads.origin + Duration::from_secs(16)));
+        assert!(!reads.rests(reads.origin + Duration::from_secs(17)));
+    }
+}

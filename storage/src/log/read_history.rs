@@ -1,0 +1,55 @@
+//! Remembers which records were read lately, so that only records with several readers go through
+//! the page cache.
+//!
+//! Filling the cache costs more than the read itself, and delays fsyncs. One pass over the log
+//! gains nothing from the cache. Many consumers that start together need it to spare the disk.
+
+use quorate_raft::Offset;
+use std::collections::VecDeque;
+
+/// These are 1 GiB of log by default.
+const SEGMENTS_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub(super) struct ReadHistory {
+    /// The base of a segment, and the end of the reads in it. The latest segment is first.
+    segments: VecDeque<(Offset, Offset)>,
+}
+
+impl ReadHistory {
+    /// Whether a read of the segment at `base` has passed `offset` lately.
+    pub(super) fn has(&self, base: Offset, offset: Offset) -> bool {
+        offset < self.end_in(base)
+    }
+
+    pub(super) fn add(&mut self, base: Offset, end: Offset) {
+        let end = end.max(self.end_in(base));
+        self.segments.retain(|(other, _)| *other != base);
+        self.segments.push_front((base, end));
+        self.segments.truncate(SEGMENTS_MAX);
+    }
+
+    fn end_in(&self, base: Offset) -> Offset {
+        let found = self.segments.iter().find(|(other, _)| *other == base);
+        found.map_or(base, |(_, end)| *end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_second_reader_within_16_segments_finds_its_records() {
+        let mut history = ReadHistory::default();
+        history.add(Offset(0), Offset(50));
+        history.add(Offset(0), Offset(10));
+        assert!(!history.has(Offset(0), Offset(50)), "the first reader");
+        for base in (100..=1600).step_by(100).map(Offset) {
+            assert!(history.has(Offset(0), Offset(10)), "the second reader");
+            assert!(!history.has(base, base));
+            history.add(base, Offset(base.0 + 100));
+        }
+        assert!(!history.has(Offset(0), Offset(10)));
+    }
+}
