@@ -1,21 +1,26 @@
 //! A consumer reads a cold log from its beginning as fast as it can, while one client commits.
 //!
-//! Two plain readers of the same files are the measure. One runs alone and gives the speed of the
-//! disk. The other runs beside commits at half of that speed, and shows what the machine alone
-//! does to them.
+//! A plain reader of the same files gives the speed of the disk. A second one reads with O_DIRECT
+//! into huge pages, which some virtual disks serve much faster.
+//!
+//! The floor is the consumer's work without a node: direct reads at half of the disk's speed, sent
+//! through a socket at the lowest priority. It shows the least effect on commits.
 
+use crate::commit::leader::Leader;
 use crate::commit::{Plan, load};
 use crate::consumer::Consumer;
 use crate::disturbed::reader::fill;
 use crate::latency::{Latencies, median};
 use crate::quorum::{Home, Quorum, Setup, TOPIC};
 use crate::told;
-use quorate_ring::give_way_to_loops;
+use quorate_ring::{AlignedBuf, run_only_when_idle};
+use quorate_storage::{Disk, DiskFile, FileDisk, OpenMode};
 use rustix::fs::{Advice, fadvise};
 use serde::Serialize;
 use std::error::Error;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -44,14 +49,17 @@ pub(crate) struct Arguments {
 /// Medians of the rounds.
 #[derive(Serialize)]
 struct Row {
-    /// `None`: the plain reader at half of the disk's speed.
+    /// `None`: the floor.
     round_trip_ms: Option<u64>,
     mb_per_s: f64,
     disk_mb_per_s: f64,
+    direct_mb_per_s: f64,
     speed_ratio: f64,
     quiet_p99_us: f64,
     p99_us: f64,
     p99_ratio: f64,
+    p50_ratio: f64,
+    p98_ratio: f64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
@@ -71,84 +79,95 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         .collect();
     files.sort();
     let leader = quorum.leader()?;
-    let readers: Vec<_> = arguments
-        .round_trip_ms
-        .iter()
-        .copied()
-        .map(Some)
-        .chain([None])
-        .collect();
+    let trips = arguments.round_trip_ms.iter().copied();
+    let readers: Vec<_> = trips.map(Some).chain([None]).collect();
     let mut rounds = vec![Vec::new(); readers.len()];
     for _ in 0..arguments.rounds {
         forget_pages(&files)?;
-        let disk = read_files(&files, f64::INFINITY)?;
+        let disk = read_files(&files, OpenMode::Read, 1 << 20, |_| Ok(()))?;
+        forget_pages(&files)?;
+        let direct = read_files(&files, OpenMode::ReadDirect, 1 << 20, |_| Ok(()))?;
         for (reader, rounds) in readers.iter().zip(&mut rounds) {
             forget_pages(&files)?;
-            let quiet = load::run(&leader, &Plan::one_client(1.5))?.quantile_us(0.99);
-            let mut beside = Latencies::new();
-            let read = || {
-                // In production, the consumer has a machine of its own.
-                give_way_to_loops();
-                match reader {
-                    Some(ms) => consume(
-                        &leader.address,
-                        arguments.fetch_bytes,
-                        bytes,
-                        Duration::from_millis(*ms),
-                    ),
-                    None => read_files(&files, disk / 2.0),
+            let read = || match reader.map(Duration::from_millis) {
+                Some(round_trip) => {
+                    consume(&leader.address, arguments.fetch_bytes, bytes, round_trip)
                 }
+                None => floor(&files, disk / 2.0),
             };
-            let speed = thread::scope(|scope| -> Result<f64, Box<dyn Error>> {
-                let reading = scope.spawn(read);
-                let plan = Plan {
-                    warm_up: Duration::ZERO,
-                    ..Plan::one_client(0.25)
-                };
-                while !reading.is_finished() {
-                    beside.add(&load::run(&leader, &plan)?);
-                }
-                Ok(reading.join().map_err(|_| "the reader panicked")??)
-            })?;
-            let p99 = beside.quantile_us(0.99);
-            rounds.push([speed, disk, speed / disk, quiet, p99, p99 / quiet]);
+            let (speed, quiet, beside) = beside_commits(&leader, read)?;
+            let [p50, p98, p99] =
+                [0.5, 0.98, 0.99].map(|share| beside.quantile_us(share) / quiet.quantile_us(share));
+            let [quiet, beside] = [quiet, beside].map(|latencies| latencies.quantile_us(0.99));
+            rounds.push([
+                speed,
+                disk,
+                direct,
+                speed / disk,
+                quiet,
+                beside,
+                p99,
+                p50,
+                p98,
+            ]);
+            let who = reader.map_or("floor".to_owned(), |ms| format!("consumer, {ms} ms"));
+            let line = format!(
+                "{who}: {speed:.0} of {disk:.0} MB/s; commits relative to quiet ones: \
+                 p50 {p50:.2}, p98 {p98:.2}, p99 {p99:.2} ({beside} us)"
+            );
+            told::tell(arguments.json, line);
         }
     }
-    let rows = readers
-        .into_iter()
-        .zip(rounds)
-        .map(|(round_trip_ms, rounds)| {
-            let figure = |at: usize| {
-                median(rounds.iter().map(|round| round[at]).collect()).unwrap_or(f64::NAN)
-            };
-            let [
-                mb_per_s,
-                disk_mb_per_s,
-                speed_ratio,
-                quiet_p99_us,
-                p99_us,
-                p99_ratio,
-            ] = std::array::from_fn(figure);
-            let who =
-                round_trip_ms.map_or("plain reader".to_owned(), |ms| format!("consumer, {ms} ms"));
-            told::tell(
-                arguments.json,
-                format!(
-                    "{who}: {mb_per_s:.0} MB/s, {speed_ratio:.2} of the disk; p99 of commits \
-             {p99_us} us, {p99_ratio:.2} times the quiet one"
-                ),
-            );
-            Row {
-                round_trip_ms,
-                mb_per_s,
-                disk_mb_per_s,
-                speed_ratio,
-                quiet_p99_us,
-                p99_us,
-                p99_ratio,
-            }
-        });
+    let rows = readers.iter().zip(rounds).map(|(ms, rounds)| {
+        let figure =
+            |at: usize| median(rounds.iter().map(|round| round[at]).collect()).unwrap_or(f64::NAN);
+        Row {
+            round_trip_ms: *ms,
+            mb_per_s: figure(0),
+            disk_mb_per_s: figure(1),
+            direct_mb_per_s: figure(2),
+            speed_ratio: figure(3),
+            quiet_p99_us: figure(4),
+            p99_us: figure(5),
+            p99_ratio: figure(6),
+            p50_ratio: figure(7),
+            p98_ratio: figure(8),
+        }
+    });
     told::finish(arguments.json, &rows.collect::<Vec<_>>())
+}
+
+/// Returns the speed of `read`, the commits before and after it, and those during it.
+fn beside_commits(
+    leader: &Leader,
+    read: impl FnOnce() -> io::Result<f64> + Send,
+) -> Result<(f64, Latencies, Latencies), Box<dyn Error>> {
+    let (mut quiet, mut beside) = (Latencies::new(), Latencies::new());
+    let mut measure_quiet = || (0..8).try_for_each(|_| commit(leader, &mut quiet));
+    measure_quiet()?;
+    let speed = thread::scope(|scope| -> Result<f64, Box<dyn Error>> {
+        let reading = scope.spawn(|| {
+            // In production, the consumer has a machine of its own.
+            run_only_when_idle();
+            read()
+        });
+        while !reading.is_finished() {
+            commit(leader, &mut beside)?;
+        }
+        Ok(reading.join().map_err(|_| "the reader panicked")??)
+    })?;
+    measure_quiet()?;
+    Ok((speed, quiet, beside))
+}
+
+/// Commits for a quarter of a second. The warm-up leaves out the start of the new connection.
+fn commit(leader: &Leader, latencies: &mut Latencies) -> Result<(), Box<dyn Error>> {
+    let plan = Plan {
+        warm_up: Duration::from_millis(2),
+        ..Plan::one_client(0.25)
+    };
+    latencies.add(&load::run(leader, &plan)?);
+    Ok(())
 }
 
 fn forget_pages(files: &[PathBuf]) -> io::Result<()> {
@@ -157,19 +176,42 @@ fn forget_pages(files: &[PathBuf]) -> io::Result<()> {
         .try_for_each(|path| Ok(fadvise(File::open(path)?, 0, None, Advice::DontNeed)?))
 }
 
-/// Reads the files at this speed at most. Returns the speed, in MB/s.
-fn read_files(files: &[PathBuf], mb_per_s: f64) -> io::Result<f64> {
-    let (start, mut megabytes, mut buffer) = (Instant::now(), 0.0, vec![0; 1 << 20]);
+/// Reads the files in pieces of `step` bytes, 1 MiB at most. Returns the speed, in MB/s.
+fn read_files(
+    files: &[PathBuf],
+    mode: OpenMode,
+    step: usize,
+    mut take: impl FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<f64> {
+    let (start, mut bytes, mut buffer) = (Instant::now(), 0, AlignedBuf::contiguous(1 << 20));
     for path in files {
-        let mut file = File::open(path)?;
-        while let count @ 1.. = file.read(&mut buffer)? {
-            megabytes += count as f64 / 1e6;
-            thread::sleep(
-                Duration::from_secs_f64(megabytes / mb_per_s).saturating_sub(start.elapsed()),
-            );
+        let file = FileDisk.open(path, mode)?;
+        for position in (0..file.len()?).step_by(step) {
+            let count = file.read_at(&mut buffer[..step], position)?;
+            take(&buffer[..count])?;
+            bytes += count;
         }
     }
-    Ok(megabytes / start.elapsed().as_secs_f64())
+    Ok(bytes as f64 / 1e6 / start.elapsed().as_secs_f64())
+}
+
+/// Sends the files through a socket, at this speed at most. Returns the speed, in MB/s.
+fn floor(files: &[PathBuf], mb_per_s: f64) -> io::Result<f64> {
+    const STEP_BYTES: usize = 256 << 10;
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let mut sender = TcpStream::connect(listener.local_addr()?)?;
+    let (mut receiver, _) = listener.accept()?;
+    // It inherits the priority, and ends with the sender.
+    thread::spawn(move || {
+        let mut buffer = vec![0; STEP_BYTES];
+        while let Ok(1..) = receiver.read(&mut buffer) {}
+    });
+    let mut due = Instant::now();
+    read_files(files, OpenMode::ReadDirect, STEP_BYTES, |piece| {
+        due += Duration::from_secs_f64(piece.len() as f64 / 1e6 / mb_per_s);
+        thread::sleep(due.saturating_duration_since(Instant::now()));
+        sender.write_all(piece)
+    })
 }
 
 /// Fetches the first `bytes` of the log. Returns the speed, in MB/s.

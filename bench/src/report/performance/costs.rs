@@ -27,8 +27,13 @@ const READING: &str = "
 ## Reading a cold log
 
 A consumer reads 5 GB from the beginning with Fetches of 50 MiB, while one client commits. It waits
-one round trip before each Fetch; TCP's window is not modelled. The last row has no consumer: a
-plain program reads the same files at half of the disk's speed. The voters are not pinned.\n\n";
+one round trip before each Fetch; TCP's window is not modelled. The consumer has the lowest CPU
+priority, and the voters are not pinned. The last row is the floor: a bare program reads the files
+at half of the disk's speed and sends them through a socket.
+
+A plain reader gives the speed of the disk. \"direct\" is a reader with O_DIRECT and huge pages.
+Ratios compare commits with those before and after the read. All figures are medians of the
+rounds.\n\n";
 
 fn before(report: &Report<'_>) -> String {
     report
@@ -101,8 +106,12 @@ pub(super) fn write(out: &mut String, figures: &Figures) {
         ("round trip ms", "round_trip_ms", 0),
         ("MB/s", "mb_per_s", 0),
         ("disk MB/s", "disk_mb_per_s", 0),
+        ("direct MB/s", "direct_mb_per_s", 0),
         ("quiet p99 us", "quiet_p99_us", 0),
         p99,
+        ("p50 ratio", "p50_ratio", 2),
+        ("p98 ratio", "p98_ratio", 2),
+        ("p99 ratio", "p99_ratio", 2),
     ];
     section(out, READING, figures.of(Part::Reading), &reading);
 }
