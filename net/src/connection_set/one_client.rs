@@ -44,7 +44,11 @@ impl One {
         one
     }
 
-    pub(super) fn turn(&mut self) -> Option<Origin> {
+    pub(super) fn turn(&mut self) {
+        assert!(self.turn_for_request().is_none(), "no request is whole");
+    }
+
+    pub(super) fn turn_for_request(&mut self) -> Option<Origin> {
         self.set.on_tick(&mut self.ring, self.now);
         self.set.flush(&mut self.ring);
         let timeout = Some(Duration::from_millis(10));

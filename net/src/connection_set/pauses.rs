@@ -144,7 +144,7 @@ mod tests {
         written.unwrap();
         one.client.write_all(out.as_bytes()).unwrap();
         (0..3_000)
-            .find_map(|_| one.turn())
+            .find_map(|_| one.turn_for_request())
             .expect("the request arrives")
     }
 

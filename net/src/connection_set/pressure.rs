@@ -157,7 +157,7 @@ mod tests {
                 let before = self.set.request_bytes;
                 self.client.write_all(bytes).unwrap();
                 while self.set.request_bytes < before + bytes.len() {
-                    assert!(self.turn().is_none(), "no request is whole");
+                    self.turn();
                 }
                 self.now = self.now.plus_ms(1_000);
                 self.turn();
