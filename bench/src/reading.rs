@@ -4,7 +4,7 @@
 //! into huge pages, which some virtual disks serve much faster.
 //!
 //! The floor is the consumer's work without a node: direct reads at half of the disk's speed, sent
-//! through a socket at the lowest priority. It shows the least effect on commits.
+//! through a socket at the lowest priority. It shows the effect of that work alone on commits.
 
 use crate::commit::leader::Leader;
 use crate::commit::{Plan, load};

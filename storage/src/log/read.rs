@@ -160,6 +160,7 @@ impl ReadPlan {
         let mut scanner = scanner.during(Operation::Read, &path)?;
         scanner.set_step(step);
         let first = self.find_start(disk, &mut scanner);
+        // The look-up may have shortened the step.
         scanner.set_step(step);
         let next = self.copy_batches(&mut scanner, first, out, go_on);
         let window = scanner.into_window();
@@ -233,14 +234,7 @@ impl ReadPlan {
     fn find_start<D: Disk>(&self, disk: &D, scanner: &mut Scanner<&D::File>) -> Offset {
         let (offset, position) = match self.start {
             Start::At(start) => start,
-            Start::Indexed => {
-                let found = self.look_up(disk, scanner).or_else(|| {
-                    // A long read also fails at a bad block far after the entry.
-                    scanner.set_step(BESIDE_BYTES);
-                    self.look_up(disk, scanner)
-                });
-                found.unwrap_or((self.base, 0))
-            }
+            Start::Indexed => self.look_up(disk, scanner).unwrap_or((self.base, 0)),
         };
         scanner.seek(position);
         offset
@@ -251,7 +245,14 @@ impl ReadPlan {
         let index = disk.open(&path, OpenMode::Read).ok()?;
         let entry = find_entry(&index, self.base, self.from).ok()??;
         scanner.seek(entry.position);
-        let header = scanner.next().ok()??.header;
+        let header = match scanner.next() {
+            // A long read also fails at a bad block far after the entry.
+            Err(ScanError::Io(_)) => {
+                scanner.set_step(BESIDE_BYTES);
+                scanner.next().ok()??.header
+            }
+            batch => batch.ok()??.header,
+        };
         (header.last_offset() == entry.last_offset).then_some((header.base_offset, entry.position))
     }
 
