@@ -307,10 +307,15 @@ fn rules_that_stop_a_voter_are_refused() -> TestResult {
     secured.voters.restart(2)?;
     secured.voters.append("one\n")?;
     secured.voters.wait_until_caught_up(2)?;
-    fs::write(rules(&secured, 1), &others)?;
+    // Two followers may never talk to each other.
+    let peer = match secured.voters.leader()?.leader_id {
+        2 => 1,
+        leader => leader,
+    };
+    fs::write(rules(&secured, peer), &others)?;
     wait_for("a refusal", s(10), || {
         let fault = "the rules deny CLUSTER_ACTION to User:two, which is node 2";
-        secured.voters.log(1).contains(fault).then_some(())
+        secured.voters.log(peer).contains(fault).then_some(())
     });
     // A node that starts with such rules has not met the voter yet.
     for id in [1, 3] {
