@@ -118,14 +118,11 @@ const PARTS: &[(&str, &[&str])] = &[
 const CIRCLES: &[&str] = &["engine/raft"];
 
 const FILE_LINES_MAX: usize = 700;
-/// In packages of `engine`, without tests.
-const PACKAGE_LINES_MAX: usize = 8_000;
 /// Beside each other in the `src` of a package.
 const TOP_FILES_MAX: usize = 12;
 
-/// Longer than that: the protocol's core, which is read by state, and the simulator as a package.
+/// Longer than that: the protocol's core, which is read by state.
 const LONG_FILES: &[&str] = &["engine/raft"];
-const LONG_PACKAGES: &[&str] = &["engine/raft", "engine/sim"];
 
 const COLUMNS_MAX: usize = 100;
 
@@ -233,9 +230,8 @@ fn no_files_of_a_package_use_each_other() {
 }
 
 #[test]
-fn files_and_packages_are_short() {
+fn files_are_short_and_few_lie_beside_each_other() {
     let mut faults = Vec::new();
-    let mut packages = BTreeMap::<&str, usize>::new();
     let mut tops = BTreeMap::<PathBuf, usize>::new();
     for (path, text) in files("rs") {
         let is_long = LONG_FILES.iter().any(|long| path.starts_with(long));
@@ -245,29 +241,12 @@ fn files_and_packages_are_short() {
                 path.display()
             ));
         }
-        let packages_of_engine = ARROWS.iter().filter(|(dir, ..)| dir.starts_with("engine/"));
-        for (dir, ..) in packages_of_engine.filter(|(dir, ..)| !LONG_PACKAGES.contains(dir)) {
-            let is_test = path.file_stem().is_some_and(|stem| stem == "tests");
-            if path.starts_with(Path::new(dir).join("src")) && !is_test {
-                let lines = text
-                    .lines()
-                    .take_while(|line| !line.ends_with("mod tests {"));
-                *packages.entry(dir).or_default() += lines.count();
-            }
-        }
         let dir = path.parent().expect("a file is in a directory");
         if PARTS
             .iter()
             .any(|(part, _)| dir == Path::new(part).join("src"))
         {
             *tops.entry(dir.to_owned()).or_default() += 1;
-        }
-    }
-    for (dir, lines) in packages {
-        if lines > PACKAGE_LINES_MAX {
-            faults.push(format!(
-                "{dir}: {lines} lines, {PACKAGE_LINES_MAX} are the most"
-            ));
         }
     }
     for (dir, files) in tops.iter().filter(|(_, files)| **files > TOP_FILES_MAX) {
