@@ -71,11 +71,14 @@ impl Scrape<'_> {
         page.family(
             "quorate_build_info",
             Kind::Gauge,
-            "Always 1. The label is the version of this build.",
+            "Always 1. The labels are the version of this build, and its commit if that is known.",
         );
         page.sample(
             "quorate_build_info",
-            &[("version", env!("CARGO_PKG_VERSION"))],
+            &[
+                ("version", env!("CARGO_PKG_VERSION")),
+                ("commit", crate::COMMIT),
+            ],
             1,
         );
         page.family(

@@ -1,0 +1,49 @@
+//! Tells the program from which commit it is built, in the variable `QUORATE_BUILT_FROM`.
+//!
+//! The commit comes from `QUORATE_COMMIT`, from a package of cargo, or from this repository. It is
+//! empty if none of them knows it.
+
+use std::path::Path;
+use std::process::Command;
+use std::{env, fs};
+
+const DIGITS: usize = 7;
+
+fn main() {
+    println!("cargo::rerun-if-env-changed=QUORATE_COMMIT");
+    let found = env::var("QUORATE_COMMIT").ok();
+    let found = found.or_else(from_package).or_else(from_repository);
+    let commit: String = found.unwrap_or_default().chars().take(DIGITS).collect();
+    assert!(
+        commit.chars().all(|digit| digit.is_ascii_hexdigit()),
+        "QUORATE_COMMIT is {commit:?}. Set it to the hash of a commit, or leave it empty"
+    );
+    let separator = if commit.is_empty() { "" } else { "+" };
+    println!("cargo::rustc-env=QUORATE_BUILT_FROM={commit}");
+    println!("cargo::rustc-env=QUORATE_VERSION_SUFFIX={separator}{commit}");
+}
+
+fn from_package() -> Option<String> {
+    let info = fs::read_to_string(".cargo_vcs_info.json").ok()?;
+    let (_, rest) = info.split_once("\"sha1\"")?;
+    rest.split('"').nth(1).map(str::to_owned)
+}
+
+fn from_repository() -> Option<String> {
+    // A copy inside another repository must not take that one's commit.
+    if !Path::new("../../.git").exists() {
+        return None;
+    }
+    // This file changes with each commit and checkout.
+    let moves = git(&["rev-parse", "--git-path", "logs/HEAD"])?;
+    if Path::new(&moves).exists() {
+        println!("cargo::rerun-if-changed={moves}");
+    }
+    git(&["rev-parse", "HEAD"])
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(arguments).output().ok()?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    output.status.success().then(|| text.trim().to_owned())
+}
