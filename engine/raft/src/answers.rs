@@ -39,7 +39,7 @@ impl Raft {
             }
             (RequestKind::BeginQuorumEpoch, Response::BeginQuorumEpoch(answer)) => {
                 if self.is_acknowledged(now, from, answer, out) {
-                    self.on_begin_acknowledged(from);
+                    self.on_begin_acknowledged(from, id);
                 }
             }
             (RequestKind::EndQuorumEpoch, Response::EndQuorumEpoch(answer)) => {

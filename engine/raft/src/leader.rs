@@ -5,12 +5,13 @@
 //! epoch. What it serves is what it has appended, flushed or not, so that the disks work at once.
 
 use crate::config::{Appended, NotLeader};
+use crate::confirm::Rounds;
 use crate::error_code::ErrorCode;
 use crate::handover::Transfer;
 use crate::log_view::FetchPosition;
 use crate::message::{FetchRequest, FetchResponse, Lag};
 use crate::mutant::Mutant;
-use crate::output::{ElectionState, Output, Outputs, RequestToken};
+use crate::output::{ElectionState, Output, Outputs, RequestId, RequestToken};
 use crate::pipeline::Serving;
 use crate::progress::{Observers, Progress};
 use crate::quorum::majority_offset;
@@ -49,6 +50,7 @@ pub(crate) struct Leader {
     /// The other voters.
     pub(crate) voters: BTreeMap<NodeId, Progress>,
     pub(crate) observers: Observers,
+    pub(crate) rounds: Rounds,
     /// When to resign for want of a majority; `None` for an only voter.
     pub(crate) check_quorum_deadline: Option<Instant>,
     /// Voters that fetched since the last time they were a majority.
@@ -211,6 +213,7 @@ impl Raft {
             high_watermark: None,
             voters,
             observers: Observers::default(),
+            rounds: Rounds::default(),
             check_quorum_deadline: has_peers.then_some(check_quorum_deadline),
             fetched: Vec::new(),
             begin_deadline: has_peers.then_some(now),
@@ -686,10 +689,12 @@ impl Raft {
         self.review_disk(now, out);
     }
 
-    /// A voter has taken note of this leader.
-    pub(crate) fn on_begin_acknowledged(&mut self, from: NodeId) {
+    /// A replica has taken note of this leader.
+    pub(crate) fn on_begin_acknowledged(&mut self, from: NodeId, id: RequestId) {
         self.requests.succeeded(from);
+        let is_observer = self.on_round_accepted(id);
         if let State::Leader(leader) = &mut self.state
+            && !is_observer
             && let Some(progress) = leader.voters.get_mut(&from)
         {
             progress.is_silent = false;

@@ -15,6 +15,7 @@
 //!   do.
 //! - `identity` tells the processes apart that use a voter's id, `admission` decides who is heard.
 //! - `voters` has the voter sets of the log, `membership` is how a leader changes them.
+//! - `confirm` is how a leader learns who still follows it, before a read or a change.
 //! - `held` keeps back what the disk must know first; `log_view` is the log without its records.
 #![no_std]
 #![forbid(unsafe_code)]
@@ -28,6 +29,7 @@ mod answers;
 mod arrival;
 mod candidate;
 mod config;
+mod confirm;
 mod describe;
 mod early;
 mod error_code;
@@ -66,6 +68,8 @@ mod voters;
 
 pub use arrival::RESPONSE_RATE_MIN;
 pub use config::*;
+#[doc(hidden)]
+pub use confirm::Round;
 pub use error_code::*;
 pub use handover::HandOver;
 pub use identity::*;

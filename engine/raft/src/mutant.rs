@@ -38,6 +38,8 @@ pub enum Mutant {
     NoCheckQuorum,
     /// A leader is sure to lead although another may have been elected.
     LeaseIgnored,
+    /// A leader serves reads within its lease, without a round of confirmation.
+    ReadNotConfirmed,
     /// A pipelined Fetch of a session that is over counts.
     EndedSessionCounts,
     /// A pipelined Fetch may take back what an earlier one of its session acknowledged.

@@ -35,6 +35,8 @@ pub(crate) struct Progress {
     /// When an earlier Fetch came of which the answer has reached the replica for sure: it will not
     /// look for another leader before a fetch timeout has passed since then.
     pub(crate) heard_at: Option<Instant>,
+    /// The number of the newest round in which it accepted a BeginQuorumEpoch.
+    pub(crate) accepted_round: u64,
     pub(crate) last_caught_up: Option<Instant>,
     /// The leader's log end at the last Fetch.
     leader_end: Offset,
@@ -70,6 +72,7 @@ impl Progress {
             last_fetch: None,
             connection: 0,
             heard_at: None,
+            accepted_round: 0,
             last_caught_up: None,
             leader_end: Offset(0),
             is_silent: false,

@@ -306,9 +306,11 @@ impl Raft {
         self.append_records(record_count)
     }
 
-    /// Once per turn, after all its inputs: answers parked Fetches for which there is news.
+    /// Once per turn, after all its inputs: answers parked Fetches for which there is news, and
+    /// sends the requests of new rounds.
     pub fn finish_turn(&mut self, now: Instant, out: &mut Outputs) {
         self.answer_parked_with_news(now, out);
+        self.ask_for_confirmation(now, out);
     }
 
     /// A flush failed. From now on nothing is acknowledged or appended; a leader resigns and tells
@@ -463,8 +465,8 @@ impl Raft {
         leader.voters.get(&id)?.end
     }
 
-    /// Whether this replica leads, and nobody else can have been elected since: what it knows to be
-    /// committed is all that is.
+    /// Whether this replica leads, and a majority has heard of it within its lease. An early
+    /// election does not wait for the lease, so this alone does not make a read current.
     #[must_use]
     pub fn leads_for_sure(&self, now: Instant) -> bool {
         self.is_in_office(now)

@@ -29,6 +29,7 @@ impl Raft {
         }
         self.maybe_begin_epoch(now, out);
         self.election.release(out);
+        self.ask_for_confirmation(now, out);
         self.send_requests(now, out);
         self.maybe_complete_shutdown(out);
     }

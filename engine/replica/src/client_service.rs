@@ -7,6 +7,7 @@
 mod changes;
 mod checks;
 mod configs;
+mod confirmations;
 mod describe;
 mod epoch_ends;
 mod forwards;
@@ -147,6 +148,7 @@ pub struct ClientService {
     checks: Checks,
     describing: leader_says::Waiting,
     changes: changes::Changes,
+    confirmations: confirmations::Confirmations,
     forwards: forwards::Forwards,
     appends: VecDeque<Append>,
     held: Held,
@@ -163,7 +165,7 @@ pub struct ClientService {
     busy_retry: Instant,
     /// What readers may be given until the loop says anew.
     room: AnswerRoom,
-    /// If this node leads: nobody else can, as the loop said last.
+    /// If this node leads: its lease runs, as the loop said last.
     is_in_office: bool,
     refuses_appends: bool,
     /// How long an observer may lack committed records and still serve reads.
@@ -191,6 +193,7 @@ impl ClientService {
             checks: Checks::new(rules),
             describing: leader_says::Waiting::default(),
             changes: changes::Changes::default(),
+            confirmations: confirmations::Confirmations::default(),
             forwards: forwards::Forwards::default(),
             appends: VecDeque::new(),
             held: Held::default(),
@@ -284,6 +287,7 @@ impl ClientService {
             busy,
             held,
             self.changes.deadline(),
+            self.confirmations.deadline(),
             self.groups.deadline(),
         ])
     }
@@ -305,6 +309,9 @@ impl ClientService {
             }
             ApiRequest::Fetch(request) => {
                 return self.fetch(now, replica, asker, &request, answers);
+            }
+            request if self.needs_confirmation(replica, &request) => {
+                return self.confirm(now, replica, asker, request, answers);
             }
             ApiRequest::ApiVersions(request) => {
                 let kind = match lane {
@@ -436,7 +443,7 @@ impl ClientService {
         answers: &mut Vec<Answer>,
     ) {
         self.answer_committed(high_watermark, answers);
-        self.groups.on_commit(high_watermark, answers);
+        self.groups.release(replica, high_watermark, answers);
         self.wake_readers(now, replica, answers);
         self.retry_changes(now, replica, answers);
     }
@@ -446,6 +453,7 @@ impl ClientService {
         self.fail_appends(replica, answers);
         self.fail_readers(replica, answers);
         self.fail_changes(answers);
+        self.confirmations.close(answers);
         self.groups.close(answers);
     }
 
@@ -462,6 +470,7 @@ impl ClientService {
         self.checks.forget(&is_gone);
         self.describing.forget(&is_gone);
         self.changes.forget(&is_gone);
+        self.confirmations.forget(&is_gone);
         self.forwards.forget(&is_gone);
         self.groups.forget(&is_gone);
         self.searches.forget(&is_gone);
@@ -476,10 +485,11 @@ impl ClientService {
         {
             self.answer_committed(high_watermark, answers);
         }
+        self.serve_confirmed(now, replica, answers);
         self.sweep_readers(now, replica, answers);
         self.ahead.on_tick(now.instant, replica);
         self.sweep_appends(now, replica, answers);
-        self.groups.on_tick(now.instant, answers);
+        self.groups.on_tick(now.instant, replica, answers);
         self.searches.advance(replica, answers);
         if self.are_changes_due(now) {
             self.retry_changes(now, replica, answers);
@@ -552,7 +562,7 @@ impl ClientService {
         leader.leader_id.and_then(|id| self.directory.host_of(id))
     }
 
-    /// Whether this node is where clients read: it leads, and nobody else can, or it follows a
+    /// Whether this node is where clients read: it leads within its lease, or it follows a
     /// leader that serves none.
     /// Appends it takes only if it leads.
     fn serves_reads(&self, replica: &Replica) -> bool {

@@ -31,7 +31,7 @@ pub use producers::{ProduceError, Produced};
 use quorate_raft::{
     BatchMeta, ElectionSeq, Epoch, ErrorCode, FetchResponse, FetchSnapshotResponse, Generation,
     Instant, Introduction, NodeId, Offset, OffsetRange, Output, Outputs, Raft, ReplicaKey, Request,
-    RequestFailure, RequestId, RequestToken, Response,
+    RequestFailure, RequestId, RequestToken, Response, Round,
 };
 use quorate_storage::format::{BatchHeader, LeaderChange, batches, leader_change_batch};
 use quorate_storage::tail::Tail;
@@ -194,6 +194,12 @@ impl Replica {
             self.snapshots_deadline(),
             self.damage_deadline(),
         ])
+    }
+
+    /// See [`Raft::begin_round`].
+    #[doc(hidden)]
+    pub fn begin_round(&mut self, now: Now) -> Option<Round> {
+        self.raft.begin_round(now.instant)
     }
 
     /// See [`Raft::on_round_trip`].

@@ -82,7 +82,8 @@ impl World {
                 ..exchange.clone()
             };
             if let Some(Request::Fetch(fetch)) = &mut copy.request {
-                fetch.connection = NO_CONNECTION;
+                // Two copies on one connection would claim that a response had arrived.
+                fetch.connection = NO_CONNECTION - self.stats.copies;
             }
             let copy = self.network.open(copy);
             self.stats.copies += 1;

@@ -26,6 +26,7 @@ mod placements;
 mod poison;
 mod power_cut;
 mod problems;
+mod replaced_leader;
 mod secured;
 mod short_timeouts;
 mod signals;

@@ -4,6 +4,7 @@
 //! coordinator even if it assigns the partition itself. So each node then claims to be one, reports
 //! no offsets, and refuses the rest with an error that clients do not retry.
 
+use super::confirmations::WAIT_MS;
 use super::{Answer, Asker, ClientService};
 use crate::now::Now;
 use crate::replica::Replica;
@@ -14,7 +15,7 @@ use quorate_net::wire::find_coordinator::{
 };
 use quorate_net::wire::list_groups::ListGroupsResponse;
 use quorate_net::{ApiRequest, ApiResponse};
-use quorate_raft::{ErrorCode, Instant, Offset, Role};
+use quorate_raft::{ErrorCode, Instant, Offset, Role, Round};
 use quorate_storage::GroupOffsets;
 use quorate_storage::format::CommittedOffset;
 use std::collections::VecDeque;
@@ -29,15 +30,28 @@ const NOT_NOW: &str = "this node does not coordinate consumer groups now";
 const NO_GROUPS: &str = "a log that is shared with Kafka's nodes (records=kraft) has no consumer \
                          groups. Assign the partition in the client instead of subscribing";
 
-/// A response that is true once the high watermark has reached `end`.
+/// A response that is true once the high watermark has reached `end`, and `round` is confirmed.
 struct Waiting {
     asker: Asker,
     request: ApiRequest,
     response: ApiResponse,
     end: Offset,
+    /// The round, and when it times out. `None` if the request appended a record: its commit
+    /// confirms the leader.
+    round: Option<(Round, Instant)>,
 }
 
 impl Waiting {
+    fn timeout(&self) -> Option<Instant> {
+        self.round.map(|(_, timeout)| timeout)
+    }
+
+    fn refuse(self) -> Answer {
+        let error = ErrorCode::NOT_COORDINATOR;
+        self.asker
+            .answer(self.asker.refusal(&self.request, error, NOT_NOW))
+    }
+
     fn offsets(&self) -> usize {
         match &self.request {
             ApiRequest::OffsetFetch(request) => request.groups.len().max(1),
@@ -63,19 +77,38 @@ fn send(responses: Vec<(Asker, ApiResponse)>, answers: &mut Vec<Answer>) {
 
 impl Groups {
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.coordinator.as_ref()?.next_deadline()
+        let timeout = self.waiting.front().and_then(Waiting::timeout);
+        Instant::earliest([self.coordinator.as_ref()?.next_deadline(), timeout])
     }
 
-    pub(super) fn on_tick(&mut self, now: Instant, answers: &mut Vec<Answer>) {
+    pub(super) fn on_tick(&mut self, now: Instant, replica: &Replica, answers: &mut Vec<Answer>) {
         if let Some(coordinator) = &mut self.coordinator {
             let mut out = Vec::new();
             coordinator.on_tick(now, &mut out);
             send(out, answers);
         }
+        let is_late = |one: &mut Waiting| one.timeout().is_some_and(|at| at <= now);
+        let leads = replica.raft().role() == Role::Leader;
+        while let Some(high_watermark) = replica.raft().high_watermark().filter(|_| leads) {
+            self.release(replica, high_watermark, answers);
+            let Some(late) = self.waiting.pop_front_if(is_late) else {
+                break;
+            };
+            answers.push(late.refuse());
+        }
     }
 
-    pub(super) fn on_commit(&mut self, high_watermark: Offset, answers: &mut Vec<Answer>) {
-        while let Some(done) = self.waiting.pop_front_if(|one| one.end <= high_watermark) {
+    /// Sends the responses that have become true.
+    pub(super) fn release(
+        &mut self,
+        replica: &Replica,
+        high_watermark: Offset,
+        answers: &mut Vec<Answer>,
+    ) {
+        let is_confirmed = |(round, _)| replica.raft().is_confirmed(round);
+        let is_true =
+            |one: &mut Waiting| one.end <= high_watermark && one.round.is_none_or(is_confirmed);
+        while let Some(done) = self.waiting.pop_front_if(is_true) {
             answers.push(done.asker.answer(done.response));
         }
     }
@@ -85,13 +118,8 @@ impl Groups {
         if let Some(coordinator) = self.coordinator.take() {
             coordinator.close(&mut out);
         }
-        for Waiting { asker, request, .. } in self.waiting.drain(..) {
-            out.push((
-                asker,
-                asker.refusal(&request, ErrorCode::NOT_COORDINATOR, NOT_NOW),
-            ));
-        }
         send(out, answers);
+        answers.extend(self.waiting.drain(..).map(Waiting::refuse));
     }
 
     pub(super) fn forget(&mut self, is_gone: &impl Fn(Asker) -> bool) {
@@ -187,7 +215,7 @@ impl ClientService {
     }
 
     /// Kafka's nodes stop at a control record that they do not know.
-    fn has_groups(&self, replica: &Replica) -> bool {
+    pub(super) fn has_groups(&self, replica: &Replica) -> bool {
         let mut voters = replica.raft().voters().voters().iter();
         !self.checks.rules.for_kraft && !voters.any(|voter| self.directory.is_kafka(voter.key.id))
     }
@@ -206,6 +234,7 @@ impl ClientService {
         let (at, version, topic) = (now.instant, asker.origin.version, &self.identity.topic_name);
         let create = || GroupCoordinator::new(replica.raft().epoch(), topic);
         let groups = self.groups.coordinator.get_or_insert_with(create);
+        let end_before = replica.group_offsets_end();
         let (log, mut out) = (&mut Log(replica, now), Vec::new());
         match request {
             ApiRequest::JoinGroup(request) => groups.join(at, asker, version, request, &mut out),
@@ -235,14 +264,19 @@ impl ClientService {
                     other => unreachable!("{} is no request of a group", other.api()),
                 };
                 let end = replica.group_offsets_end();
+                let round = (end <= end_before).then(|| {
+                    let round = replica.begin_round(now).expect("only a leader coordinates");
+                    (round, at.plus_ms(WAIT_MS))
+                });
                 self.groups.waiting.push_back(Waiting {
                     asker,
                     request,
                     response,
                     end,
+                    round,
                 });
-                self.groups
-                    .on_commit(replica.raft().high_watermark().unwrap_or_default(), answers);
+                let high_watermark = replica.raft().high_watermark().unwrap_or_default();
+                self.groups.release(replica, high_watermark, answers);
             }
         }
         send(out, answers);

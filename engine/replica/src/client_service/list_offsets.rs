@@ -75,6 +75,12 @@ fn for_client(asker: Asker, error: ErrorCode) -> ErrorCode {
     known_error(ApiKey::ListOffsets, asker.origin.version, error)
 }
 
+/// Whether a record that is committed later can change the response.
+pub(super) fn depends_on_end(request: &ListOffsetsRequest) -> bool {
+    let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);
+    asked.any(|one| matches!(one.timestamp, LATEST_TIMESTAMP | MAX_TIMESTAMP | 0..))
+}
+
 enum Listed {
     At(Offset),
     Nothing,

@@ -1,0 +1,156 @@
+//! A leader that was replaced within its lease reports nothing old. A leader that is confirmed
+//! responds as usual.
+
+use crate::common::{
+    RawClient, TOPIC, TestResult, batch, call, commit_offset, committed_offset, s, voters, wait_for,
+};
+use quorate_net::wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use quorate_net::wire::join_group::{JoinGroupProtocol, JoinGroupRequest, JoinGroupResponse};
+use quorate_net::wire::list_offsets::{
+    LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse,
+    ListOffsetsTopic, MAX_TIMESTAMP,
+};
+use quorate_net::wire::offset_fetch::{OffsetFetchGroup, OffsetFetchRequest, OffsetFetchResponse};
+use quorate_raft::{ErrorCode, NodeId};
+use quorate_testbed::{Network, Voters, Way};
+use std::thread;
+
+fn list_offset(port: u16, timestamp: i64) -> (ErrorCode, i64) {
+    let topic = ListOffsetsTopic {
+        name: TOPIC.into(),
+        partitions: vec![ListOffsetsPartition {
+            timestamp,
+            ..Default::default()
+        }],
+    };
+    let request = ListOffsetsRequest {
+        replica_id: -1,
+        topics: vec![topic],
+        ..Default::default()
+    };
+    let response: ListOffsetsResponse = call(port, request);
+    let listed = &response.topics[0].partitions[0];
+    (listed.error_code, listed.offset.0)
+}
+
+fn fetch_offset(port: u16) -> ErrorCode {
+    let request = OffsetFetchRequest {
+        groups: vec![OffsetFetchGroup {
+            group_id: "g".into(),
+            topics: None,
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    call::<OffsetFetchResponse>(port, request).groups[0].error_code
+}
+
+/// Joins a group. Returns the heartbeat of the new member.
+fn join(port: u16) -> HeartbeatRequest {
+    let mut request = JoinGroupRequest {
+        group_id: "members".into(),
+        session_timeout_ms: 60_000,
+        protocol_type: "consumer".into(),
+        protocols: vec![JoinGroupProtocol {
+            name: "range".into(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    wait_for("a member", s(30), || {
+        let joined: JoinGroupResponse = call(port, request.clone());
+        request.member_id.clone_from(&joined.member_id);
+        joined.error_code.is_none().then(|| HeartbeatRequest {
+            group_id: request.group_id.clone(),
+            generation_id: joined.generation_id,
+            member_id: joined.member_id,
+            group_instance_id: None,
+        })
+    })
+}
+
+/// Appends a record. Returns the end of the log after it.
+fn append(voters: &Voters, leader: NodeId) -> TestResult<i64> {
+    let produced = RawClient::connect(&voters.address(leader))?.produce(&batch(b"news"))?;
+    assert_eq!(produced.error, 0);
+    Ok(produced.offset + 1)
+}
+
+/// The lease is long enough to last through the test, also on a busy machine.
+fn with_long_lease() -> TestResult<Voters> {
+    let voters = voters(3).network(Network::default());
+    Ok(voters
+        .setting("controller.quorum.fetch.timeout.ms=40000")
+        .start()?)
+}
+
+#[test]
+fn replaced_leader_reports_nothing_old_within_its_lease() -> TestResult {
+    let voters = with_long_lease()?;
+    let old = voters.leader()?;
+    let port = voters.port(old.leader_id);
+    let heartbeat = join(port);
+    let beat = || call::<HeartbeatResponse>(port, heartbeat.clone()).error_code;
+    assert_eq!(commit_offset(port, "g", 1), ErrorCode::NONE);
+    let end = append(&voters, old.leader_id)?;
+    assert_eq!(list_offset(port, LATEST_TIMESTAMP), (ErrorCode::NONE, end));
+    assert_eq!([fetch_offset(port), beat()], [ErrorCode::NONE; 2]);
+    for id in voters.others(old.leader_id) {
+        voters.wait_until_caught_up(id)?;
+    }
+
+    // Its port refuses connections, and it reaches nobody who could tell it the news.
+    voters.network().close(old.leader_id);
+    let new = wait_for("an early election", s(30), || {
+        voters.network().break_connections(old.leader_id);
+        let leader = voters.try_leader()?;
+        (leader.leader_epoch > old.leader_epoch).then_some(leader.leader_id)
+    });
+    for id in voters.others(old.leader_id) {
+        let cut = Way {
+            is_cut: true,
+            ..Way::default()
+        };
+        voters.network().set_way(old.leader_id, id, cut);
+    }
+    assert_eq!(commit_offset(voters.port(new), "g", 2), ErrorCode::NONE);
+    append(&voters, new)?;
+
+    let epoch = old.leader_epoch.0;
+    let mut client = RawClient::connect(&voters.address(old.leader_id))?;
+    client.wait_for_answers(s(30))?;
+    let errors = thread::scope(|scope| {
+        let asked = [
+            scope.spawn(|| list_offset(port, LATEST_TIMESTAMP).0),
+            scope.spawn(|| list_offset(port, MAX_TIMESTAMP).0),
+            scope.spawn(|| ErrorCode(client.epoch_end(epoch, epoch).expect("a response").error)),
+            scope.spawn(beat),
+            scope.spawn(|| fetch_offset(port)),
+            // It repeats the offset that this node knows, so it appends nothing.
+            scope.spawn(|| commit_offset(port, "g", 1)),
+        ];
+        asked.map(|one| one.join().expect("no panic"))
+    });
+    assert_eq!(errors[..3], [ErrorCode::NOT_LEADER_OR_FOLLOWER; 3]);
+    assert_eq!(errors[3..], [ErrorCode::NOT_COORDINATOR; 3]);
+    assert_eq!(committed_offset(&voters, "g"), Some(2));
+    Ok(())
+}
+
+#[test]
+fn idle_leader_reports_the_latest_offset_while_one_follower_hangs() -> TestResult {
+    let voters = with_long_lease()?;
+    let leader = voters.leader()?.leader_id;
+    voters.pause(voters.others(leader)[0])?;
+    let end = append(&voters, leader)?;
+    for _ in 0..50 {
+        let listed = list_offset(voters.port(leader), LATEST_TIMESTAMP);
+        assert_eq!(listed, (ErrorCode::NONE, end));
+    }
+    assert_eq!(
+        voters.leader()?.high_watermark.0,
+        end,
+        "reads write nothing"
+    );
+    Ok(())
+}
