@@ -26,7 +26,7 @@ use crate::{ApiRequest, ApiResponse, Outbound, QUORATE_PEER_FEATURE};
 use announcement::Announcement;
 use link::{Link, LinkState, new_socket, understood_by};
 use quorate_raft::{
-    Endpoint, Instant, Introduction, NodeId, Peer, Request, RequestFailure, RequestId,
+    Endpoint, Instant, Introduction, NodeId, Peer, Request, RequestFailure, RequestId, Stamp,
 };
 use quorate_ring::{CompletionKind, Ring};
 use reach::Reach;
@@ -83,6 +83,9 @@ pub struct Peers {
     plain_peers: HashSet<NodeId>,
     /// Who answers for a peer, as it said lately.
     introductions: Vec<(NodeId, Introduction)>,
+    /// The stamp for this node's requests, and that of each peer's last response.
+    stamp: Option<Stamp>,
+    stamps: BTreeMap<NodeId, Option<Stamp>>,
 }
 
 impl Peers {
@@ -109,6 +112,8 @@ impl Peers {
             guard: None,
             plain_peers: HashSet::new(),
             introductions: Vec::new(),
+            stamp: None,
+            stamps: BTreeMap::new(),
         }
     }
 
@@ -150,6 +155,19 @@ impl Peers {
     /// [`Self::take_events`].
     pub fn take_introductions(&mut self) -> Vec<(NodeId, Introduction)> {
         std::mem::take(&mut self.introductions)
+    }
+
+    /// Puts this stamp on all further requests to Quorate nodes.
+    #[doc(hidden)]
+    pub fn set_stamp(&mut self, stamp: Option<Stamp>) {
+        self.stamp = stamp;
+    }
+
+    /// The stamp of the last response of a peer.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stamp_of(&self, peer: NodeId) -> Option<Stamp> {
+        self.stamps.get(&peer).copied().flatten()
     }
 
     /// Whether client addresses of voters are still missing: peers are asked for them then.
@@ -497,6 +515,8 @@ impl Peers {
         if self.is_announced(from, correlation, &response) {
             return true;
         }
+        self.stamps
+            .insert(from, raft_wire::response_stamp(&response));
         let link = self.links[index].as_mut().expect("checked by the caller");
         let is_it = |request: &mut (i32, _, _)| request.0 == correlation;
         let request = link.on_the_wire.pop_front_if(is_it);
@@ -634,8 +654,11 @@ impl Peers {
             let request = understood_by(&link.outbound, request);
             let mut wire = request
                 .map(|request| raft_wire::request_to_wire(&self.identity, &link.peer, &request));
-            if let (Some(wire), Some(at)) = (&mut wire, link.records_at.take_if(|_| is_quorate)) {
-                raft_wire::say_worked(wire, now.0.saturating_sub(at.0) / 1000);
+            if let Some(wire) = wire.as_mut().filter(|_| is_quorate) {
+                raft_wire::stamp_request(wire, self.stamp);
+                if let Some(at) = link.records_at.take() {
+                    raft_wire::say_worked(wire, now.0.saturating_sub(at.0) / 1000);
+                }
             }
             if wire.is_some_and(|wire| link.outbound.enqueue(&wire, correlation).is_ok()) {
                 if link.on_the_wire.is_empty() {

@@ -6,6 +6,8 @@
 //! list is for what is rare: reporting takes a lock.
 
 pub mod refused;
+#[doc(hidden)]
+pub mod rejected;
 pub mod throttle;
 
 use crate::wire::describe_quorum::DescribedProblem;
@@ -31,7 +33,8 @@ const LINES_MAX: u32 = 64;
 pub enum ProblemKind {
     /// A voter, or a bootstrap server, cannot be found or does not answer.
     Unreachable,
-    /// A process that uses a voter's id, or has another list of voters, is refused.
+    /// A process is refused: it uses a voter's id, has another list of voters or another history,
+    /// or its release is too old.
     Refused,
     /// Records of the log cannot be read from a node's disk.
     DamagedLog,

@@ -5,6 +5,7 @@
 
 mod requests;
 mod responses;
+mod stamps;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,8 @@ pub use requests::{
     FromWire, repair_request, repairs, request_from_wire, request_to_wire, say_worked, worked_us,
 };
 pub use responses::{response_from_wire, response_to_wire};
+#[doc(hidden)]
+pub use stamps::{implied_stamp, request_stamp, response_stamp, stamp_request, stamp_response};
 
 use crate::wire::api_versions::PeerProcess;
 use crate::wire::describe_cluster::DescribeClusterResponse;

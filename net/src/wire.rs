@@ -66,7 +66,9 @@ mod writer;
 mod tests;
 
 pub use api_key::ApiKey;
-pub use common::{BrokerEndpoint, LeaderEndpoint, LeaderIdAndEpoch, NodeEndpoint, TargetError};
+pub use common::{
+    BrokerEndpoint, LeaderEndpoint, LeaderIdAndEpoch, NodeEndpoint, NodeStamp, TargetError,
+};
 pub use error::{DecodeError, EncodeError};
 pub use field::{Few, Name};
 pub use header::{RequestHeader, ResponseHeader};

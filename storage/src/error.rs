@@ -323,9 +323,12 @@ pub enum StateFileError {
 
 /// The node itself replaces a damaged `quorate-voters`.
 fn restore_advice(path: &Path) -> String {
-    match path.ends_with("quorate-voters") {
-        true => String::new(),
-        false => format!(". {ADVICE}"),
+    match path.file_name().and_then(|name| name.to_str()) {
+        Some("quorate-voters") => String::new(),
+        Some("quorate-history") => ". Remove the file if this directory surely belongs to the \
+                                    quorum: the node then takes the history of its leader"
+            .to_owned(),
+        _ => format!(". {ADVICE}"),
     }
 }
 

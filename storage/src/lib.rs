@@ -40,6 +40,7 @@ pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterS
 pub use log::group::{GroupIo, GroupLocation};
 pub use log::group_offsets::GroupOffsets;
 pub use log::heal::{FetchRecords, Repaired, SegmentRepair};
+pub use log::history_file::{begin_history, read_history, write_history};
 pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
 pub use log::log_writer::{Io, LogWriter};
@@ -50,8 +51,8 @@ pub use log::producers::{
 pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadState};
 pub use log::segment_index::SegmentIndex;
 pub use log::state_file::{
-    open_quorum_state, read_quorum_state, read_voter_holders, write_quorum_state,
-    write_quorum_state_without_voters, write_voter_holders,
+    open_quorum_state, read_disk_id, read_log_version, read_quorum_state, read_voter_holders,
+    write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
 };
 pub use log::tail;
 pub use log::voter_sets::{LoggedSet, voters_in};

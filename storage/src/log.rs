@@ -10,6 +10,7 @@ pub(crate) mod events;
 pub(crate) mod group;
 pub(crate) mod group_offsets;
 pub(crate) mod heal;
+pub(crate) mod history_file;
 pub(crate) mod idle_reads;
 pub(crate) mod index_file;
 pub(crate) mod job;

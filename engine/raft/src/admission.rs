@@ -1,7 +1,7 @@
 //! Decides which processes are heard as voters, and which data directory takes the place of a lost
 //! one. What is known of them, and why that matters, is in `identity`.
 
-use crate::identity::{Held, Holder, Introduction, RefusalReason};
+use crate::identity::{Held, Holder, Introduction, RefusalReason, are_on_other_disks};
 use crate::message::{FetchSnapshotResponse, Request, Response, VoteResponse};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken};
@@ -128,8 +128,20 @@ impl Raft {
         refused.map(|reason| (reason, replica))
     }
 
+    /// Whether the id of a voter is vacant, or a process has the voter's directory id but not its
+    /// log. Such a process has forgotten the voter's records and votes.
+    fn is_emptied(&self, replica: ReplicaKey, start: u64) -> bool {
+        let identities = self.identities.as_ref();
+        let held = identities.and_then(|identities| identities.held.get(&replica.id));
+        let is_emptied = |held: &Held| {
+            let is_same = held.holder.directory_id == replica.directory_id;
+            held.is_vacant() || is_same && are_on_other_disks(held.holder.start, start)
+        };
+        held.is_some_and(is_emptied) && !self.is_mutant(Mutant::EmptiedVoterHeard)
+    }
+
     /// The same where the log names the voters with their directories: another directory is another
-    /// replica. Only copies of one have to be told apart.
+    /// replica. Only copies of one, and emptied ones, have to be told apart.
     fn why_copy(
         &mut self,
         now: Instant,
@@ -149,6 +161,16 @@ impl Raft {
         };
         if !self.voters().contains(replica) {
             return None;
+        }
+        if self.is_emptied(replica, sender.start) {
+            let is_heard = match request {
+                Request::Vote(_) => false,
+                Request::Fetch(_) => self.replace(now, replica, sender.start),
+                _ => return None,
+            };
+            if !is_heard {
+                return Some((RefusalReason::OtherDirectory, replica));
+            }
         }
         // Somebody may have restored an old copy of the directory.
         let has_lost = match request {
@@ -213,10 +235,12 @@ impl Raft {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let hears_strays = self.is_mutant(Mutant::StrayHeard);
         let hears_copies = self.is_mutant(Mutant::CopyHeard);
+        let is_emptied = self.is_emptied(replica, start);
         let identities = self.identities.as_mut()?;
         let is_alive = identities.is_alive(replica.id, now, fetch_timeout_ms);
         let known = identities.held.get(&replica.id).map(|held| held.holder);
-        if known.is_some_and(|known| known.directory_id != replica.directory_id) && !hears_strays {
+        let is_other = known.is_some_and(|known| known.directory_id != replica.directory_id);
+        if (is_other || is_emptied) && !hears_strays {
             return Some(RefusalReason::OtherDirectory);
         }
         let is_other_start = known.is_some_and(|known| known.start != start);
@@ -247,12 +271,13 @@ impl Raft {
         let hears_copies = self.is_mutant(Mutant::CopyHeard);
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let acknowledged = self.acknowledged_by(id);
+        let is_emptied = self.is_emptied(replica, start);
         let identities = self.identities.as_mut()?;
         let is_alive = identities.is_alive(id, now, fetch_timeout_ms);
         let known = identities.held.get(&id).map(|held| held.holder);
         match known {
             None => identities.change(id, now, replica.directory_id, start),
-            Some(known) if known.directory_id == replica.directory_id => {
+            Some(known) if known.directory_id == replica.directory_id && !is_emptied => {
                 let is_restarted = start != known.start && start != 0;
                 if is_restarted && known.start != 0 && !hears_copies {
                     if is_alive {
@@ -268,9 +293,6 @@ impl Raft {
                 }
             }
             Some(_) => {
-                if let Some(held) = identities.held.get_mut(&id) {
-                    held.claimed_at = Some(now);
-                }
                 if !self.replace(now, replica, start) {
                     return Some(RefusalReason::OtherDirectory);
                 }
@@ -288,9 +310,14 @@ impl Raft {
     /// when all other voters have stored that, the new process holds it. Whether it does now.
     fn replace(&mut self, now: Instant, replica: ReplicaKey, start: u64) -> bool {
         let id = replica.id;
-        if !self.may_replace(now, id) {
-            return false;
+        let identities = self.identities.as_mut();
+        if let Some(held) = identities.and_then(|identities| identities.held.get_mut(&id)) {
+            held.claimed_at = Some(now);
         }
+        let Some(voter) = self.voters().get(id).filter(|_| self.may_replace(now, id)) else {
+            return false;
+        };
+        let vacant = Progress::new(voter.key);
         let State::Leader(leader) = &mut self.state else {
             return false;
         };
@@ -300,7 +327,7 @@ impl Raft {
         let held = identities.held.get(&id);
         if !held.is_some_and(Held::is_vacant) {
             identities.change(id, now, DirectoryId::UNDEFINED, 0);
-            leader.voters.insert(id, Progress::new(ReplicaKey::of(id)));
+            leader.voters.insert(id, vacant);
             return false;
         }
         let vacant_since = held.map_or(0, |held| held.vacant_since);
@@ -356,8 +383,12 @@ impl Raft {
     ) -> bool {
         let identities = self.identities.as_ref();
         let answering = identities.and_then(|identities| identities.answering.get(&from));
-        let is_vote = matches!(response, Response::Vote(vote) if vote.granted);
-        // Only a vote or another list needs a look at the process.
+        let is_vote = match response {
+            Response::Vote(vote) => vote.granted,
+            Response::BeginQuorumEpoch(response) => response.error.is_none(),
+            _ => false,
+        };
+        // Only support for a leader, or another list, needs a look at the process.
         let Some((answering, has_other_voters)) =
             answering.filter(|(_, has_other_voters)| is_vote || *has_other_voters)
         else {
@@ -389,8 +420,9 @@ impl Raft {
         if id != from || self.voters().get(id).is_none() {
             return None;
         }
-        if self.has_voters_in_log() {
-            let is_voter = self.voters().contains(answering.replica);
+        let is_voter = self.voters().contains(answering.replica);
+        let is_emptied = is_voter && self.is_emptied(answering.replica, answering.start);
+        if self.has_voters_in_log() && !is_emptied {
             if let Some(identities) = self.identities.as_mut().filter(|_| is_voter) {
                 let known = identities.held.get(&id).map(|held| held.holder.start);
                 if id != identities.own.replica.id && known != Some(answering.start) {
@@ -407,7 +439,7 @@ impl Raft {
             return None;
         }
         match identities.held.get(&id) {
-            Some(held) if held.holder.directory_id != directory_id => {
+            Some(held) if held.holder.directory_id != directory_id || is_emptied => {
                 // Of two voters this one is all that are left, and in sync with itself.
                 let is_lost = is_pair && now.ms_since(held.seen_at) >= replacement_ms;
                 if !is_lost {
@@ -475,6 +507,7 @@ impl Raft {
 
     /// The silence of others counts from the start of this leadership on.
     pub(crate) fn on_leads(&mut self, now: Instant) {
+        self.history.elected_after = self.log.last_epoch();
         if let Some(identities) = &mut self.identities {
             identities.leads_since = now;
         }

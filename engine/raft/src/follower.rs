@@ -13,6 +13,7 @@ use crate::output::{ElectionState, Output, Outputs};
 use crate::pipeline::Following as Session;
 use crate::raft::{Raft, State};
 use crate::snapshot::Loading;
+use crate::stamp::Mismatch;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 /// One batch holds at most as many records as an int32 delta can number.
@@ -183,6 +184,7 @@ impl Raft {
         }
         self.on_leader_contact(now);
         self.on_vouched(now);
+        self.on_leader_stamp(answer);
         self.was_sent_back = false;
         if let State::Follower(follower) = &mut self.state {
             follower.leader_log_start = answer.log_start_offset;
@@ -196,7 +198,7 @@ impl Raft {
         }
         let end = self.log.end();
         let taken = match answer.diverging {
-            Some(diverging) => self.on_diverging(diverging, from, out),
+            Some(diverging) => self.on_diverging(now, diverging, from, out),
             None if self.is_gap(batches) && !self.appends_gap(batches) => true,
             None => self.on_records(answer, batches, from, out),
         };
@@ -347,18 +349,24 @@ impl Raft {
     /// The leader's log parts from this one: cut back to where they may agree and ask again
     /// (KIP-595, FetchResponse; Kafka `ReplicatedLog.truncateToEndOffset`). A cut below the high
     /// watermark would undo what was committed: the log is kept, whoever is wrong.
-    fn on_diverging(&mut self, diverging: OffsetAndEpoch, from: NodeId, out: &mut Outputs) -> bool {
+    fn on_diverging(
+        &mut self,
+        now: Instant,
+        diverging: OffsetAndEpoch,
+        from: NodeId,
+        out: &mut Outputs,
+    ) -> bool {
         if diverging.offset < Offset(0) || diverging.epoch < Epoch(0) {
             self.conflict("a diverging epoch out of range", Some(from), out);
             return false;
         }
         let mut end = self.log.truncation_offset(diverging);
-        let mut kept = self.committed.unwrap_or_default().max(self.log.start());
+        let mut kept = self.known_committed().max(self.log.start());
         if self.is_mutant(Mutant::CutsCommitted) {
             (end, kept) = (self.log.start(), self.log.start());
         }
         if end < kept || diverging.offset < kept {
-            self.conflict("a divergence below the high watermark", Some(from), out);
+            self.reject_peer(now, from, Mismatch::LacksCommitted { committed: kept }, out);
             return false;
         }
         if end >= self.log.end() {

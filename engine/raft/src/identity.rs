@@ -7,7 +7,8 @@
 //! - **Another directory** is refused. It may take the place of a lost one only under a leader,
 //!   once the old process is silent and all other voters are in sync. The id is vacant first:
 //!   nobody's votes and acknowledgements count for it until all other voters have stored that. So
-//!   the old and the new process never count at the same time.
+//!   the old and the new process never count at the same time. A directory that was emptied and
+//!   formatted with its old directory id is another directory too: its start ids show that.
 //! - **Another start** of the same directory is an ordinary restart if the process before it is
 //!   gone. While that lives, the other one is a copy and is refused.
 //!
@@ -31,6 +32,23 @@ const RECONNECT_MS: u64 = 100;
 
 /// Refused processes that are remembered.
 const REFUSED_MAX: usize = 16;
+
+/// The highest 16 bits of a start id that names its disk in the next 24.
+const NAMES_DISK: u64 = 0x5164;
+
+/// The start id of a process. `disk` is the same for all starts on one log, and differs after the
+/// directory was emptied. Older releases store and pass on such ids like any others.
+#[doc(hidden)]
+#[must_use]
+pub fn start_id(disk: u32, random: u64) -> u64 {
+    const LOW: u64 = 0xff_ffff;
+    NAMES_DISK << 48 | (u64::from(disk) & LOW) << 24 | random & LOW
+}
+
+/// Whether two starts surely ran on different logs.
+pub(crate) fn are_on_other_disks(one: u64, other: u64) -> bool {
+    one >> 48 == NAMES_DISK && other >> 48 == NAMES_DISK && one >> 24 != other >> 24
+}
 
 /// What a process says of itself before its first request or response on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -448,6 +448,7 @@ impl Raft {
         };
         if let Some(progress) = progress {
             progress.key = request.replica;
+            progress.stamp = self.history.incoming;
             let before = progress.session;
             progress.serve(now, request, may_open);
             if keeps_sent && let (Some(before), Some(session)) = (before, &mut progress.session) {

@@ -14,6 +14,8 @@
 //! - `leap`, `save_time` and `arrival` bound what a wrong epoch, a slow disk and a thin link can
 //!   do.
 //! - `identity` tells the processes apart that use a voter's id, `admission` decides who is heard.
+//! - `stamp` keeps out other histories and releases that are too old. `history` gives a log its id,
+//!   and `formats` is the gate for a new log version.
 //! - `voters` has the voter sets of the log, `membership` is how a leader changes them.
 //! - `confirm` is how a leader learns who still follows it, before a read or a change.
 //! - `held` keeps back what the disk must know first; `log_view` is the log without its records.
@@ -34,9 +36,11 @@ mod describe;
 mod early;
 mod error_code;
 mod follower;
+mod formats;
 mod full_disk;
 mod handover;
 mod held;
+mod history;
 mod identity;
 mod leader;
 mod leap;
@@ -58,6 +62,7 @@ mod save_time;
 mod sends;
 mod slow_disk;
 mod snapshot;
+mod stamp;
 mod transitions;
 mod trouble;
 mod turn;
@@ -71,7 +76,9 @@ pub use config::*;
 #[doc(hidden)]
 pub use confirm::Round;
 pub use error_code::*;
+pub use formats::LOG_VERSION_MAX;
 pub use handover::HandOver;
+pub use history::{HistoryId, HistoryWrite, StoredHistory};
 pub use identity::*;
 pub use leap::EPOCH_LEAP_MAX;
 pub use membership::{VoterChange, VoterChangeError};
@@ -83,6 +90,7 @@ pub use pipeline::FETCH_PIPELINE_DEPTH_MAX;
 pub use raft::Raft;
 pub use slow_disk::SlowDisk;
 pub use snapshot::StoredSnapshot;
+pub use stamp::{Mismatch, Rejected, Stamp};
 pub use trouble::{DiskTrouble, OffsetRange};
 pub use types::*;
 pub use voters::{Reassignment, VotersRecord};

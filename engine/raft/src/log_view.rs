@@ -271,6 +271,11 @@ impl LogView {
         self.generation
     }
 
+    /// Whether the disk may still have records that were truncated or replaced.
+    pub(crate) fn is_truncating(&self) -> bool {
+        self.truncating
+    }
+
     /// Takes a flush report; one of an older generation says nothing about this log. Returns
     /// whether it said anything.
     ///

@@ -10,6 +10,7 @@
 //! (KIP-595, reassignment), and each new leader goes on with them.
 
 use crate::config::{Obstacle, TargetDescription};
+use crate::formats::VOTERS_IN_LOG;
 use crate::handover::Cause;
 use crate::identity::Introduction;
 use crate::leader::Leader;
@@ -211,6 +212,8 @@ impl Raft {
         if self.has_voters_in_log() {
             return Err(VoterChangeError::LoggedVoters);
         }
+        let gate = self.pass_format_gate(now, VOTERS_IN_LOG);
+        gate.map_err(VoterChangeError::Unsupported)?;
         let State::Leader(leader) = &self.state else {
             return Err(VoterChangeError::NotLeader(self.leader_info()));
         };
@@ -632,6 +635,9 @@ impl Raft {
         self.gone.retain(|id| voters.get(*id).is_some());
         self.demoted.retain(|(id, _)| voters.get(*id).is_some());
         self.heir = self.heir.filter(|id| voters.get(*id).is_some());
+        if let Some(identities) = &mut self.identities {
+            identities.held.retain(|id, _| voters.get(*id).is_some());
+        }
     }
 
     /// This leader is reached elsewhere than the log says.

@@ -100,6 +100,12 @@ pub enum Mutant {
     UpgradeWithoutDirectory,
     /// A single change is taken while a reassignment is under way.
     ChangeDuringReassignment,
+    /// A replica tells no histories apart, and forgets at a start what is committed.
+    HistoryIgnored,
+    /// A voter counts that was emptied and formatted with its old directory id.
+    EmptiedVoterHeard,
+    /// A leader switches the format before every voter has stored the new version.
+    GateSkipped,
 }
 
 impl Mutant {
@@ -136,6 +142,8 @@ pub(crate) struct Mutation {
     mutant: Option<Mutant>,
     #[cfg(feature = "mutants")]
     flushed_before_cut: Offset,
+    #[cfg(feature = "mutants")]
+    older_release: Option<u8>,
 }
 
 #[cfg(feature = "mutants")]
@@ -146,6 +154,16 @@ impl Raft {
         if mutant == Mutant::StartForgetsVoters {
             self.voters = Voters::new(self.config.voters.clone(), Vec::new());
         }
+    }
+
+    /// Acts as a release without histories that reads log versions up to this one. Call it in place
+    /// of [`Raft::know_history`].
+    pub fn act_as_older_release(&mut self, readable_version: u8) {
+        self.mutation.older_release = Some(readable_version);
+    }
+
+    pub(crate) fn older_release(&self) -> Option<u8> {
+        self.mutation.older_release
     }
 
     /// Stands for election in the epoch in which it had voted for itself before it was restarted.
@@ -186,6 +204,10 @@ impl Raft {
 impl Raft {
     pub(crate) const fn is_mutant(&self, _mutant: Mutant) -> bool {
         false
+    }
+
+    pub(crate) const fn older_release(&self) -> Option<u8> {
+        None
     }
 
     pub(crate) const fn before_cut(&self) {}

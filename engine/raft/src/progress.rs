@@ -3,6 +3,7 @@
 use crate::arrival::Arrival;
 use crate::message::FetchRequest;
 use crate::pipeline::Serving;
+use crate::stamp::Stamp;
 use crate::trouble::DiskTrouble;
 use crate::types::{Endpoint, Instant, Offset, ReplicaKey};
 use alloc::collections::BTreeMap;
@@ -62,6 +63,8 @@ pub(crate) struct Progress {
     pub(crate) start: u64,
     /// It has said that it can go on from a snapshot.
     pub(crate) loads_snapshots: bool,
+    /// The stamp of its last Fetch that continued this log.
+    pub(crate) stamp: Option<Stamp>,
 }
 
 impl Progress {
@@ -86,6 +89,7 @@ impl Progress {
             endpoint: None,
             start: 0,
             loads_snapshots: false,
+            stamp: None,
         }
     }
 

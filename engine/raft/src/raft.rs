@@ -8,7 +8,9 @@ use crate::config::{
     Appended, Config, EpochStart, Following, LogState, NotLeader, QuorumDescription, RequestFailure,
 };
 use crate::follower::Follower;
+use crate::formats::Formats;
 use crate::held::Election;
+use crate::history::History;
 use crate::identity::Identities;
 use crate::leader::Leader;
 use crate::log_view::LogView;
@@ -24,6 +26,7 @@ use crate::resigned::Resigned;
 use crate::rng::Rng;
 use crate::save_time::SaveTime;
 use crate::snapshot::StoredSnapshot;
+use crate::stamp::Rejected;
 use crate::trouble::OffsetRange;
 use crate::types::{
     Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, VoterSet,
@@ -126,6 +129,10 @@ pub struct Raft {
     pub(crate) has_led_ailing: bool,
     /// Which processes speak for the voters; `None`: only ids count.
     pub(crate) identities: Option<Identities>,
+    pub(crate) history: History,
+    pub(crate) formats: Formats,
+    /// Processes with another history, or with a release that is too old.
+    pub(crate) rejected: Vec<Rejected>,
     /// Nothing, but for the simulator.
     #[cfg_attr(not(feature = "mutants"), allow(dead_code))]
     pub(crate) mutation: Mutation,

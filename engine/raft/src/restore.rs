@@ -3,7 +3,9 @@
 use crate::arrival::Arrival;
 use crate::config::{Config, LogState};
 use crate::follower::Follower;
+use crate::formats::Formats;
 use crate::held::Election;
+use crate::history::History;
 use crate::log_view::LogView;
 use crate::mutant::Mutation;
 use crate::output::ElectionState;
@@ -70,6 +72,9 @@ impl Raft {
             has_led_ailing: false,
             was_sent_back: false,
             identities: None,
+            history: History::default(),
+            formats: Formats::default(),
+            rejected: Vec::new(),
             mutation: Mutation::default(),
         };
         raft.state = raft.restored_state(now);

@@ -422,7 +422,7 @@ impl Raft {
         from: NodeId,
         out: &mut Outputs,
     ) {
-        if self.committed > Some(id.offset) {
+        if self.known_committed() > id.offset {
             let what = "a snapshot ends below the high watermark";
             self.conflict(what, Some(from), out);
             self.stop_loading();

@@ -24,6 +24,7 @@ impl Raft {
         self.maybe_correct_address(now, out);
         self.maybe_take_step(now, out);
         self.maybe_finish_transfer(now, out);
+        self.maybe_name_history(now);
         if let Some(seq) = self.election.write(out) {
             self.save_time.on_asked(now, seq);
         }

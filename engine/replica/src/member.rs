@@ -255,6 +255,17 @@ impl Member {
         Ok(())
     }
 
+    /// The write of [`Replica::next_history_write`] has ended.
+    ///
+    /// # Errors
+    /// As [`Self::on_election_persisted`].
+    #[doc(hidden)]
+    pub fn on_history_written(&mut self, now: Now, result: io::Result<()>) -> io::Result<()> {
+        let is_stored = self.is_stored(now, result)?;
+        self.replica.on_history_written(now, is_stored);
+        Ok(())
+    }
+
     /// Whether a state file was written. If the disk is full, it is written again later.
     fn is_stored(&mut self, now: Now, result: io::Result<()>) -> io::Result<bool> {
         match result {

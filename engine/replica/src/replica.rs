@@ -10,6 +10,7 @@ mod effect;
 mod fetches;
 mod full_disk;
 mod group_offsets;
+mod history;
 mod loading;
 mod producers;
 mod quota;
@@ -31,7 +32,7 @@ pub use producers::{ProduceError, Produced};
 use quorate_raft::{
     BatchMeta, ElectionSeq, Epoch, ErrorCode, FetchResponse, FetchSnapshotResponse, Generation,
     Instant, Introduction, NodeId, Offset, OffsetRange, Output, Outputs, Raft, ReplicaKey, Request,
-    RequestFailure, RequestId, RequestToken, Response, Round,
+    RequestFailure, RequestId, RequestToken, Response, Round, Stamp,
 };
 use quorate_storage::format::{BatchHeader, LeaderChange, batches, leader_change_batch};
 use quorate_storage::tail::Tail;
@@ -188,6 +189,7 @@ impl Replica {
     pub fn next_deadline(&self) -> Option<Instant> {
         Instant::earliest([
             self.raft.next_deadline(),
+            self.raft.history_deadline(),
             self.producers.next_deadline(),
             self.election_deadline(),
             self.catch_up.next_deadline(),
@@ -222,10 +224,7 @@ impl Replica {
         sender: Option<&Introduction>,
         request: &Request,
     ) {
-        let outputs = &mut self.outputs;
-        self.raft
-            .on_request_from(now.instant, token, sender, request, outputs);
-        self.carry_out(now);
+        self.on_stamped_request(now, token, sender, None, request);
     }
 
     /// The process that answers for `peer` introduced itself.
@@ -270,11 +269,31 @@ impl Replica {
         response: &Response,
         records: &Bytes,
     ) {
+        self.on_stamped_response(now, (from, id), None, response, records);
+    }
+
+    /// The same for a response that came with `stamp`.
+    #[doc(hidden)]
+    pub fn on_stamped_response(
+        &mut self,
+        now: Now,
+        request @ (from, _): (NodeId, RequestId),
+        stamp: Option<Stamp>,
+        response: &Response,
+        records: &Bytes,
+    ) {
         if let Response::FetchSnapshot(_) = response {
             self.piece = records.clone();
             let out = &mut self.outputs;
-            self.raft
-                .on_response(now.instant, from, id, response, &[], out);
+            self.raft.on_stamped_response(
+                now.instant,
+                request,
+                stamp,
+                response,
+                &[],
+                Vec::new(),
+                out,
+            );
             return self.carry_out(now);
         }
         self.fetched.clear();
@@ -315,7 +334,7 @@ impl Replica {
         let response = damaged.as_ref().unwrap_or(response);
         let (metas, out) = (&self.metas, &mut self.outputs);
         self.raft
-            .on_response_with_voters(now.instant, from, id, response, metas, voters, out);
+            .on_stamped_response(now.instant, request, stamp, response, metas, voters, out);
         self.carry_out(now);
         self.fetched.clear();
     }

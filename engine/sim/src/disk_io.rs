@@ -13,7 +13,7 @@ use crate::world::{Event, World};
 use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    DiskFile, GroupIo, Io, write_quorum_state, write_quorum_state_without_voters,
+    DiskFile, GroupIo, Io, write_history, write_quorum_state, write_quorum_state_without_voters,
     write_voter_holders,
 };
 use std::io;
@@ -324,6 +324,9 @@ impl World {
             },
             Task::Snapshot(task) => self.carry_out_snapshot(node, task)?,
             Task::Repair(repair) => self.carry_out_repair(node, repair)?,
+            Task::WriteHistory(write) => {
+                Input::HistoryWritten(write_history(disk, &log_dir(), &write))
+            }
             Task::StoreHolders { version, holders } => {
                 let own = self.nodes[node].claim.replica.directory_id;
                 Input::HoldersStored {

@@ -177,6 +177,7 @@ impl World {
         let input = Input::Request {
             token: NOBODY,
             sender: Some(Arc::clone(&self.nodes[other].process)),
+            stamp: None,
             request,
         };
         self.give(node, input);
@@ -197,6 +198,7 @@ impl World {
         let input = Input::Request {
             token: NOBODY,
             sender: None,
+            stamp: None,
             request,
         };
         self.give(leader, input);

@@ -8,7 +8,7 @@ use crate::node::Input;
 use crate::setup::{id_of, log_end_on};
 use crate::world::{Event, World};
 use bytes::Bytes;
-use quorate_raft::{Epoch, Offset, Peer, Request, RequestFailure, RequestId, Response};
+use quorate_raft::{Epoch, Offset, Peer, Request, RequestFailure, RequestId, Response, Stamp};
 use std::sync::Arc;
 
 /// Offsets from which on fewer images are opened.
@@ -25,6 +25,7 @@ impl World {
         to: Peer,
         id: RequestId,
         mut request: Request,
+        stamp: Option<Stamp>,
     ) -> Result<(), Violation> {
         if !self.is_stray(node) {
             self.check_sent(node, &request)?;
@@ -58,6 +59,7 @@ impl World {
             id,
             sender: Some(Arc::clone(&self.nodes[node].process)),
             answering: None,
+            stamp,
             request: Some(request),
             answer: None,
             is_copy: false,
@@ -161,6 +163,7 @@ impl World {
         token: ExchangeId,
         mut response: Response,
         records: &[Bytes],
+        stamp: Option<Stamp>,
     ) -> Result<(), Violation> {
         if self.scenario.mutant == Some(Mutant::WrongDivergingEpoch)
             && let Response::Fetch(answer) = &mut response
@@ -194,6 +197,7 @@ impl World {
             answer.bytes = records.len() as u64;
         }
         exchange.answering = Some(process);
+        exchange.stamp = stamp;
         let bytes = records.len() as u64;
         let is_thin = self.network.rate(self.now, node, from).is_some();
         let is_slow = is_thin && bytes > 0 && !continues_session;
@@ -242,6 +246,7 @@ impl World {
             let input = Input::Request {
                 token,
                 sender,
+                stamp: exchange.stamp,
                 request,
             };
             self.give(to, input);

@@ -10,7 +10,7 @@ use crate::queue::{Nanos, S};
 use crate::rng::Rng;
 use crate::scenario::{Delays, Scenario};
 use bytes::Bytes;
-use quorate_raft::{Epoch, Introduction, NodeId, Request, RequestId, Response};
+use quorate_raft::{Epoch, Introduction, NodeId, Request, RequestId, Response, Stamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -37,6 +37,8 @@ pub(crate) struct Exchange {
     pub(crate) sender: Option<Arc<Introduction>>,
     /// The process that answers.
     pub(crate) answering: Option<Arc<Introduction>>,
+    /// The stamp of the request, and then that of the response.
+    pub(crate) stamp: Option<Stamp>,
     /// Until it arrives.
     pub(crate) request: Option<Request>,
     /// Until it arrives.
@@ -336,6 +338,7 @@ mod tests {
             addressed: 2,
             id: RequestId(1),
             sender: None,
+            stamp: None,
             answering: None,
             request: None,
             answer: None,

@@ -13,8 +13,9 @@ use crate::setup::{Claim, LISTENER, client_service, log_config, log_dir, raft_co
 use crate::workload::Produced;
 use bytes::Bytes;
 use quorate_raft::{
-    DirectoryId, ElectionSeq, ElectionState, Holder, Instant, Introduction, LogState, NodeId,
-    Offset, Outputs, Raft, Request, RequestFailure, RequestId, VotersRecord,
+    DirectoryId, ElectionSeq, ElectionState, HistoryWrite, Holder, Instant, Introduction, LogState,
+    NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId, Stamp, VotersRecord,
+    start_id,
 };
 use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
@@ -26,7 +27,7 @@ use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     GroupIo, Job, JobDone, LogWriter, OpenedLog, ReadError, ReadPlan, RecoveryError, Repaired,
     SegmentRepair, SnapshotRead, StateFileError, StorageError, open_log, open_quorum_state,
-    read_voter_holders, snapshot_producers,
+    read_disk_id, read_history, read_log_version, read_voter_holders, snapshot_producers,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -190,6 +191,7 @@ pub(crate) enum Task {
         version: u64,
         holders: Vec<Holder>,
     },
+    WriteHistory(HistoryWrite),
     Read {
         id: ReadId,
         plan: ReadPlan,
@@ -207,6 +209,7 @@ pub(crate) enum Input {
     Request {
         token: ExchangeId,
         sender: Option<Arc<Introduction>>,
+        stamp: Option<Stamp>,
         request: Request,
     },
     /// A process is gone, and its connections with it.
@@ -240,6 +243,7 @@ pub(crate) enum Input {
         seq: ElectionSeq,
         result: io::Result<()>,
     },
+    HistoryWritten(io::Result<()>),
     HoldersStored {
         version: u64,
         result: io::Result<()>,
@@ -409,16 +413,23 @@ impl Node {
             Err(error) if !self.disk.is_crashed() => return Err(StartError::DiskFailed(error)),
             Err(error) => return Err(self.refused(&error)),
         };
-        let holders = match read_voter_holders(&self.disk, &log_dir(), own.directory_id) {
-            Ok(holders) => holders,
+        let read_state = |disk, dir| {
+            let holders = read_voter_holders(disk, dir, own.directory_id)?;
+            let format = (read_log_version(disk, dir)?, read_disk_id(disk, dir)?);
+            Ok((holders, read_history(disk, dir)?, format))
+        };
+        let (holders, history, (log_version, disk_id)) = match read_state(&self.disk, &log_dir()) {
+            Ok(state) => state,
             Err(StateFileError::Storage(error)) if !self.disk.is_crashed() => {
                 return Err(StartError::DiskFailed(error));
             }
             Err(error) => return Err(self.refused(&error)),
         };
-        self.process = Arc::new(claim.introduction(seed));
+        raft.know_history(history, log_version, seed);
+        let start = start_id(disk_id, seed);
+        self.process = Arc::new(claim.introduction(start));
         if !scenario.has_nameless_processes() {
-            raft.identify(now.instant, claim.introduction(seed), &holders);
+            raft.identify(now.instant, claim.introduction(start), &holders);
         }
         if is_mistaken {
             raft.stand_again(now.instant, &mut outputs);

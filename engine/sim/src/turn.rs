@@ -53,6 +53,12 @@ impl World {
         while let Some(action) = running.member.next_action(now) {
             self.carry_out(node, running, action)?;
         }
+        if let Some(write) = running.member.replica.next_history_write(now) {
+            running
+                .background
+                .tasks
+                .push_back(Task::WriteHistory(write));
+        }
         // A mistake is to be found from outside.
         if self.scenario.mutant.is_none() {
             running.member.replica.raft().check_invariants();
@@ -122,6 +128,7 @@ impl World {
             Input::Request {
                 token,
                 sender,
+                stamp,
                 request,
             } => {
                 if let Request::Fetch(fetch) = &request {
@@ -134,7 +141,7 @@ impl World {
                 };
                 let before = fetching.and_then(|id| replica.raft().acknowledged_by(id));
                 let sender = sender.as_deref();
-                replica.on_request_from(now, RequestToken(token), sender, &request);
+                replica.on_stamped_request(now, RequestToken(token), sender, stamp, &request);
                 if let Some(id) = fetching {
                     return self.check_credit(node, running, id, before);
                 }
@@ -147,7 +154,7 @@ impl World {
                     if let Some(process) = &exchange.answering {
                         replica.on_introduced(now, from, process);
                     }
-                    replica.on_response(now, from, id, response, records);
+                    replica.on_stamped_response(now, (from, id), exchange.stamp, response, records);
                 }
             }
             Input::Arriving { from, bytes } => replica.on_response_arriving(now, from, bytes),
@@ -176,6 +183,9 @@ impl World {
             }
             Input::Persisted { seq, result } => {
                 running.member.on_election_persisted(now, seq, result).ok();
+            }
+            Input::HistoryWritten(result) => {
+                running.member.on_history_written(now, result).ok();
             }
             Input::HoldersStored { version, result } => {
                 running.member.on_holders_stored(now, version, result).ok();
@@ -278,10 +288,11 @@ impl World {
         running: &mut Running,
         action: Action,
     ) -> Result<(), Violation> {
+        let stamp = || running.member.replica.raft().stamp();
         match action {
-            Action::Send(to, id, request) => self.send(node, to, id, request)?,
+            Action::Send(to, id, request) => self.send(node, to, id, request, stamp())?,
             Action::Respond(token, response, records) => {
-                self.respond(node, token.0, response, &records)?;
+                self.respond(node, token.0, response, &records, stamp())?;
             }
             Action::Answer(answer) => self.on_answer(node, running, answer)?,
             Action::Log(command) => {

@@ -244,6 +244,16 @@ impl Voters {
         Ok(())
     }
 
+    /// Has a node run `program` from its next start on, such as another release.
+    pub fn set_program(&mut self, id: NodeId, program: &Path) {
+        let program = program.to_owned();
+        self.node_mut(id).other = Some(Arc::new(move |config| {
+            let mut command = Command::new(&program);
+            command.args(["server", "--config"]).arg(config);
+            command
+        }));
+    }
+
     /// Starts all nodes and waits until a leader has committed.
     ///
     /// # Errors

@@ -166,6 +166,7 @@ fn request(api: ApiKey) -> Option<ApiRequest> {
                     ..Default::default()
                 }],
             }],
+            ..Default::default()
         }),
         ApiKey::BeginQuorumEpoch => ApiRequest::BeginQuorumEpoch(begin::BeginQuorumEpochRequest {
             cluster_id: Some("fuzz".to_owned()),

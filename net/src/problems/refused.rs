@@ -12,7 +12,7 @@ fn directory(id: DirectoryId) -> String {
     }
 }
 
-fn address(endpoint: Option<&Endpoint>) -> String {
+pub(super) fn address(endpoint: Option<&Endpoint>) -> String {
     endpoint.map_or_else(|| "an unknown address".to_owned(), Endpoint::to_string)
 }
 
@@ -43,6 +43,11 @@ fn describe(refused: &RefusedPeer, voters: &VoterSet) -> String {
             "data directory {its_directory} will replace the lost data directory of voter {id}. \
              The voter does not count until all other voters are in sync and have stored the new \
              directory"
+        ),
+        RefusalReason::OtherDirectory if refused.holder == refused.replica.directory_id => format!(
+            "voter {id} at {its_address} was emptied and formatted with its old directory id \
+             {holder}, so it has forgotten its records and votes. It does not count until it \
+             replaces the old directory under a leader. Start all other voters"
         ),
         RefusalReason::OtherDirectory => format!(
             "two processes use node.id {id}: {its_address} with data directory {its_directory} is \

@@ -342,6 +342,7 @@ pub fn request_to_wire(identity: &Identity, peer: &Peer, request: &Request) -> A
                     pre_vote: request.pre_vote,
                 }],
             }],
+            ..Default::default()
         }),
         Request::BeginQuorumEpoch(request) => {
             ApiRequest::BeginQuorumEpoch(begin::BeginQuorumEpochRequest {
@@ -358,6 +359,7 @@ pub fn request_to_wire(identity: &Identity, peer: &Peer, request: &Request) -> A
                 }],
                 leader_endpoints: named_endpoint(identity, request.endpoint.as_ref()),
                 holders: request.holders.iter().map(holder_to_wire).collect(),
+                ..Default::default()
             })
         }
         Request::EndQuorumEpoch(request) => {
@@ -382,6 +384,7 @@ pub fn request_to_wire(identity: &Identity, peer: &Peer, request: &Request) -> A
                 }],
                 leader_endpoints: named_endpoint(identity, request.endpoint.as_ref()),
                 has_slow_disk: request.has_slow_disk,
+                ..Default::default()
             })
         }
         Request::Fetch(request) => ApiRequest::Fetch(fetch_to_wire(identity, request)),
@@ -403,6 +406,7 @@ pub fn request_to_wire(identity: &Identity, peer: &Peer, request: &Request) -> A
                         replica_directory_id: request.replica.directory_id,
                     }],
                 }],
+                ..Default::default()
             })
         }
     }

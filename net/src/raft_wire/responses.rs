@@ -228,6 +228,7 @@ pub fn response_to_wire(
                 }],
             }],
             node_endpoints: node_endpoint(&response.leader),
+            ..Default::default()
         }),
         Response::BeginQuorumEpoch(response) => {
             ApiResponse::BeginQuorumEpoch(begin::BeginQuorumEpochResponse {
@@ -242,6 +243,7 @@ pub fn response_to_wire(
                     }],
                 }],
                 node_endpoints: node_endpoint(&response.leader),
+                ..Default::default()
             })
         }
         Response::EndQuorumEpoch(response) => {
@@ -257,6 +259,7 @@ pub fn response_to_wire(
                     }],
                 }],
                 node_endpoints: node_endpoint(&response.leader),
+                ..Default::default()
             })
         }
         Response::Fetch(response) => {

@@ -1,7 +1,7 @@
 //! BeginQuorumEpoch (api key 53): a new leader announces itself to the voters (KIP-595).
 
 use super::message::{message, whole_messages};
-use super::{LeaderEndpoint, NodeEndpoint};
+use super::{LeaderEndpoint, NodeEndpoint, NodeStamp};
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
 
 whole_messages! {
@@ -22,6 +22,8 @@ message! {
         leader_endpoints: Vec<LeaderEndpoint> [1 +] [ignorable];
         /// The processes behind the voter ids. Not part of Kafka's protocol.
         holders: Vec<VoterHolder> [1 +] [tag 10000] [ignorable];
+        /// The sender's history and log versions. Not part of Kafka's protocol.
+        stamp: NodeStamp [1 +] [tag 10020] [ignorable];
     }
 
     /// The process that holds a voter id.
@@ -62,6 +64,8 @@ message! {
         topics: Vec<BeginQuorumEpochTopicResponse> [0 +];
         /// The leader's endpoint, if there is one and it is known.
         node_endpoints: Vec<NodeEndpoint> [1 +] [tag 0] [ignorable];
+        /// The sender's history and log versions. Not part of Kafka's protocol.
+        stamp: NodeStamp [1 +] [tag 10020] [ignorable];
     }
 
     /// The topic of the quorum's log.

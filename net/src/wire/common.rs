@@ -14,6 +14,23 @@ message! {
         port: u16 [0 +];
     }
 
+    /// The history of a Quorate node's log, and the log versions that it knows. Not part of Kafka's
+    /// protocol.
+    pub struct NodeStamp {
+        /// The backup or recovery that its history began with; 0 for none.
+        origin: i64 [0 +];
+        /// The id of its history; 0 if it knows none.
+        history: i64 [0 +];
+        /// It begins a new history.
+        is_founding: bool [0 +];
+        /// The highest log version that it reads; 0 if the message has no stamp.
+        readable_version: i8 [0 +];
+        /// The log version of its directory.
+        stored_version: i8 [0 +];
+        /// The log version that all voters are to store.
+        wanted_version: i8 [0 +];
+    }
+
     /// Where a node serves clients, in answers to Fetch and Produce.
     pub struct BrokerEndpoint {
         /// The node.

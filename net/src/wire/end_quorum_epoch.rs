@@ -1,7 +1,7 @@
 //! EndQuorumEpoch (api key 54): a leader resigns and names its successors (KIP-595, KIP-853).
 
 use super::message::{message, whole_messages};
-use super::{LeaderEndpoint, NodeEndpoint};
+use super::{LeaderEndpoint, NodeEndpoint, NodeStamp};
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
 
 whole_messages! {
@@ -20,6 +20,8 @@ message! {
         leader_endpoints: Vec<LeaderEndpoint> [1 +] [ignorable];
         /// Quorate's own: the leader resigns because its disk is slower than the others'.
         has_slow_disk: bool [1 +] [tag 10000] [ignorable];
+        /// The sender's history and log versions. Not part of Kafka's protocol.
+        stamp: NodeStamp [1 +] [tag 10020] [ignorable];
     }
 
     /// The topic of the quorum's log.
@@ -60,6 +62,8 @@ message! {
         topics: Vec<EndQuorumEpochTopicResponse> [0 +];
         /// The leader's endpoint, if there is one and it is known.
         node_endpoints: Vec<NodeEndpoint> [1 +] [tag 0] [ignorable];
+        /// The sender's history and log versions. Not part of Kafka's protocol.
+        stamp: NodeStamp [1 +] [tag 10020] [ignorable];
     }
 
     /// The topic of the quorum's log.

@@ -4,7 +4,7 @@
 //! unknown version sets both.
 
 use super::message::{message, whole_messages};
-use super::{BrokerEndpoint, LeaderIdAndEpoch, Uuid};
+use super::{BrokerEndpoint, LeaderIdAndEpoch, NodeStamp, Uuid};
 use bytes::Bytes;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 
@@ -74,6 +74,8 @@ message! {
         forgotten_topics_data: Vec<ForgottenTopic> [7 +];
         /// The consumer's rack.
         rack_id: String [11 +] [ignorable];
+        /// The sender's history and log versions. Not part of Kafka's protocol.
+        stamp: NodeStamp [12 +] [tag 10020] [ignorable];
     }
 
     /// The replica that fetches.
@@ -157,6 +159,8 @@ message! {
         node_endpoints: Vec<BrokerEndpoint> [16 +] [tag 0] [ignorable];
         /// To Quorate's replicas: the time for which the leader held the request, in us; else -1.
         held_us: i32 [12 +] [tag 10000] [default -1] [ignorable];
+        /// The sender's history and log versions. Not part of Kafka's protocol.
+        stamp: NodeStamp [12 +] [tag 10020] [ignorable];
     }
 
     /// A topic of the answer.

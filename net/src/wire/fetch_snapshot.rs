@@ -1,8 +1,8 @@
 //! FetchSnapshot (api key 59): a replica loads a snapshot piece by piece (KIP-630).
 
-use super::NodeEndpoint;
 use super::fetch::SnapshotId;
 use super::message::{message, whole_messages};
+use super::{NodeEndpoint, NodeStamp};
 use bytes::Bytes;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
 
@@ -22,6 +22,8 @@ message! {
         max_bytes: i32 [0 +] [default i32::MAX];
         /// Exactly one.
         topics: Vec<FetchSnapshotTopic> [0 +];
+        /// The sender's history and log versions. Not part of Kafka's protocol.
+        stamp: NodeStamp [0 +] [tag 10020] [ignorable];
     }
 
     /// The topic of the quorum's log.
@@ -56,6 +58,8 @@ message! {
         topics: Vec<FetchSnapshotTopicResponse> [0 +];
         /// The leader's endpoint, if it is known.
         node_endpoints: Vec<NodeEndpoint> [1 +] [tag 0] [ignorable];
+        /// The sender's history and log versions. Not part of Kafka's protocol.
+        stamp: NodeStamp [0 +] [tag 10020] [ignorable];
     }
 
     /// The topic of the quorum's log.

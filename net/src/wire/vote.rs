@@ -1,7 +1,7 @@
 //! Vote (api key 52): a replica asks whether it may lead (KIP-595), or whether it might (KIP-996).
 
-use super::NodeEndpoint;
 use super::message::{message, whole_messages};
+use super::{NodeEndpoint, NodeStamp};
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 
 whole_messages! {
@@ -18,6 +18,8 @@ message! {
         voter_id: NodeId [1 +] [default -1] [ignorable];
         /// Exactly one, or the request is invalid.
         topics: Vec<VoteTopic> [0 +];
+        /// The sender's history and log versions. Not part of Kafka's protocol.
+        stamp: NodeStamp [0 +] [tag 10020] [ignorable];
     }
 
     /// The topic of the quorum's log.
@@ -56,6 +58,8 @@ message! {
         topics: Vec<VoteTopicResponse> [0 +];
         /// The leader's endpoint, if there is one and it is known.
         node_endpoints: Vec<NodeEndpoint> [1 +] [tag 0] [ignorable];
+        /// The sender's history and log versions. Not part of Kafka's protocol.
+        stamp: NodeStamp [0 +] [tag 10020] [ignorable];
     }
 
     /// The topic of the quorum's log.

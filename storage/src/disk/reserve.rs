@@ -71,6 +71,23 @@ pub(crate) fn write_file_atomically<D: Disk>(
     Ok(())
 }
 
+/// Overwrites the file `name` in `dir` with `content`, which is as long and fits into one sector.
+/// That needs no new room. Returns the file, which is not flushed. If there is no such file yet, it
+/// is made durably.
+pub(crate) fn overwrite_file<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    name: &str,
+    content: &[u8],
+) -> io::Result<Option<D::File>> {
+    let file = found(disk.open(&dir.join(name), OpenMode::Update))?;
+    match &file {
+        Some(file) => write_all(file, content, 0)?,
+        None => write_file_atomically(disk, dir, name, content)?,
+    }
+    Ok(file)
+}
+
 fn temporary(name: &str) -> String {
     format!("{name}{TEMPORARY_SUFFIX}")
 }

@@ -4,11 +4,13 @@
 //! client's record can pass for a mark: the identity is random and never leaves the disk. Without
 //! the file the directory was written by Kafka, and Kafka's recovery rule holds for it.
 //!
-//! JSON, one line: `{"version":0,"log_id":"<base64url of 16 bytes>"}`. Version 1 says that the log
-//! names the voters. Releases that would go by the configured voters refuse it.
+//! JSON, one line: `{"version":0,"log_id":"<base64url of 16 bytes>"}`. A release refuses a log
+//! version that it does not know. From version 1 on the log names the voters, unless the file has
+//! `"fixed_voters":true`: a voter stores a version before the leader makes the switch.
 
 use super::partition_metadata::{decode_uuid, encode_uuid};
 use super::{FileFormatError, malformed};
+use quorate_raft::LOG_VERSION_MAX;
 use serde::{Deserialize, Serialize};
 
 /// Identity of one log on one disk.
@@ -19,6 +21,16 @@ pub struct LogIdentity(pub [u8; 16]);
 struct Json {
     version: i64,
     log_id: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    fixed_voters: bool,
+}
+
+/// All that the file says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LogFormat {
+    pub identity: LogIdentity,
+    pub version: u8,
+    pub names_voters: bool,
 }
 
 /// The file's content, for a log that does not name the voters.
@@ -33,11 +45,13 @@ pub fn encode_log_identity_with_voters(identity: LogIdentity) -> Vec<u8> {
     encode(1, identity)
 }
 
-fn encode(version: i64, identity: LogIdentity) -> Vec<u8> {
-    let log_id = encode_uuid(identity.0);
-    let mut text = format!("{{\"version\":{version},\"log_id\":\"{log_id}\"}}");
-    text.push('\n');
-    text.into_bytes()
+fn encode(version: u8, identity: LogIdentity) -> Vec<u8> {
+    let format = LogFormat {
+        identity,
+        version,
+        names_voters: version > 0,
+    };
+    format.encode()
 }
 
 /// Reads the identity.
@@ -45,7 +59,7 @@ fn encode(version: i64, identity: LogIdentity) -> Vec<u8> {
 /// # Errors
 /// If it is not the one line of JSON, or the version is not 0 or 1.
 pub fn decode_log_identity(bytes: &[u8]) -> Result<LogIdentity, FileFormatError> {
-    decode(bytes).map(|(_, identity)| identity)
+    LogFormat::decode(bytes).map(|format| format.identity)
 }
 
 /// Whether the log names the voters, as the file says.
@@ -53,17 +67,32 @@ pub fn decode_log_identity(bytes: &[u8]) -> Result<LogIdentity, FileFormatError>
 /// # Errors
 /// As [`decode_log_identity`].
 pub fn decode_names_voters(bytes: &[u8]) -> Result<bool, FileFormatError> {
-    decode(bytes).map(|(version, _)| version == 1)
+    LogFormat::decode(bytes).map(|format| format.names_voters)
 }
 
-fn decode(bytes: &[u8]) -> Result<(i64, LogIdentity), FileFormatError> {
-    let json: Json = serde_json::from_slice(bytes).map_err(|e| malformed(e.to_string()))?;
-    if !(0..=1).contains(&json.version) {
-        return Err(FileFormatError::Version(json.version));
+impl LogFormat {
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let json = Json {
+            version: self.version.into(),
+            log_id: encode_uuid(self.identity.0),
+            fixed_voters: self.version > 0 && !self.names_voters,
+        };
+        let text = serde_json::to_string(&json).expect("numbers and strings");
+        (text + "\n").into_bytes()
     }
-    let id = decode_uuid(&json.log_id);
-    id.map(|id| (json.version, LogIdentity(id)))
-        .ok_or_else(|| malformed(format!("log_id '{}' is not a valid id", json.log_id)))
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FileFormatError> {
+        let json: Json = serde_json::from_slice(bytes).map_err(|e| malformed(e.to_string()))?;
+        let version = u8::try_from(json.version).ok();
+        let version = version.filter(|version| *version <= LOG_VERSION_MAX);
+        let version = version.ok_or(FileFormatError::Version(json.version))?;
+        let invalid = || malformed(format!("log_id '{}' is not a valid id", json.log_id));
+        Ok(Self {
+            identity: LogIdentity(decode_uuid(&json.log_id).ok_or_else(invalid)?),
+            version,
+            names_voters: version > 0 && !json.fixed_voters,
+        })
+    }
 }
 
 #[cfg(test)]
@@ -82,6 +111,12 @@ mod tests {
         assert_eq!(decode_log_identity(&named), Ok(identity));
         assert_eq!(decode_names_voters(&named), Ok(true));
         assert_eq!(decode_names_voters(&bytes), Ok(false));
+        let locked = LogFormat {
+            identity,
+            version: 1,
+            names_voters: false,
+        };
+        assert_eq!(LogFormat::decode(&locked.encode()), Ok(locked));
         let later = decode_log_identity(b"{\"version\":3,\"log_id\":\"\"}");
         assert_eq!(later, Err(FileFormatError::Version(3)));
     }

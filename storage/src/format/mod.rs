@@ -39,6 +39,7 @@ pub use epoch_checkpoint::{decode_epoch_checkpoint, encode_epoch_checkpoint};
 pub use group_offset::{CommittedOffset, group_offset_batch, group_offset_in};
 pub(crate) use group_offset::{put_group_offset, take_group_offset};
 pub use kraft::for_kraft;
+pub(crate) use log_identity::LogFormat;
 pub use log_identity::{
     LogIdentity, decode_log_identity, decode_names_voters, encode_log_identity,
     encode_log_identity_with_voters,

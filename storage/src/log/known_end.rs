@@ -21,8 +21,8 @@
 //! One line of text: version 1, the end, the base offset of the active segment or dashes, and the
 //! CRC-32C of all that. It is always equally long and is overwritten in place, inside one sector.
 
-use crate::disk::reserve::write_file_atomically;
-use crate::disk::{Disk, DiskFile, OpenMode, found, read_file, write_all};
+use crate::disk::reserve::overwrite_file;
+use crate::disk::{Disk, DiskFile, found, read_file};
 use crate::error::{Context, Operation, StorageError};
 use crate::format::crc32c;
 use quorate_raft::Offset;
@@ -112,15 +112,8 @@ impl KnownEnd {
 
     /// Needs no new room, unless there is no note yet. Returns the file if it is to be flushed.
     fn overwrite<D: Disk>(self, disk: &D, dir: &Path) -> Result<Option<D::File>, StorageError> {
-        let path = dir.join(KNOWN_END_NAME);
-        let content = self.encode();
-        let file = found(disk.open(&path, OpenMode::Update)).during(Operation::Open, &path)?;
-        let written = match &file {
-            Some(file) => write_all(file, content.as_bytes(), 0),
-            None => write_file_atomically(disk, dir, KNOWN_END_NAME, content.as_bytes()),
-        };
-        written.during(Operation::WriteStateFile, &path)?;
-        Ok(file)
+        overwrite_file(disk, dir, KNOWN_END_NAME, self.encode().as_bytes())
+            .during(Operation::WriteStateFile, &dir.join(KNOWN_END_NAME))
     }
 }
 

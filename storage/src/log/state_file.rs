@@ -12,10 +12,11 @@ use crate::format::{
     decode_quorum_state_voters, decode_voter_holders, encode_quorum_state_v0,
     encode_quorum_state_v1, encode_voter_holders,
 };
-use crate::format::{encode_epoch_checkpoint, encode_log_identity_with_voters};
+use crate::format::{LogFormat, crc32c, encode_epoch_checkpoint};
 use quorate_raft::{DirectoryId, ElectionState, EpochStart, Holder, NodeId};
 use std::io;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 pub(crate) const QUORUM_STATE_NAME: &str = "quorum-state";
 pub(crate) const PARTITION_METADATA_NAME: &str = "partition.metadata";
@@ -28,7 +29,10 @@ const VOTER_HOLDERS_NAME: &str = "quorate-voters";
 /// No state file is longer: a million epochs take less.
 const BYTES_MAX: usize = 32 * 1024 * 1024;
 
-fn read<D: Disk, T>(
+/// Two threads change the log's identity file: that of the log writer, and that of the gate.
+static LOG_FORMAT: Mutex<()> = Mutex::new(());
+
+pub(super) fn read<D: Disk, T>(
     disk: &D,
     dir: &Path,
     name: &str,
@@ -254,7 +258,51 @@ pub(crate) fn write_log_names_voters<D: Disk>(
     dir: &Path,
     identity: LogIdentity,
 ) -> Result<(), StorageError> {
-    let content = encode_log_identity_with_voters(identity);
-    write_file_atomically(disk, dir, LOG_IDENTITY_NAME, &content)
+    let name_voters = |format: LogFormat| LogFormat {
+        identity,
+        version: format.version.max(1),
+        names_voters: true,
+    };
+    change_log_format(disk, dir, name_voters)
         .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_NAME))
+}
+
+/// Says durably that the log has at least this version. Older releases refuse it from then on.
+pub(super) fn raise_log_version<D: Disk>(disk: &D, dir: &Path, version: u8) -> io::Result<()> {
+    change_log_format(disk, dir, |format| LogFormat {
+        version: format.version.max(version),
+        ..format
+    })
+}
+
+fn change_log_format<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    change: impl FnOnce(LogFormat) -> LogFormat,
+) -> io::Result<()> {
+    let _alone = LOG_FORMAT.lock().unwrap_or_else(PoisonError::into_inner);
+    let content = read_file(disk, &dir.join(LOG_IDENTITY_NAME), BYTES_MAX)?;
+    let format = LogFormat::decode(&content).map_err(io::Error::other)?;
+    write_file_atomically(disk, dir, LOG_IDENTITY_NAME, &change(format).encode())
+}
+
+/// The version of the open log in `dir`.
+///
+/// # Errors
+/// If its identity file is not whole.
+#[doc(hidden)]
+pub fn read_log_version<D: Disk>(disk: &D, dir: &Path) -> Result<u8, StateFileError> {
+    let format = read(disk, dir, LOG_IDENTITY_NAME, "0 and 1", LogFormat::decode)?;
+    Ok(format.map_or(0, |format| format.version))
+}
+
+/// A number that tells the open log in `dir` from one that was there before the directory was
+/// emptied. It gives away too little of the log's identity to forge a mark.
+///
+/// # Errors
+/// If the identity file is not whole.
+#[doc(hidden)]
+pub fn read_disk_id<D: Disk>(disk: &D, dir: &Path) -> Result<u32, StateFileError> {
+    let identity = read_log_identity(disk, dir)?;
+    Ok(identity.map_or(0, |identity| crc32c(&identity.0)))
 }

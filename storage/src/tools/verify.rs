@@ -10,6 +10,7 @@ use crate::disk::file_disk::FileDisk;
 use crate::disk::found as found_in;
 use crate::error::{Context, Operation, RecoveryError, StateFileError};
 use crate::log::clean_shutdown::{CLEAN_SHUTDOWN_NAME, manifest};
+use crate::log::history_file::read_history;
 use crate::log::producers::{ProducerLimits, ProducerStates};
 use crate::log::proof::segment_lengths;
 use crate::log::state_file::{EPOCH_CHECKPOINT_NAME, PRODUCERS_NAME, read_quorum_state};
@@ -70,6 +71,7 @@ pub fn verify_dir(
 fn verify(dir: &Path, progress: &mut dyn FnMut(&Path, u64)) -> Result<VerifyReport, RecoveryError> {
     std::fs::read_dir(dir).during(Operation::List, dir)?;
     let election = read_quorum_state(&FileDisk, dir)?;
+    read_history(&FileDisk, dir)?;
     let inspection = Inspection {
         dir,
         topic_id: None,

@@ -9,6 +9,7 @@ mod cluster_refusals;
 mod deadlines;
 mod error;
 mod gauges;
+mod history;
 mod open_cluster;
 mod processes;
 
@@ -21,6 +22,7 @@ pub use quorate_observe::observer::Observer;
 
 use crate::loops::background::{Background, Done, Mailbox, Task};
 use crate::loops::client_loop::ClientLane;
+use crate::loops::history_writer::HistoryWriter;
 use crate::loops::log_loop::{LogCommand, LogDone, LogDriver, LogReport};
 use crate::loops::raft_service::{RaftService, Routed};
 use crate::loops::repair::RepairTask;
@@ -142,6 +144,7 @@ pub struct RaftLoop {
     processes: Processes,
     refusals: ClusterRefusals,
     open_cluster: OpenCluster,
+    history_writer: Option<HistoryWriter>,
     failure: Option<LoopError>,
     completions: Vec<Completion>,
     /// The last completions concern more than the log writer.
@@ -175,6 +178,7 @@ impl RaftLoop {
             processes: Processes::new(parts.problems),
             refusals: ClusterRefusals::default(),
             open_cluster: parts.open_cluster,
+            history_writer: None,
             failure: None,
             completions: Vec::new(),
             has_news: false,
@@ -193,12 +197,14 @@ impl RaftLoop {
             self.publish(now, worked);
             now = self.wait_for_news(now, worked)?;
         }
+        self.close_history();
         self.failure.map_or(Ok(()), Err)
     }
 
     /// Everything between two submissions.
     fn work(&mut self, now: Now) {
         self.take_background_results(now);
+        self.take_history_result(now);
         self.take_log_reports(now);
         self.take_peer_events(now);
         self.forget_gone(now);
@@ -215,6 +221,7 @@ impl RaftLoop {
         }
         self.member.finish_turn(now);
         self.carry_out(now);
+        self.store_history(now);
         self.report_processes(now);
     }
 
@@ -352,8 +359,8 @@ impl RaftLoop {
                     records,
                 } => {
                     self.check_cluster(now, from, &response);
-                    let replica = &mut self.member.replica;
-                    replica.on_response(now, from, id, &response, &records);
+                    let (replica, stamp) = (&mut self.member.replica, self.peers.stamp_of(from));
+                    replica.on_stamped_response(now, (from, id), stamp, &response, &records);
                 }
                 PeerEvent::Failed { from, id, failure } => {
                     replica.on_request_failed(now, from, id, failure);
@@ -397,8 +404,9 @@ impl RaftLoop {
             match self.raft_service.on_request(origin, request) {
                 Routed::Raft(token, request) => {
                     let sender = self.raft_service.sender(origin.connection);
+                    let stamp = self.raft_service.stamp_of(origin.connection);
                     let replica = &mut self.member.replica;
-                    replica.on_request_from(now, token, sender, &request);
+                    replica.on_stamped_request(now, token, sender, stamp, &request);
                 }
                 Routed::Refused(response) => {
                     self.report_refused_request(now, origin.connection, &response);
@@ -529,6 +537,7 @@ impl RaftLoop {
                 self.observer.on_refusal(response.error());
                 let connections = &mut self.controllers;
                 let service = &mut self.raft_service;
+                service.set_stamp(self.member.replica.raft().stamp());
                 return service.respond(at, connections, token, response, records);
             }
             Action::Answer(answer) => return self.hand_out(answer),
@@ -626,6 +635,7 @@ impl RaftLoop {
     fn submit(&mut self, now: Now, worked: Instant) {
         let ring = &mut self.ring;
         self.controllers.flush(ring);
+        self.peers.set_stamp(self.member.replica.raft().stamp());
         self.peers.flush(ring, now.instant);
         if let Some(clients) = &mut self.clients {
             clients.flush(ring);

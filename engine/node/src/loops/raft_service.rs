@@ -6,7 +6,7 @@ use quorate_net::connection_set::{ConnectionId, ConnectionSet, Origin};
 use quorate_net::raft_wire::{self, FromWire, Identity};
 use quorate_net::{ApiRequest, ApiResponse};
 use quorate_observe::metrics::ReplicationStages;
-use quorate_raft::{Instant, Introduction, Request, RequestToken, Response};
+use quorate_raft::{Instant, Introduction, Request, RequestToken, Response, Stamp};
 use std::sync::Arc;
 
 /// Raft requests that are not answered yet, by the token the core knows them by.
@@ -16,6 +16,11 @@ pub struct RaftService {
     next_token: u64,
     /// The processes behind the connections, of those that introduced themselves.
     senders: HashMap<ConnectionId, Introduction>,
+    /// The stamps of the connections of Quorate nodes: that of the last request, or what stands
+    /// for it.
+    stamps: HashMap<ConnectionId, Stamp>,
+    /// The stamp for responses to Quorate nodes.
+    own_stamp: Option<Stamp>,
     /// When a connection was last sent records, until they are acknowledged.
     sent_at: HashMap<ConnectionId, Instant>,
     stages: Arc<ReplicationStages>,
@@ -41,6 +46,8 @@ impl RaftService {
             waiting: HashMap::new(),
             next_token: 1,
             senders: HashMap::new(),
+            stamps: HashMap::new(),
+            own_stamp: None,
             sent_at: HashMap::new(),
             stages,
         }
@@ -61,6 +68,13 @@ impl RaftService {
     /// Routes a request.
     pub fn on_request(&mut self, origin: Origin, request: ApiRequest) -> Routed {
         self.measure_wire(&origin, &request);
+        let stamp = match &request {
+            ApiRequest::ApiVersions(request) => raft_wire::implied_stamp(request),
+            other => raft_wire::request_stamp(other),
+        };
+        if let Some(stamp) = stamp {
+            self.stamps.insert(origin.connection, stamp);
+        }
         match raft_wire::request_from_wire(&self.identity, request) {
             FromWire::Raft(mut request) => {
                 if let Request::Fetch(fetch) = &mut request {
@@ -92,6 +106,16 @@ impl RaftService {
         self.senders.get(&connection)
     }
 
+    /// The stamp of the request that has just come on a connection.
+    pub(crate) fn stamp_of(&self, connection: ConnectionId) -> Option<Stamp> {
+        self.stamps.get(&connection).copied()
+    }
+
+    /// Puts this stamp on all further responses to Quorate nodes.
+    pub(crate) fn set_stamp(&mut self, stamp: Option<Stamp>) {
+        self.own_stamp = stamp;
+    }
+
     /// Forgets the processes behind connections that are gone.
     pub fn take_senders(&mut self, gone: &[ConnectionId]) -> Vec<Introduction> {
         let senders = gone.iter();
@@ -117,6 +141,8 @@ impl RaftService {
     pub fn forget(&mut self, gone: &[ConnectionId]) -> Vec<RequestToken> {
         self.sent_at
             .retain(|connection, _| !gone.contains(connection));
+        self.stamps
+            .retain(|connection, _| !gone.contains(connection));
         let is_gone = |_: &RequestToken, origin: &mut Origin| gone.contains(&origin.connection);
         let forgotten = self.waiting.extract_if(is_gone);
         forgotten.map(|(token, _)| token).collect()
@@ -139,11 +165,12 @@ impl RaftService {
             self.sent_at.insert(origin.connection, now);
         }
         let mut wire = raft_wire::response_to_wire(&self.identity, version, response, records);
-        if let ApiResponse::Fetch(fetch) = &mut wire
-            && self.senders.contains_key(&origin.connection)
-        {
-            let held_us = now.0.saturating_sub(origin.received.0) / 1000;
-            fetch.held_us = i32::try_from(held_us).unwrap_or(-1);
+        if self.senders.contains_key(&origin.connection) {
+            raft_wire::stamp_response(&mut wire, self.own_stamp);
+            if let ApiResponse::Fetch(fetch) = &mut wire {
+                let held_us = now.0.saturating_sub(origin.received.0) / 1000;
+                fetch.held_us = i32::try_from(held_us).unwrap_or(-1);
+            }
         }
         connections.respond(origin, &wire);
     }

@@ -4,6 +4,7 @@
 //! checked before the log is opened, so that a node that cannot run leaves everything as it was.
 
 pub use crate::start::error::ServerError;
+use crate::start::opened::Opened;
 use crate::start::placement::{Placement, spawn};
 use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::security::{open_guard, start_keeper};
@@ -11,6 +12,7 @@ use crate::start::warnings::warn_of_setup;
 
 use crate::loops::background::{Background, Mailbox};
 use crate::loops::client_loop::{ClientLane, ClientLoop, LANE_MAX, LaneOut};
+use crate::loops::history_writer::HistoryWriter;
 use crate::loops::raft_loop::{Observer, OpenCluster, Parts, RaftLoop, tags};
 use crate::loops::raft_service::RaftService;
 use crate::start::flush_probe;
@@ -32,8 +34,8 @@ use quorate_observe::clock::Clock;
 use quorate_observe::logging;
 use quorate_observe::metrics::Metrics;
 use quorate_raft::{
-    DirectoryId, ElectionState, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Holder, Introduction, LogState,
-    NodeId, Outputs, Peer, Raft, ReplicaKey, VotersRecord,
+    DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Peer,
+    Raft, ReplicaKey, VotersRecord, start_id,
 };
 use quorate_replica::client_service::{ClientService, NodeDescription, ProducerIds, random_u64};
 use quorate_replica::directory::Directory;
@@ -41,9 +43,8 @@ use quorate_replica::replica::{Replica, WholeSnapshot, voters_record};
 use quorate_ring::{Engine, Ring, Waker};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{
-    DataDir, DataDirError, DirLock, FileDisk, LogConfig, LoggedSet, OpenedLog, RecoveryError,
-    SnapshotInfo, check_data_dir, check_trial_dir, lock_dir, lock_log_dir, open_log,
-    open_quorum_state, read_voter_holders, snapshot_producers,
+    DataDir, DataDirError, DirLock, FileDisk, LogConfig, LoggedSet, RecoveryError, SnapshotInfo,
+    check_data_dir, check_trial_dir, lock_dir, lock_log_dir, snapshot_producers,
 };
 use rustix::process::{Resource, getrlimit};
 use std::io;
@@ -198,14 +199,6 @@ struct Node {
     clock: Clock,
 }
 
-/// What was read from the disk.
-struct Opened {
-    log: OpenedLog<FileDisk>,
-    election: ElectionState,
-    /// Which process holds which voter id.
-    holders: Vec<Holder>,
-}
-
 impl Node {
     fn run(self, admin_listener: Vec<TcpListener>) -> Result<(), ServerError> {
         let waker = Arc::new(OnceLock::<Waker>::new());
@@ -225,7 +218,13 @@ impl Node {
         if !admin_listener.is_empty() {
             self.start_admin(admin_listener, inquirer)?;
         }
-        let opened = self.open()?;
+        let own = DirectoryId(self.meta.directory_id);
+        let opened = Opened::read(
+            log_config(&self.config),
+            self.config.node_id,
+            own,
+            &self.voter_ids(),
+        )?;
         self.controller_listeners.listen("controller")?;
         self.client_listeners.listen("client")?;
         let stop = signals.take_over().map_err(os)?;
@@ -277,27 +276,6 @@ impl Node {
         admin::start_on(sockets, admin, Arc::clone(&self.traffic)).map_err(os)
     }
 
-    fn open(&self) -> Result<Opened, ServerError> {
-        let dir = self.config.topic_dir();
-        let election = open_quorum_state(&FileDisk, &dir, self.config.node_id, &self.voter_ids())?;
-        let log = open_log(FileDisk, log_config(&self.config), election.epoch)?;
-        tracing::info!(end_offset = %log.log_end, "log opened: {}", log.report);
-        let own = DirectoryId(self.meta.directory_id);
-        let holders = read_voter_holders(&FileDisk, &dir, own).unwrap_or_else(|error| {
-            tracing::warn!(
-                %error,
-                "cannot read which data directory belongs to which voter id. The node collects \
-                 this list again from the other voters"
-            );
-            Vec::new()
-        });
-        Ok(Opened {
-            log,
-            election,
-            holders,
-        })
-    }
-
     /// The newest snapshot with what it says of producers.
     fn whole_snapshot(
         &self,
@@ -342,14 +320,13 @@ impl Node {
 
     /// What this process says of itself to other nodes. `voters`: the configured ones, if they
     /// count.
-    fn introduction(&self, voters: Vec<NodeId>) -> io::Result<Introduction> {
-        let start = random_u64()?;
+    fn introduction(&self, voters: Vec<NodeId>, disk: u32) -> io::Result<Introduction> {
         Ok(Introduction {
             replica: ReplicaKey {
                 id: self.config.node_id,
                 directory_id: DirectoryId(self.meta.directory_id),
             },
-            start: start.max(1),
+            start: start_id(disk, random_u64()?),
             voters,
             endpoint: self.config.raft_listener().advertised.clone(),
             client_endpoint: self.client_endpoint(),
@@ -426,7 +403,10 @@ impl Node {
             &mut outputs,
         );
         raft.know_start_epoch(opened.log.start_epoch);
-        let process = self.introduction(configured).map_err(random_failed)?;
+        let random = random_u64().map_err(random_failed)?;
+        raft.know_history(opened.history, opened.log_version, random);
+        let process = self.introduction(configured, opened.disk_id);
+        let process = process.map_err(random_failed)?;
         raft.identify(now.instant, process.clone(), &opened.holders);
         let mut replica = Replica::new(
             raft,
@@ -507,6 +487,9 @@ impl Node {
         let what = "start the thread that reports to systemd";
         systemd::report(Arc::clone(&self.metrics.raft), ring.waker())
             .map_err(|source| ServerError::Os { what, source })?;
+        let what = "start the thread that stores the history";
+        let history = HistoryWriter::start(self.config.topic_dir(), ring.waker())
+            .map_err(|source| ServerError::Os { what, source })?;
         let parts = Parts {
             ring,
             clock,
@@ -532,7 +515,7 @@ impl Node {
                 Some(self.config.log_dir.clone()).filter(|_| self.meta.cluster_id == FROM_QUORUM),
             ),
         };
-        let result = RaftLoop::new(parts).run();
+        let result = RaftLoop::new(parts).with_history_writer(history).run();
         client_stop.store(true, Ordering::Release);
         Ok(result?)
     }

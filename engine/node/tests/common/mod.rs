@@ -45,7 +45,9 @@ pub use secured::{Secured, Way};
 pub use server::{REFUSAL_LIMIT, assert_refused, contents, format, server, server_command};
 pub use skip::{missing, skip};
 pub use typed::{call, commit_offset, committed_offset};
-pub use voters::{kill_while_alone, stop_and_compare, voter, voter_list, voters, write_program};
+pub use voters::{
+    kill_while_alone, stop_and_compare, voter, voter_list, voters, wait_for_log, write_program,
+};
 pub use watch::{Follower, Watermarks};
 
 use std::fmt::Display;

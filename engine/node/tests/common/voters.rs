@@ -1,6 +1,6 @@
 //! Real voters that run the program under test.
 
-use super::{QUORATE, TestResult, assert_same_logs, pause};
+use super::{QUORATE, TestResult, assert_same_logs, pause, s, wait_for};
 use quorate_testbed::{Voters, VotersBuilder};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -58,4 +58,14 @@ pub fn write_program(path: &Path, script: &str) -> TestResult {
     fs::write(path, format!("#!/bin/sh\n{script}\n"))?;
     fs::set_permissions(path, fs::Permissions::from_mode(0o755))?;
     Ok(())
+}
+
+/// Waits until the log of a node has a line with all of `words`.
+pub fn wait_for_log(voters: &Voters, id: i32, words: &[&str]) {
+    wait_for(&format!("node {id} logs {words:?}"), s(40), || {
+        let log = voters.log(id);
+        let mut lines = log.lines();
+        let has_all = |line: &str| words.iter().all(|word| line.contains(word));
+        lines.any(has_all).then_some(())
+    });
 }

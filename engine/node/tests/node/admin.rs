@@ -11,6 +11,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// A change of leader, on a busy machine.
@@ -26,6 +27,21 @@ fn wait_until_ready_says(address: &str, status: u16, words: &str) -> Answered {
     wait_for(&what, ELECTION_LIMIT, || {
         ready(address).filter(|said| said.status == status && said.body.contains(words))
     })
+}
+
+#[test]
+fn version_and_metric_name_the_release_and_its_commit() -> TestResult {
+    let voters = voter().start()?;
+    let version = crate::common::quorate(&["--version"], "", s(10)).expect_success();
+    let commit = quorate_observe::COMMIT;
+    let has_repository = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.git")).exists();
+    assert!(commit.len() == 7 || !has_repository, "{commit:?}");
+    let expected = format!("quorate 0.3.0+{commit}");
+    assert_eq!(version.trim_end(), expected.trim_end_matches('+'));
+    let metrics = get(&voters.admin_address(1), "/metrics")?.body;
+    let sample = format!("quorate_build_info{{version=\"0.3.0\",commit=\"{commit}\"}} 1");
+    assert!(metrics.contains(&sample), "{metrics}");
+    Ok(())
 }
 
 #[test]

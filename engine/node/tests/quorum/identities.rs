@@ -3,21 +3,11 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{TestResult, format, get, run, s, voter_list, voters, wait_for};
+use crate::common::{TestResult, format, get, run, s, voter_list, voters, wait_for, wait_for_log};
 use quorate_testbed::{CLUSTER_ID, Voters};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-
-/// Waits until the log of a node has a line with all of `words`.
-fn wait_for_log(voters: &Voters, id: i32, words: &[&str]) {
-    wait_for(&format!("node {id} logs {words:?}"), s(40), || {
-        let log = voters.log(id);
-        let mut lines = log.lines();
-        let has_all = |line: &str| words.iter().all(|word| line.contains(word));
-        lines.any(has_all).then_some(())
-    });
-}
 
 /// Formats the directory of a node anew.
 fn replace_disk(voters: &Voters, id: i32) -> TestResult {

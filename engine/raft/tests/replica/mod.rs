@@ -105,7 +105,7 @@ impl Replica {
         Self::voter(1, None, 3).elected()
     }
 
-    fn elected(self) -> Self {
+    pub fn elected(self) -> Self {
         let mut replica = self;
         replica.elapse(5_000);
         replica.answer_all(|request| match request {

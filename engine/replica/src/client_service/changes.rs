@@ -511,8 +511,8 @@ fn unsupported(wish: &Wish, ids: &[NodeId]) -> (Refusal, bool) {
         Wish::Upgrade { .. } => (
             ErrorCode::INVALID_UPDATE_VERSION,
             format!(
-                "the leader does not know yet that these voters support kraft.version 1: {named}. \
-                 Start them with a release that does, and try again"
+                "these voters have not confirmed that they support kraft.version 1: {named}. Start \
+                 them with release 0.3.0 or later, and try again"
             ),
         ),
         Wish::Reassign { .. } => (

@@ -3,7 +3,7 @@
 use super::RaftLoop;
 use quorate_net::ApiResponse;
 use quorate_net::connection_set::ConnectionId;
-use quorate_net::problems::{Problem, ProblemKind, Problems, refused};
+use quorate_net::problems::{Problem, ProblemKind, Problems, refused, rejected};
 use quorate_observe::metrics::refusal_of;
 use quorate_raft::{ErrorCode, Instant, NodeId};
 use quorate_replica::Now;
@@ -72,23 +72,22 @@ impl RaftLoop {
             self.peers.know_voters(&processes.voters);
         }
         processes.refused.retain(|id| {
-            let is_refused = raft
-                .refused_peers()
-                .any(|refused| refused.replica.id == *id);
+            let is_refused = raft.refused_peers().any(|one| one.replica.id == *id)
+                || raft.rejected().iter().any(|one| one.id == *id);
             if !is_refused {
                 processes.problems.resolve(ProblemKind::Refused, *id);
             }
             is_refused
         });
-        for refused in raft.refused_peers() {
-            if refused.at > processes.reported_to {
-                let problem = refused::problem(refused, raft.voters());
-                processes.problems.report(now.instant, problem);
-                let id = refused.replica.id;
-                if !processes.refused.contains(&id) {
-                    processes.refused.push(id);
-                }
+        let since = processes.reported_to;
+        let refused = raft.refused_peers().filter(|one| one.at > since);
+        let refused = refused.map(|one| refused::problem(one, raft.voters()));
+        let rejected = raft.rejected().iter().filter(|one| one.at > since);
+        for problem in refused.chain(rejected.map(rejected::problem)) {
+            if !processes.refused.contains(&problem.id) {
+                processes.refused.push(problem.id);
             }
+            processes.problems.report(now.instant, problem);
         }
         processes.reported_to = now.instant;
     }

@@ -157,6 +157,7 @@ impl Author {
                 topic_name: RAFT_TOPIC.into(),
                 partitions: vec![partition],
             }],
+            ..Default::default()
         })
     }
 
@@ -199,6 +200,7 @@ impl Author {
                 }],
             }],
             leader_endpoints: self.endpoints(leader_id),
+            ..Default::default()
         })
     }
 

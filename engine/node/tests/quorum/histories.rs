@@ -1,0 +1,130 @@
+//! Somebody empties a voter's disk and runs its first command again. No acknowledged record is
+//! lost, and the logs say what has happened.
+
+use crate::common::{
+    TestResult, assert_refused, format, get, read_all, run, s, server, voters, wait_for,
+    wait_for_log,
+};
+use quorate_storage::{FileDisk, read_history};
+use quorate_testbed::{CLUSTER_ID, Voters};
+use std::error::Error;
+use std::fs;
+
+/// Three nodes that find each other by their bootstrap servers. None is formatted.
+fn unformatted() -> Result<Voters, Box<dyn Error>> {
+    let mut voters = voters(3).configure()?;
+    let servers: Vec<_> = voters.ids().map(|id| voters.peer_address(id)).collect();
+    let servers = format!("controller.quorum.bootstrap.servers={}", servers.join(","));
+    for id in 1..=3 {
+        voters.set(id, &format!("controller.quorum.voters=\n{servers}"))?;
+    }
+    Ok(voters)
+}
+
+fn format_anew(voters: &Voters, id: i32, options: &[&str]) {
+    let _ = fs::remove_dir_all(voters.data_dir(id));
+    let options = [&["--cluster-id", CLUSTER_ID], options].concat();
+    format(voters.config(id), &options).expect_success();
+}
+
+fn lines(count: usize) -> String {
+    "kept\n".repeat(count)
+}
+
+/// The id in the file of a node, once it has one.
+pub fn stored_history(voters: &Voters, id: i32) -> u64 {
+    wait_for(&format!("node {id} stores a history"), s(30), || {
+        let stored = read_history(&FileDisk, &voters.log_dir(id)).ok()?;
+        Some(stored.history.id).filter(|id| *id != 0)
+    })
+}
+
+#[test]
+fn first_voter_that_is_formatted_again_is_not_followed() -> TestResult {
+    let mut voters = unformatted()?;
+    format_anew(&voters, 1, &["--standalone"]);
+    format_anew(&voters, 2, &[]);
+    format_anew(&voters, 3, &[]);
+    voters.start_all()?;
+    voters.wait_until_caught_up(2)?;
+    voters.wait_until_caught_up(3)?;
+    let grow = voters.client(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
+    run(grow, "", s(60)).expect_success();
+    voters.append(&lines(60))?;
+    let old = stored_history(&voters, 1);
+    assert_eq!([2, 3].map(|id| stored_history(&voters, id)), [old; 2]);
+    voters.kill_all(&[1, 2, 3])?;
+
+    // The new log has the same epoch as the old one, and reaches beyond its end.
+    format_anew(&voters, 1, &["--standalone"]);
+    voters.start(1)?;
+    voters.append(&"other\n".repeat(200))?;
+    let new = stored_history(&voters, 1);
+    voters.start(2)?;
+    voters.start(3)?;
+    let (old, new) = (format!("{old:016x}"), format!("{new:016x}"));
+    for id in 1..=3 {
+        wait_for_log(&voters, id, &["another history", &old, &new, "format them"]);
+    }
+    let problems = get(&voters.admin_address(1), "/readyz?verbose")?.body;
+    assert!(problems.contains("another history"), "{problems}");
+    voters.kill(1)?;
+    let records = read_all(&voters.bootstrap());
+    assert_eq!(records.len(), 60);
+
+    // As a new node, it gets the old records back.
+    format_anew(&voters, 1, &[]);
+    voters.start(1)?;
+    assert_eq!(format!("{:016x}", stored_history(&voters, 1)), old);
+    Ok(())
+}
+
+#[test]
+fn emptied_voter_with_its_old_directory_id_elects_nobody() -> TestResult {
+    let mut voters = unformatted()?;
+    let voter = |id| format!("{id}@{}:AAAAAAAAAAAAAAAAAAA{id}AA", voters.peer_address(id));
+    let initial = [1, 2, 3].map(voter).join(",");
+    let first_command = ["--initial-controllers", initial.as_str()];
+    for id in 1..=3 {
+        format_anew(&voters, id, &first_command);
+    }
+    voters.start_all()?;
+    voters.append(&lines(10))?;
+    let leader = voters.leader()?.leader_id;
+    let [emptied, lagging] = voters.others(leader)[..] else {
+        unreachable!("three voters")
+    };
+    wait_for("the lagging voter knows both others", s(30), || {
+        let known = fs::read_to_string(voters.log_dir(lagging).join("quorate-voters")).ok()?;
+        (known.matches("\"start\"").count() == 2).then_some(())
+    });
+    voters.stop(lagging)?;
+    voters.append(&lines(50))?;
+    voters.kill_all(&[leader, emptied])?;
+    format_anew(&voters, emptied, &first_command);
+    voters.start(emptied)?;
+    voters.start(lagging)?;
+    wait_for_log(&voters, lagging, &["was emptied", "Start all other voters"]);
+    assert!(voters.try_leader().is_none());
+
+    voters.start(leader)?;
+    assert_eq!(read_all(&voters.bootstrap()).len(), 60);
+    // It takes the old directory's place, and then counts again.
+    voters.wait_until_caught_up(emptied)?;
+    voters.kill(lagging)?;
+    Ok(voters.append("after\n")?)
+}
+
+#[test]
+fn damaged_history_file_stops_the_start_and_can_be_removed() -> TestResult {
+    let mut voters = voters(3).start()?;
+    let history = stored_history(&voters, 2);
+    voters.stop(2)?;
+    let file = voters.log_dir(2).join("quorate-history");
+    fs::write(&file, "1 damaged\n")?;
+    assert_refused(&server(voters.config(2)), &["quorate-history", "Remove"]);
+    fs::remove_file(file)?;
+    voters.restart(2)?;
+    assert_eq!(stored_history(&voters, 2), history);
+    Ok(())
+}

@@ -1,0 +1,115 @@
+//! This release beside the older ones, which `build-releases` builds from the repository.
+
+use crate::common::{
+    Load, QUORATE, TestResult, assert_refused, read_all, run, s, voters, wait_for_log,
+};
+use crate::histories::stored_history;
+use quorate_testbed::Voters;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Log version 0: fixed voters.
+const FIRST: &str = "ed5a09c";
+/// Log version 1: voters in the log. It has no histories and no gate.
+const SECOND: &str = "ab2ce7c";
+
+fn release(commit: &str) -> PathBuf {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/quorum/build-releases");
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("releases");
+    let mut build = Command::new(script);
+    build.arg(&dir);
+    run(build, "", s(1800)).expect_success();
+    dir.join(commit)
+}
+
+fn switch(voters: &mut Voters, id: i32, program: &Path) -> TestResult {
+    voters.stop(id)?;
+    voters.set_program(id, program);
+    Ok(voters.restart(id)?)
+}
+
+fn lead(voters: &Voters, id: i32) -> TestResult {
+    if voters.leader()?.leader_id != id {
+        voters.wait_until_caught_up(id)?;
+        run(voters.transfer(id), "", s(30)).expect_success();
+    }
+    Ok(())
+}
+
+fn rolling_upgrade_under_load(commit: &str) -> TestResult {
+    let (old, new) = (release(commit), Path::new(QUORATE));
+    let mut voters = voters(3).program(&old).start()?;
+    let load = Load::start_idempotent(&voters.bootstrap(), 2);
+    for id in 1..=3 {
+        load.wait_for_acks(50);
+        switch(&mut voters, id, new)?;
+    }
+    let history = stored_history(&voters, 1);
+    // A node goes back, leads, and is upgraded again.
+    switch(&mut voters, 2, &old)?;
+    lead(&voters, 2)?;
+    load.wait_for_acks(50);
+    switch(&mut voters, 2, new)?;
+    load.wait_for_acks(50);
+    load.finish()
+        .assert_each_once(&read_all(&voters.bootstrap()));
+    for id in 1..=3 {
+        assert_eq!(stored_history(&voters, id), history);
+        assert!(!voters.log(id).contains("another history"));
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "takes long; the README has the command"]
+fn first_release_is_upgraded_under_load_and_gets_a_history() -> TestResult {
+    rolling_upgrade_under_load(FIRST)
+}
+
+#[test]
+#[ignore = "takes long; the README has the command"]
+fn second_release_is_upgraded_under_load_and_gets_a_history() -> TestResult {
+    rolling_upgrade_under_load(SECOND)
+}
+
+#[test]
+#[ignore = "takes long; the README has the command"]
+fn voters_move_into_the_log_only_when_none_can_go_back() -> TestResult {
+    let (first, second, new) = (release(FIRST), release(SECOND), Path::new(QUORATE));
+    let mut voters = voters(3).observers(2).start()?;
+    lead(&voters, 1)?;
+    // The leader has met all of them with this release.
+    for (id, old) in [(2, &first), (3, &second), (4, &first), (5, &second)] {
+        voters.wait_until_caught_up(id)?;
+        switch(&mut voters, id, old)?;
+    }
+    let refused = run(voters.client(&["quorum", "upgrade"]), "", s(60));
+    assert_refused(&refused, &["kraft.version 1: 2, 3.", "0.3.0"]);
+    // The refused command has locked nobody in.
+    switch(&mut voters, 1, &first)?;
+    for id in 1..=3 {
+        switch(&mut voters, id, new)?;
+    }
+    run(voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    voters.append("after the switch\n")?;
+
+    let leader = voters.leader()?.leader_id;
+    wait_for_log(&voters, leader, &["node 4", "cannot read log version 1"]);
+    let add = |ids| {
+        run(
+            voters.client(&["quorum", "reassign", "--voters", ids, "--wait"]),
+            "",
+            s(60),
+        )
+    };
+    assert!(!add("1,2,3,4").status.success());
+    add("1,2,3,5").expect_success();
+
+    voters.stop(2)?;
+    voters.set_program(2, &first);
+    voters.start(2)?;
+    assert_eq!(voters.wait_for_end(2)?.code(), Some(1));
+    wait_for_log(&voters, 2, &["version 1"]);
+    voters.set_program(2, &second);
+    Ok(voters.restart(2)?)
+}

@@ -1,0 +1,116 @@
+//! The gate for formats: a leader writes nothing that an older release would misread until every
+//! voter has locked such releases out of its directory.
+//!
+//! 1. Every voter fetches, and says that it reads the new log version. Until then nothing changes.
+//! 2. The leader asks for that version. Each voter stores it durably, and says so in its Fetches.
+//!    Older releases refuse the directory from then on, so no voter can go back unnoticed.
+//! 3. The leader makes the switch. After that it serves only nodes that read the new version, so
+//!    no other node can catch up and become a voter.
+
+use crate::mutant::Mutant;
+use crate::progress::Progress;
+use crate::raft::{Raft, State};
+use crate::stamp::{Mismatch, Stamp};
+use crate::types::{Instant, NodeId};
+use alloc::vec::Vec;
+
+/// The log version in which the log names the voters, and may begin with a snapshot.
+pub(crate) const VOTERS_IN_LOG: u8 = 1;
+
+/// The highest log version that this release reads.
+#[doc(hidden)]
+pub const LOG_VERSION_MAX: u8 = VOTERS_IN_LOG;
+
+/// Kafka's nodes read the log versions up to this one. They have no directory of ours to lock.
+const KAFKA_READS: u8 = VOTERS_IN_LOG;
+
+/// The log versions of this replica.
+#[derive(Debug)]
+pub(crate) struct Formats {
+    pub(crate) readable: u8,
+    /// The version that its directory has.
+    pub(crate) stored: u8,
+    /// The highest version that a leader has asked for.
+    wanted: u8,
+}
+
+impl Default for Formats {
+    fn default() -> Self {
+        Self {
+            readable: LOG_VERSION_MAX,
+            stored: 0,
+            wanted: 0,
+        }
+    }
+}
+
+impl Formats {
+    /// The version that is still to be stored.
+    pub(crate) fn unstored(&self) -> Option<u8> {
+        (self.wanted > self.stored).then_some(self.wanted)
+    }
+}
+
+impl Raft {
+    /// Takes the next step of the gate for `version`. Call it again until it succeeds, and make the
+    /// switch only then.
+    ///
+    /// # Errors
+    /// The voters that the leader waits for.
+    pub(crate) fn pass_format_gate(
+        &mut self,
+        now: Instant,
+        version: u8,
+    ) -> Result<(), Vec<NodeId>> {
+        assert!(version <= self.formats.readable, "log version {version}");
+        let State::Leader(leader) = &self.state else {
+            unreachable!("only a leader switches formats");
+        };
+        if !self.history.is_active() || self.is_mutant(Mutant::GateSkipped) {
+            return Ok(());
+        }
+        let voters_without = |has: &dyn Fn(Stamp) -> bool| -> Vec<NodeId> {
+            let agrees = |voter: &Progress| {
+                voter.is_there(now, self.config.fetch_timeout_ms)
+                    && voter.stamp.map_or(version <= KAFKA_READS, has)
+            };
+            let lacking = leader.voters.iter().filter(|(_, voter)| !agrees(voter));
+            lacking.map(|(id, _)| *id).collect()
+        };
+        let unable = voters_without(&|stamp| !stamp.is_older && stamp.readable_version >= version);
+        if !unable.is_empty() {
+            return Err(unable);
+        }
+        let mut waiting = voters_without(&|stamp| stamp.stored_version >= version);
+        self.formats.wanted = self.formats.wanted.max(version);
+        if self.formats.stored < version {
+            waiting.push(self.local_id());
+        }
+        waiting.is_empty().then_some(()).ok_or(waiting)
+    }
+
+    /// The version that this replica asks the voters to store.
+    pub(crate) fn wanted_version(&self) -> u8 {
+        match self.state {
+            State::Leader(_) => self.formats.wanted,
+            _ => 0,
+        }
+    }
+
+    /// The leader asks the voters to store this version.
+    pub(crate) fn on_version_wanted(&mut self, version: u8) {
+        if version > self.formats.wanted && version <= self.formats.readable && self.is_voter() {
+            self.formats.wanted = version;
+        }
+    }
+
+    /// Why a process with this stamp gets no records.
+    pub(crate) fn too_old_to_serve(&self, stamp: Option<Stamp>) -> Option<Mismatch> {
+        let needed = match self.has_voters_in_log() {
+            true => VOTERS_IN_LOG,
+            false => 0,
+        };
+        let readable = stamp.map_or(KAFKA_READS, |stamp| stamp.readable_version);
+        (self.history.is_active() && readable < needed).then_some(Mismatch::Release { needed })
+    }
+}

@@ -1,0 +1,259 @@
+//! The history of a log: an id that all its replicas share, and that no other log has.
+//!
+//! Offsets and epochs identify a record only within one history. Whoever formats a first voter
+//! again begins a second one, with the same numbers and the same cluster id.
+//!
+//! One history never gets two ids, because only these two leaders draw one:
+//!
+//! - **The founder** was elected with an empty log, or with nothing but a backup. It draws when
+//!   its first record is committed. No later leader has an empty log.
+//! - **Any other leader** draws when every voter has said in its epoch that it has no id. It takes
+//!   the id of any replica whose log continues its own. So a log of an older release gets its id.
+//!
+//! A leader stores a drawn id before it names it. Followers take the id of their leader. The id is
+//! no record of the log, so older releases and Kafka's nodes never see it.
+//!
+//! The same file keeps how much of the log is known to be committed. No leader makes a replica
+//! truncate that, also one without an id.
+
+use crate::message::FetchResponse;
+use crate::mutant::Mutant;
+use crate::progress::Progress;
+use crate::raft::{Raft, State};
+use crate::stamp::Stamp;
+use crate::types::{Epoch, Instant, Offset};
+
+/// The committed offset is written at most this often, and a full disk is tried again.
+const WRITE_INTERVAL_MS: u64 = 1_000;
+
+/// Names a history.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HistoryId {
+    /// The backup or the recovery that the history began with; 0 if it began with an empty log.
+    pub origin: u64,
+    /// Drawn at random by a leader; 0 while the replica does not know it.
+    pub id: u64,
+}
+
+impl HistoryId {
+    /// Whether this says anything.
+    #[must_use]
+    pub fn is_known(&self) -> bool {
+        *self != Self::default()
+    }
+}
+
+/// The file `quorate-history`.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StoredHistory {
+    /// The history of the log.
+    pub history: HistoryId,
+    /// Epoch of the last record that the history began with; 0 if it began with an empty log.
+    pub origin_epoch: Epoch,
+    /// All records before this offset are committed, and durable on this disk.
+    pub committed: Offset,
+}
+
+/// A write that the driver must do. It reports the end by [`Raft::on_history_written`].
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HistoryWrite {
+    /// The new content of `quorate-history`.
+    pub content: StoredHistory,
+    /// The id changes, so the write needs an fsync. A higher committed offset needs none.
+    pub needs_fsync: bool,
+    /// The directory must have this log version, durably.
+    pub log_version: Option<u8>,
+}
+
+/// The history as this replica knows it.
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    /// The id for a history that this replica names; 0: it takes no part in histories.
+    fresh_id: u64,
+    current: StoredHistory,
+    written: StoredHistory,
+    writing: Option<HistoryWrite>,
+    /// No write without an fsync begins before this time, and none at all after a failed one.
+    pause_ends: Instant,
+    has_failed: bool,
+    /// This replica has drawn the current id, and has not stored it yet.
+    is_drawing: bool,
+    /// Epoch of the last record when this replica was last elected.
+    pub(crate) elected_after: Epoch,
+    /// The stamp of the message that is handled.
+    pub(crate) incoming: Option<Stamp>,
+}
+
+impl History {
+    pub(crate) fn is_active(&self) -> bool {
+        self.fresh_id != 0
+    }
+
+    /// The history that this replica may name to others.
+    pub(crate) fn announced(&self) -> HistoryId {
+        match self.is_drawing {
+            true => self.written.history,
+            false => self.current.history,
+        }
+    }
+
+    fn lacks_id(&self) -> bool {
+        self.is_active() && self.current.history.id == 0
+    }
+}
+
+impl Raft {
+    /// Makes this replica tell histories apart, and take part in the gate for formats. Call it
+    /// once, before the first message. `log_version`: that of the directory. `random`: any number
+    /// that no other start has.
+    #[doc(hidden)]
+    pub fn know_history(&mut self, stored: StoredHistory, log_version: u8, random: u64) {
+        self.history.fresh_id = random.max(1);
+        self.history.written = stored;
+        self.history.current = StoredHistory {
+            // An older copy of the log may have taken the place of this one.
+            committed: stored.committed.min(self.log.end()),
+            ..stored
+        };
+        self.formats.stored = log_version;
+    }
+
+    /// The history of this log, as far as it is known.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn history(&self) -> HistoryId {
+        self.history.announced()
+    }
+
+    /// All records before this offset are committed. It outlasts a restart, unlike the high
+    /// watermark.
+    pub(crate) fn known_committed(&self) -> Offset {
+        let noted = self.history.current.committed;
+        let is_forgotten = self.is_mutant(Mutant::HistoryIgnored);
+        let noted = if is_forgotten { Offset(0) } else { noted };
+        noted.max(self.committed.unwrap_or_default())
+    }
+
+    pub(crate) fn is_founding(&self) -> bool {
+        let history = &self.history;
+        let is_founder = matches!(self.state, State::Leader(_))
+            && history.elected_after <= history.current.origin_epoch;
+        history.is_drawing || history.lacks_id() && is_founder
+    }
+
+    /// A leader without an id takes that of a replica, or draws one as soon as it may.
+    pub(crate) fn maybe_name_history(&mut self, now: Instant) {
+        let State::Leader(leader) = &self.state else {
+            return;
+        };
+        if !self.history.lacks_id() || leader.high_watermark.is_none() {
+            return;
+        }
+        if !self.is_founding() {
+            let replicas = leader.voters.values().chain(leader.observers.active(now));
+            let mut histories = replicas.filter_map(|one| Some(one.stamp?.history));
+            if let Some(named) = histories.find(|history| history.id != 0) {
+                self.history.current.history = named;
+                return;
+            }
+            // Observers may know an id that all voters have lost. They need time to find a leader.
+            let has_waited = now.ms_since(leader.since) >= self.config.fetch_timeout_ms;
+            let all_lack_it = leader.voters.values().all(surely_lacks_id);
+            if !all_lack_it || !(has_waited || leader.voters.is_empty()) {
+                return;
+            }
+        }
+        self.history.current.history.id = self.history.fresh_id;
+        self.history.is_drawing = true;
+    }
+
+    /// The leader has served a Fetch. Its history is this replica's, unless their logs diverge.
+    pub(crate) fn on_leader_stamp(&mut self, response: &FetchResponse) {
+        let Some(stamp) = self.history.incoming else {
+            return;
+        };
+        if self.history.lacks_id() && stamp.history.id != 0 && response.diverging.is_none() {
+            self.history.current.history = stamp.history;
+        }
+        self.on_version_wanted(stamp.wanted_version);
+    }
+
+    /// The next write, if one is due and none is in flight. Ask after each turn.
+    #[doc(hidden)]
+    pub fn next_history_write(&mut self, now: Instant) -> Option<HistoryWrite> {
+        if self.history_deadline()? > now {
+            return None;
+        }
+        self.history.writing = self.pending_history_write();
+        self.history.writing
+    }
+
+    /// When [`Raft::next_history_write`] has something.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn history_deadline(&self) -> Option<Instant> {
+        if self.history.writing.is_some() {
+            return None;
+        }
+        let write = self.pending_history_write()?;
+        let is_urgent = write.needs_fsync || write.log_version.is_some();
+        match is_urgent && !self.history.has_failed {
+            true => Some(Instant(0)),
+            false => Some(self.history.pause_ends),
+        }
+    }
+
+    /// The write that would bring the disk up to date, due or not. A node that stops does it last.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pending_history_write(&self) -> Option<HistoryWrite> {
+        let history = &self.history;
+        if !history.is_active() || self.has_storage_failed {
+            return None;
+        }
+        let durable = self.committed.unwrap_or_default().min(self.log.flushed());
+        let durable = if self.log.is_truncating() {
+            Offset(0)
+        } else {
+            durable
+        };
+        let content = StoredHistory {
+            committed: history.current.committed.max(durable),
+            ..history.current
+        };
+        let log_version = self.formats.unstored();
+        (content != history.written || log_version.is_some()).then_some(HistoryWrite {
+            content,
+            needs_fsync: content.history != history.written.history,
+            log_version,
+        })
+    }
+
+    /// The write in flight has ended. One that failed is asked for again later.
+    ///
+    /// # Panics
+    /// If no write is in flight.
+    #[doc(hidden)]
+    pub fn on_history_written(&mut self, now: Instant, has_succeeded: bool) {
+        let history = &mut self.history;
+        let write = history.writing.take().expect("a write is in flight");
+        history.pause_ends = now.plus_ms(WRITE_INTERVAL_MS);
+        history.has_failed = !has_succeeded;
+        if has_succeeded {
+            history.written = write.content;
+            history.current.committed = write.content.committed;
+            history.is_drawing &= write.content.history != history.current.history;
+            self.formats.stored = write.log_version.unwrap_or(self.formats.stored);
+        }
+    }
+}
+
+/// Whether a voter has no id and is not about to have one. An older release may have one on its
+/// disk without knowing it. Kafka's nodes never have one.
+fn surely_lacks_id(voter: &Progress) -> bool {
+    let lacks_id = |stamp: Stamp| !stamp.is_older && !stamp.is_founding && stamp.history.id == 0;
+    voter.end.is_some() && voter.stamp.is_none_or(lacks_id)
+}

@@ -1,0 +1,286 @@
+//! The stamp on each message between replicas: the history of the sender's log, and the formats
+//! that the sender reads.
+//!
+//! Every message passes here before any other rule sees it. A message of another history changes
+//! nothing, not even the epoch. `history` says how a log gets its id, `formats` how the voters
+//! switch to a new format. Nothing here is active before [`Raft::know_history`].
+
+use crate::config::RequestFailure;
+use crate::history::HistoryId;
+use crate::identity::{Introduction, RefusalReason};
+use crate::message::{BatchMeta, Request, Response};
+use crate::mutant::Mutant;
+use crate::output::{Outputs, RequestId, RequestToken};
+use crate::raft::Raft;
+use crate::types::{Endpoint, Instant, NodeId, Offset};
+use crate::voters::VotersRecord;
+use alloc::vec::Vec;
+
+/// Rejected processes that are remembered.
+const REJECTED_MAX: usize = 16;
+
+/// The facts that a Quorate node adds to each request and response. Kafka's nodes add none.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Stamp {
+    /// The history of its log.
+    pub history: HistoryId,
+    /// It begins a new history, whose id it cannot name yet.
+    pub is_founding: bool,
+    /// Its release knows no histories and no gate for formats.
+    pub is_older: bool,
+    /// The highest log version that it reads.
+    pub readable_version: u8,
+    /// The log version that its directory has, durably.
+    pub stored_version: u8,
+    /// The log version that it wants all voters to store, if it leads.
+    pub wanted_version: u8,
+}
+
+impl Stamp {
+    /// Stands for a release that sends no stamps and reads log versions up to this one.
+    #[must_use]
+    pub fn of_older_release(readable_version: u8) -> Self {
+        Self {
+            is_older: true,
+            readable_version,
+            ..Self::default()
+        }
+    }
+
+    /// Whether the two logs surely have different histories.
+    #[must_use]
+    pub fn contradicts(&self, other: &Self) -> bool {
+        let (own, its) = (self.history, other.history);
+        let knows_origin = |stamp: &Self| stamp.history.is_known() || stamp.is_founding;
+        let other_origin = knows_origin(self) && knows_origin(other) && own.origin != its.origin;
+        let other_id = match (own.id, its.id) {
+            (0, 0) => false,
+            (0, _) => self.is_founding,
+            (_, 0) => other.is_founding,
+            (own, its) => own != its,
+        };
+        other_origin || other_id
+    }
+}
+
+/// Why a process is not heard, whatever its node id and directory are.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mismatch {
+    /// Its log has another history.
+    History {
+        /// This replica's history.
+        own: HistoryId,
+        /// The history of the process.
+        other: HistoryId,
+    },
+    /// It leads, and lacks committed records that this replica has.
+    LacksCommitted {
+        /// This replica knows all records before this offset to be committed.
+        committed: Offset,
+    },
+    /// Its release cannot read the log.
+    Release {
+        /// The log version that the quorum uses.
+        needed: u8,
+    },
+}
+
+/// A process that this replica does not hear.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rejected {
+    /// Its node id; below 0 if it is only known as a bootstrap server.
+    pub id: NodeId,
+    /// Its controller listener, if known.
+    pub endpoint: Option<Endpoint>,
+    /// Why.
+    pub mismatch: Mismatch,
+    /// When it was rejected last.
+    pub at: Instant,
+}
+
+impl Raft {
+    /// The stamp for each message that leaves now; `None` before [`Raft::know_history`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stamp(&self) -> Option<Stamp> {
+        if let Some(readable_version) = self.older_release() {
+            return Some(Stamp::of_older_release(readable_version));
+        }
+        self.history.is_active().then(|| Stamp {
+            history: self.history.announced(),
+            is_founding: self.is_founding(),
+            is_older: false,
+            readable_version: self.formats.readable,
+            stored_version: self.formats.stored,
+            wanted_version: self.wanted_version(),
+        })
+    }
+
+    /// As [`Raft::on_request_from`], for a request that came with `stamp`.
+    #[doc(hidden)]
+    pub fn on_stamped_request(
+        &mut self,
+        now: Instant,
+        token: RequestToken,
+        sender: Option<&Introduction>,
+        stamp: Option<Stamp>,
+        request: &Request,
+        out: &mut Outputs,
+    ) {
+        let (id, wants_records) = match request {
+            Request::Vote(vote) => (vote.replica.id, false),
+            Request::BeginQuorumEpoch(begin) => (begin.leader_id, false),
+            Request::EndQuorumEpoch(end) => (end.leader_id, false),
+            Request::Fetch(fetch) => (fetch.replica.id, true),
+            Request::FetchSnapshot(fetch) => (fetch.replica.id, true),
+        };
+        let id = sender.map_or(id, |sender| sender.replica.id);
+        let endpoint = sender.map(|sender| &sender.endpoint);
+        let too_old = || self.too_old_to_serve(stamp).filter(|_| wants_records);
+        if let Some(mismatch) = self.other_history(stamp).or_else(too_old) {
+            self.reject(now, id, endpoint.cloned(), mismatch, out);
+            // This response names no leader, so the sender does not join by it either.
+            self.refuse_request(token, request, RefusalReason::OtherVoters, out);
+            return self.settle(now, out);
+        }
+        self.accept(id, endpoint);
+        self.history.incoming = stamp;
+        self.on_request_from(now, token, sender, request, out);
+        self.history.incoming = None;
+    }
+
+    /// As [`Raft::on_response_with_voters`], for a response that came with `stamp`.
+    #[doc(hidden)]
+    pub fn on_stamped_response(
+        &mut self,
+        now: Instant,
+        (from, id): (NodeId, RequestId),
+        stamp: Option<Stamp>,
+        response: &Response,
+        batches: &[BatchMeta],
+        voters: Vec<VotersRecord>,
+        out: &mut Outputs,
+    ) {
+        if let Some(mismatch) = self.other_history(stamp) {
+            self.reject_peer(now, from, mismatch, out);
+            // For this quorum, nobody listens at that address.
+            return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
+        }
+        self.history.incoming = stamp;
+        self.on_response_with_voters(now, from, id, response, batches, voters, out);
+        self.history.incoming = None;
+    }
+
+    /// Processes that this replica does not hear, the latest last.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rejected(&self) -> &[Rejected] {
+        &self.rejected
+    }
+
+    fn other_history(&self, stamp: Option<Stamp>) -> Option<Mismatch> {
+        let (own, other) = (self.stamp()?, stamp?);
+        let is_other = own.contradicts(&other) && !self.is_mutant(Mutant::HistoryIgnored);
+        is_other.then_some(Mismatch::History {
+            own: own.history,
+            other: other.history,
+        })
+    }
+
+    /// Rejects the process that responds where `peer` is expected.
+    pub(crate) fn reject_peer(
+        &mut self,
+        now: Instant,
+        peer: NodeId,
+        mismatch: Mismatch,
+        out: &mut Outputs,
+    ) {
+        let identities = self.identities.as_ref();
+        let (id, endpoint) = match identities.and_then(|known| known.answering.get(&peer)) {
+            Some((process, _)) => (process.replica.id, Some(process.endpoint.clone())),
+            None => (peer, None),
+        };
+        self.reject(now, id, endpoint, mismatch, out);
+    }
+
+    fn reject(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        endpoint: Option<Endpoint>,
+        mismatch: Mismatch,
+        out: &mut Outputs,
+    ) {
+        let endpoint = endpoint.or_else(|| self.voter_endpoint(id));
+        self.rejected
+            .retain(|known| (known.id, &known.endpoint) != (id, &endpoint));
+        if self.rejected.len() >= REJECTED_MAX {
+            self.rejected.remove(0);
+        }
+        self.rejected.push(Rejected {
+            id,
+            endpoint,
+            mismatch,
+            at: now,
+        });
+        let what = match mismatch {
+            Mismatch::History { .. } => "a process whose log has another history",
+            Mismatch::LacksCommitted { .. } => "a divergence below the high watermark",
+            Mismatch::Release { .. } => "a process whose release cannot read the log",
+        };
+        self.conflict(what, Some(id), out);
+    }
+
+    /// The process at this address may have been rejected before it was formatted or upgraded.
+    fn accept(&mut self, id: NodeId, endpoint: Option<&Endpoint>) {
+        self.rejected.retain(|known| {
+            let is_elsewhere = known.endpoint.is_some() && known.endpoint.as_ref() != endpoint;
+            // Only its responses show what a leader lacks.
+            let is_leader = matches!(known.mismatch, Mismatch::LacksCommitted { .. });
+            known.id != id || is_elsewhere || is_leader
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stamp(origin: u64, id: u64, is_founding: bool) -> Stamp {
+        Stamp {
+            history: HistoryId { origin, id },
+            is_founding,
+            ..Stamp::default()
+        }
+    }
+
+    #[test]
+    fn stamps_contradict_each_other_only_where_both_know_better() {
+        let (unknown, named, founding) =
+            (stamp(0, 0, false), stamp(0, 5, false), stamp(0, 0, true));
+        let restored = stamp(7, 0, false);
+        for (one, other, contradicts) in [
+            (named, named, false),
+            (named, stamp(0, 6, false), true),
+            (named, founding, true),
+            (named, restored, true),
+            (founding, founding, false),
+            (founding, restored, true),
+            (restored, stamp(7, 5, false), false),
+            (restored, stamp(7, 0, true), false),
+            (restored, stamp(8, 0, false), true),
+            (stamp(7, 5, false), stamp(7, 0, true), true),
+            (stamp(7, 5, false), named, true),
+            (unknown, named, false),
+            (unknown, founding, false),
+            (unknown, restored, false),
+            (Stamp::of_older_release(1), named, false),
+        ] {
+            assert_eq!(one.contradicts(&other), contradicts, "{one:?} {other:?}");
+            assert_eq!(other.contradicts(&one), contradicts, "{other:?} {one:?}");
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! Histories, the stored committed offset, and the gate for formats.
+
+mod replica;
+
+use quorate_raft::*;
+use replica::*;
+
+/// The id that the replica under test draws.
+const DRAWN: u64 = 77;
+
+fn stamp(id: u64) -> Stamp {
+    Stamp {
+        history: HistoryId { origin: 0, id },
+        readable_version: 1,
+        ..Stamp::default()
+    }
+}
+
+fn knowing(mut replica: Replica, id: u64, committed: i64) -> Replica {
+    let stored = StoredHistory {
+        history: stamp(id).history,
+        origin_epoch: Epoch(0),
+        committed: Offset(committed),
+    };
+    replica.raft.know_history(stored, 0, DRAWN);
+    replica
+}
+
+/// Sends a request with a stamp, and returns the response.
+fn send(replica: &mut Replica, stamp: Option<Stamp>, request: &Request) -> Response {
+    let token = RequestToken(1_000 + replica.done.len() as u64);
+    replica.act(|raft, now, out| raft.on_stamped_request(now, token, None, stamp, request, out));
+    replica.answer(token).expect("a response")
+}
+
+/// A voter fetches at the end of the leader's log.
+fn fetch(leader: &mut Replica, id: NodeId, stamp: Option<Stamp>) -> ErrorCode {
+    let (epoch, end) = (leader.raft.epoch().0, leader.raft.log_end_offset().0);
+    let request = FetchRequest {
+        max_wait_ms: 0,
+        ..fetch_request(id, epoch, at(end, epoch))
+    };
+    send(leader, stamp, &Request::Fetch(request)).error()
+}
+
+/// Responds to the follower's Fetch in the name of leader 2.
+fn respond(
+    follower: &mut Replica,
+    stamp: Option<Stamp>,
+    response: FetchResponse,
+    batches: &[BatchMeta],
+) {
+    follower.elapse(100);
+    let (_, id, _) = follower.take_sent().pop().expect("a Fetch");
+    let response = Response::Fetch(response);
+    follower.act(|raft, now, out| {
+        raft.on_stamped_response(now, (2, id), stamp, &response, batches, Vec::new(), out);
+    });
+}
+
+/// Does the write that is due.
+fn store(replica: &mut Replica) -> Option<HistoryWrite> {
+    let write = replica.raft.next_history_write(replica.now)?;
+    replica.raft.on_history_written(replica.now, true);
+    Some(write)
+}
+
+/// Both followers fetch for a fetch timeout.
+fn fetch_for_a_while(leader: &mut Replica, stamps: [Option<Stamp>; 2]) {
+    for _ in 0..5 {
+        leader.elapse(500);
+        fetch(leader, 2, stamps[0]);
+        fetch(leader, 3, stamps[1]);
+        store(leader);
+    }
+}
+
+#[test]
+fn request_of_another_history_changes_nothing() {
+    let mut leader = knowing(Replica::leader(), 5, 0);
+    let other = Some(stamp(6));
+    assert_eq!(
+        fetch(&mut leader, 2, other),
+        ErrorCode::INCONSISTENT_VOTER_SET
+    );
+    assert_eq!(leader.raft.acknowledged_by(2), None);
+    let vote = Request::Vote(vote_request(2, 9, at(99, 8)));
+    let Response::Vote(response) = send(&mut leader, other, &vote) else {
+        panic!("no vote response")
+    };
+    assert_eq!(
+        (response.granted, response.leader),
+        (false, LeaderInfo::default())
+    );
+    assert_eq!(
+        (leader.raft.role(), leader.raft.epoch()),
+        (Role::Leader, Epoch(2))
+    );
+    assert_eq!(leader.raft.rejected().len(), 1);
+    // The same offset counts for the same history, and for a node without one.
+    assert_eq!(fetch(&mut leader, 2, Some(stamp(5))), ErrorCode::NONE);
+    assert_eq!(fetch(&mut leader, 3, None), ErrorCode::NONE);
+    assert_eq!(leader.raft.high_watermark(), Some(Offset(4)));
+}
+
+#[test]
+fn records_of_another_history_are_not_appended_although_they_fit() {
+    let founding = Stamp {
+        is_founding: true,
+        ..stamp(0)
+    };
+    for (stamp, end) in [(stamp(6), 3), (founding, 3), (stamp(5), 5)] {
+        let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
+        respond(
+            &mut follower,
+            Some(stamp),
+            fetched(2, 1, Some(5)),
+            &[batch(3, 5, 1)],
+        );
+        assert_eq!(follower.raft.log_end_offset(), Offset(end), "{stamp:?}");
+    }
+}
+
+#[test]
+fn committed_records_are_kept_after_a_start_even_from_a_leader_without_an_id() {
+    for (committed, truncations) in [(3, 0), (1, 1)] {
+        let mut follower = knowing(Replica::voter(2, Some(2), 3), 5, committed);
+        let response = FetchResponse {
+            diverging: Some(at(1, 1)),
+            ..fetched(2, 2, None)
+        };
+        respond(&mut follower, None, response, &[]);
+        assert_eq!(follower.truncations(), truncations);
+        assert_eq!(follower.raft.rejected().len(), 1 - truncations);
+    }
+}
+
+#[test]
+fn follower_stores_the_id_durably_and_the_committed_offset_lazily() {
+    let mut follower = knowing(Replica::voter(1, Some(2), 3), 0, 0);
+    respond(&mut follower, Some(stamp(5)), fetched(2, 1, Some(3)), &[]);
+    let write = store(&mut follower).expect("the id");
+    assert_eq!((write.content.history.id, write.needs_fsync), (5, true));
+    respond(
+        &mut follower,
+        Some(stamp(5)),
+        fetched(2, 1, Some(5)),
+        &[batch(3, 5, 1)],
+    );
+    assert_eq!(store(&mut follower), None);
+    follower.elapse(1_000);
+    let write = store(&mut follower).expect("the offset");
+    assert_eq!(
+        (write.content.committed, write.needs_fsync),
+        (Offset(5), false)
+    );
+    assert_eq!(follower.raft.history_deadline(), None);
+}
+
+#[test]
+fn founder_names_its_id_after_the_first_commit_and_the_write() {
+    let mut leader = knowing(Replica::voter(0, None, 0), 0, 0).elected();
+    let announced = |leader: &Replica| {
+        let stamp = leader.raft.stamp().expect("a stamp");
+        (stamp.history.id, stamp.is_founding)
+    };
+    assert_eq!((announced(&leader), store(&mut leader)), ((0, true), None));
+    assert_ne!(fetch(&mut leader, 3, Some(stamp(5))), ErrorCode::NONE);
+    fetch(&mut leader, 2, Some(stamp(0)));
+    assert_eq!(announced(&leader), (0, true));
+    store(&mut leader);
+    assert_eq!(announced(&leader), (DRAWN, false));
+}
+
+#[test]
+fn leader_of_an_older_log_draws_only_if_no_voter_can_have_an_id() {
+    let (none, older) = (Some(stamp(0)), Some(Stamp::of_older_release(1)));
+    for (stamps, id) in [
+        ([none, none], DRAWN),
+        ([none, None], DRAWN),
+        ([none, older], 0),
+        ([none, Some(stamp(5))], 5),
+    ] {
+        let mut leader = knowing(Replica::leader(), 0, 0);
+        fetch_for_a_while(&mut leader, stamps);
+        assert_eq!(leader.raft.history().id, id, "{stamps:?}");
+    }
+}
+
+#[test]
+fn gate_asks_for_the_version_when_all_can_read_it_and_opens_when_all_have_stored_it() {
+    let mut leader = knowing(Replica::leader(), 5, 0);
+    let upgrade = |leader: &mut Replica| {
+        for id in [2, 3] {
+            let voter = Voter {
+                key: key(id),
+                endpoint: endpoint(id),
+            };
+            leader.raft.on_voter_candidate(voter);
+        }
+        leader.raft.upgrade_voters(leader.now, &mut Outputs::new())
+    };
+    let waits_for = |ids: &[NodeId]| Err(VoterChangeError::Unsupported(ids.to_vec()));
+    let wanted = |leader: &Replica| leader.raft.stamp().expect("a stamp").wanted_version;
+    let stored = Some(Stamp {
+        stored_version: 1,
+        ..stamp(5)
+    });
+    for readable in [0, 1] {
+        fetch(&mut leader, 2, Some(stamp(5)));
+        fetch(&mut leader, 3, Some(Stamp::of_older_release(readable)));
+        assert_eq!(
+            (upgrade(&mut leader), wanted(&leader)),
+            (waits_for(&[3]), 0)
+        );
+    }
+    fetch(&mut leader, 3, Some(stamp(5)));
+    assert_eq!(
+        (upgrade(&mut leader), wanted(&leader)),
+        (waits_for(&[2, 3, 1]), 1)
+    );
+    assert_eq!(store(&mut leader).expect("a write").log_version, Some(1));
+    fetch(&mut leader, 2, stored);
+    assert_eq!(upgrade(&mut leader), waits_for(&[3]));
+    fetch(&mut leader, 3, stored);
+    assert_eq!(upgrade(&mut leader), Ok(Offset(5)));
+    let first_release = Some(Stamp::of_older_release(0));
+    assert_ne!(fetch(&mut leader, 4, first_release), ErrorCode::NONE);
+    assert_eq!(
+        leader.raft.rejected()[0].mismatch,
+        Mismatch::Release { needed: 1 }
+    );
+}
+
+#[test]
+fn voter_says_that_it_has_a_version_only_after_the_write() {
+    let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
+    let wanting = Stamp {
+        wanted_version: 1,
+        ..stamp(5)
+    };
+    respond(&mut follower, Some(wanting), fetched(2, 1, Some(3)), &[]);
+    let stored = |follower: &Replica| follower.raft.stamp().expect("a stamp").stored_version;
+    assert!(follower.raft.next_history_write(follower.now).is_some());
+    follower.raft.on_history_written(follower.now, false);
+    assert_eq!((stored(&follower), store(&mut follower)), (0, None));
+    follower.elapse(1_000);
+    assert_eq!(store(&mut follower).expect("a retry").log_version, Some(1));
+    assert_eq!(stored(&follower), 1);
+}

@@ -1,0 +1,87 @@
+//! The stamp of a raft message, from the wire and to it.
+
+use crate::outbound::SOFTWARE_NAME;
+use crate::wire::NodeStamp;
+use crate::wire::api_versions::ApiVersionsRequest;
+use crate::{ApiRequest, ApiResponse};
+use quorate_raft::{HistoryId, Stamp};
+
+/// Releases whose nodes may open a connection without an introduction.
+const FIRST_RELEASES: [&str; 2] = ["0.1.", "0.2."];
+
+/// The stamp field of a raft request or response, in a reference of either kind.
+macro_rules! stamp_of {
+    ($kind:ident, $message:expr, $($reference:tt)+) => {
+        match $message {
+            $kind::Vote(message) => Some($($reference)+ message.stamp),
+            $kind::BeginQuorumEpoch(message) => Some($($reference)+ message.stamp),
+            $kind::EndQuorumEpoch(message) => Some($($reference)+ message.stamp),
+            $kind::Fetch(message) => Some($($reference)+ message.stamp),
+            $kind::FetchSnapshot(message) => Some($($reference)+ message.stamp),
+            _ => None,
+        }
+    };
+}
+
+fn to_wire(stamp: Stamp) -> NodeStamp {
+    NodeStamp {
+        origin: stamp.history.origin.cast_signed(),
+        history: stamp.history.id.cast_signed(),
+        is_founding: stamp.is_founding,
+        readable_version: stamp.readable_version.cast_signed(),
+        stored_version: stamp.stored_version.cast_signed(),
+        wanted_version: stamp.wanted_version.cast_signed(),
+    }
+}
+
+fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
+    (wire.readable_version > 0).then_some(Stamp {
+        history: HistoryId {
+            origin: wire.origin.cast_unsigned(),
+            id: wire.history.cast_unsigned(),
+        },
+        is_founding: wire.is_founding,
+        is_older: false,
+        readable_version: wire.readable_version.cast_unsigned(),
+        stored_version: wire.stored_version.cast_unsigned(),
+        wanted_version: wire.wanted_version.cast_unsigned(),
+    })
+}
+
+/// Puts a stamp on a raft request.
+pub fn stamp_request(request: &mut ApiRequest, stamp: Option<Stamp>) {
+    if let (Some(field), Some(stamp)) = (stamp_of!(ApiRequest, request, &mut), stamp) {
+        *field = to_wire(stamp);
+    }
+}
+
+/// Puts a stamp on a raft response.
+pub fn stamp_response(response: &mut ApiResponse, stamp: Option<Stamp>) {
+    if let (Some(field), Some(stamp)) = (stamp_of!(ApiResponse, response, &mut), stamp) {
+        *field = to_wire(stamp);
+    }
+}
+
+/// The stamp of a request, if it has one.
+#[must_use]
+pub fn request_stamp(request: &ApiRequest) -> Option<Stamp> {
+    stamp_of!(ApiRequest, request, &).and_then(from_wire)
+}
+
+/// The stamp of a response, if it has one.
+#[must_use]
+pub fn response_stamp(response: &ApiResponse) -> Option<Stamp> {
+    stamp_of!(ApiResponse, response, &).and_then(from_wire)
+}
+
+/// Stands for the stamps of a connection that began with `request`, if its requests have none.
+/// `None`: the sender is no Quorate node.
+#[must_use]
+pub fn implied_stamp(request: &ApiVersionsRequest) -> Option<Stamp> {
+    if let Some(process) = request.process.first() {
+        return Some(Stamp::of_older_release(u8::from(process.kraft_version > 0)));
+    }
+    let version = &request.client_software_version;
+    let is_first = FIRST_RELEASES.iter().any(|old| version.starts_with(old));
+    (request.client_software_name == SOFTWARE_NAME && is_first).then(|| Stamp::of_older_release(0))
+}

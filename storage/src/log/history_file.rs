@@ -1,0 +1,134 @@
+//! The file `quorate-history`: the id of the log's history, and how much of it is committed.
+//! `history.rs` in `quorate_raft` has the rules. Older releases ignore the file.
+//!
+//! One line of text: version 1, origin and id in hex, the epoch of the origin, the committed
+//! offset, and the CRC-32C of all that. It is always equally long and is overwritten in place,
+//! inside one sector. So a higher committed offset costs no fsync and no room.
+
+use crate::disk::file_disk::FileDisk;
+use crate::disk::reserve::overwrite_file;
+use crate::disk::{Disk, DiskFile};
+use crate::error::{Context, Operation, StateFileError, StorageError};
+use crate::format::{FileFormatError, crc32c};
+use crate::log::state_file::{raise_log_version, read};
+use quorate_raft::{Epoch, HistoryId, HistoryWrite, Offset, StoredHistory};
+use std::io;
+use std::path::Path;
+
+pub(crate) const HISTORY_NAME: &str = "quorate-history";
+
+fn encode(stored: &StoredHistory) -> String {
+    let HistoryId { origin, id } = stored.history;
+    let (epoch, committed) = (stored.origin_epoch.0, stored.committed.0);
+    let text = format!("1 {origin:016x} {id:016x} {epoch:010} {committed:020}");
+    let sum = crc32c(text.as_bytes());
+    format!("{text} {sum:08x}\n")
+}
+
+fn parse(text: &str) -> Option<StoredHistory> {
+    let mut words = text.strip_prefix("1 ")?.split(' ');
+    let mut hex = || u64::from_str_radix(words.next()?, 16).ok();
+    let stored = StoredHistory {
+        history: HistoryId {
+            origin: hex()?,
+            id: hex()?,
+        },
+        origin_epoch: Epoch(words.next()?.parse().ok()?),
+        committed: Offset(words.next()?.parse().ok()?),
+    };
+    // The checksum, and that nothing is written in another way.
+    (encode(&stored) == text).then_some(stored)
+}
+
+fn decode(content: &[u8]) -> Result<StoredHistory, FileFormatError> {
+    let stored = std::str::from_utf8(content).ok().and_then(parse);
+    stored.ok_or_else(|| FileFormatError::Malformed("its checksum is wrong".to_owned()))
+}
+
+/// The history of the log in `dir`. A log without the file has no id.
+///
+/// # Errors
+/// If the file is there and not whole.
+#[doc(hidden)]
+pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, StateFileError> {
+    Ok(read(disk, dir, HISTORY_NAME, "1", decode)?.unwrap_or_default())
+}
+
+/// Carries out a write that the core has asked for.
+///
+/// # Errors
+/// What the file system says. Each file has its old or its new content then.
+#[doc(hidden)]
+pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io::Result<()> {
+    let content = encode(&write.content);
+    let unflushed = overwrite_file(disk, dir, HISTORY_NAME, content.as_bytes())?;
+    if let Some(file) = unflushed.filter(|_| write.needs_fsync) {
+        file.sync_data()?;
+    }
+    match write.log_version {
+        Some(version) => raise_log_version(disk, dir, version),
+        None => Ok(()),
+    }
+}
+
+/// Has a new history begin with the log in `dir`, whose last record has `last_epoch`. Its first
+/// leader draws the id. Logs with the same `origin` can share that history, and no others.
+///
+/// # Errors
+/// What the file system says.
+#[doc(hidden)]
+pub fn begin_history(dir: &Path, origin: u64, last_epoch: Epoch) -> Result<(), StorageError> {
+    let content = StoredHistory {
+        history: HistoryId {
+            origin: origin.max(1),
+            id: 0,
+        },
+        origin_epoch: last_epoch,
+        committed: Offset(0),
+    };
+    let write = HistoryWrite {
+        content,
+        needs_fsync: true,
+        log_version: None,
+    };
+    let written = write_history(&FileDisk, dir, &write);
+    written.during(Operation::WriteStateFile, &dir.join(HISTORY_NAME))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn history_comes_back_and_a_damaged_one_is_an_error() {
+        let largest = StoredHistory {
+            history: HistoryId {
+                origin: u64::MAX,
+                id: 7,
+            },
+            origin_epoch: Epoch(i32::MAX),
+            committed: Offset(i64::MAX),
+        };
+        let content = encode(&largest).into_bytes();
+        assert_eq!(decode(&content), Ok(largest));
+        assert_eq!(content.len(), encode(&StoredHistory::default()).len());
+        for at in 0..content.len() {
+            let mut damaged = content.clone();
+            damaged[at] ^= 1;
+            assert!(decode(&damaged).is_err(), "byte {at}");
+            assert!(decode(&content[..at]).is_err(), "cut to {at}");
+        }
+    }
+
+    #[test]
+    fn new_history_replaces_the_old_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let read = || read_history(&FileDisk, dir.path()).unwrap();
+        assert_eq!(read(), StoredHistory::default());
+        for origin in [9, 4] {
+            begin_history(dir.path(), origin, Epoch(3)).unwrap();
+            assert_eq!(read().history, HistoryId { origin, id: 0 });
+            assert_eq!(read().origin_epoch, Epoch(3));
+        }
+    }
+}
