@@ -13,7 +13,7 @@ use std::path::PathBuf;
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
-    version = quorate_observe::VERSION,
+    version = quorate_observe::version::VERSION,
     after_help = "\
 Start here:
   quorate dev                                        run three voters on this machine

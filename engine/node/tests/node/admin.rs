@@ -33,7 +33,7 @@ fn wait_until_ready_says(address: &str, status: u16, words: &str) -> Answered {
 fn version_and_metric_name_the_release_and_its_commit() -> TestResult {
     let voters = voter().start()?;
     let version = crate::common::quorate(&["--version"], "", s(10)).expect_success();
-    let commit = quorate_observe::COMMIT;
+    let commit = quorate_observe::version::COMMIT;
     let has_repository = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.git")).exists();
     assert!(commit.len() == 7 || !has_repository, "{commit:?}");
     let expected = format!("quorate 0.3.0+{commit}");

@@ -82,7 +82,7 @@ const PARTS: &[(&str, &[&str])] = &[
     (
         "engine/observe",
         &[
-            "observer", "admin", "metrics", "logging", "progress", "clock",
+            "observer", "admin", "metrics", "logging", "progress", "clock", "version",
         ],
     ),
     (

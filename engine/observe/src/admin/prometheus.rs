@@ -77,7 +77,7 @@ impl Scrape<'_> {
             "quorate_build_info",
             &[
                 ("version", env!("CARGO_PKG_VERSION")),
-                ("commit", crate::COMMIT),
+                ("commit", crate::version::COMMIT),
             ],
             1,
         );
