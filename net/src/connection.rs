@@ -68,6 +68,8 @@ pub struct Slot {
     api: ApiKey,
     version: i16,
     correlation_id: i32,
+    is_kafka_python: bool,
+    is_discarded: bool,
 }
 
 impl Slot {
@@ -78,6 +80,8 @@ impl Slot {
             api,
             version,
             correlation_id: 0,
+            is_kafka_python: false,
+            is_discarded: false,
         }
     }
 
@@ -91,6 +95,20 @@ impl Slot {
     #[must_use]
     pub fn version(&self) -> i16 {
         self.version
+    }
+
+    /// Whether the client named itself kafka-python in ApiVersions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_kafka_python(&self) -> bool {
+        self.is_kafka_python
+    }
+
+    /// Whether the request is a Produce above the limit. Only the header of its batch was kept.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_discarded(&self) -> bool {
+        self.is_discarded
     }
 }
 
@@ -153,8 +171,9 @@ pub struct Connection {
     answer_lost: Option<EncodeError>,
     /// The login that this listener asks for.
     login: Option<Box<Login>>,
-    /// The request that is being discarded, and its response.
-    too_large: Option<Box<(RequestHeader, ApiResponse)>>,
+    /// The request that is being discarded.
+    too_large: Option<Box<too_large::Discarded>>,
+    is_kafka_python: bool,
 }
 
 impl Connection {
@@ -175,6 +194,7 @@ impl Connection {
             answer_lost: None,
             login: None,
             too_large: None,
+            is_kafka_python: false,
         }
     }
 
@@ -224,7 +244,9 @@ impl Connection {
             return Err(ConnectionError::AnswerLost(error.clone()));
         }
         while self.may_take_request() {
-            self.answer_discarded()?;
+            if let Some(inbound) = self.finish_discarded()? {
+                return Ok(Some(inbound));
+            }
             let start = match self.input.peek() {
                 Ok(Some(start)) => start,
                 Ok(None) => return self.refuse_empty_frame(),
@@ -303,6 +325,9 @@ impl Connection {
                 let message = request.auth_bytes.as_deref().unwrap_or_default();
                 return self.on_login_message(slot, message).map(|()| None);
             }
+            ApiRequest::ApiVersions(request) => {
+                self.is_kafka_python |= request.client_software_name == "kafka-python";
+            }
             _ => {}
         }
         Ok(Some(Inbound {
@@ -332,6 +357,8 @@ impl Connection {
             api,
             version,
             correlation_id,
+            is_kafka_python: self.is_kafka_python,
+            is_discarded: false,
         }
     }
 

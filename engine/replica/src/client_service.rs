@@ -10,6 +10,7 @@ mod configs;
 mod confirmations;
 mod describe;
 mod epoch_ends;
+mod final_errors;
 mod forwards;
 mod groups;
 mod held;
@@ -120,7 +121,14 @@ struct Asker {
     origin: Origin,
 }
 
+/// A connection in its lane.
+type LineId = (Lane, ConnectionId);
+
 impl Asker {
+    fn line(self) -> LineId {
+        (self.lane, self.origin.connection)
+    }
+
     fn answer(self, response: ApiResponse) -> Answer {
         self.reply(Reply::Response(response))
     }
@@ -151,6 +159,8 @@ pub struct ClientService {
     confirmations: confirmations::Confirmations,
     forwards: forwards::Forwards,
     appends: VecDeque<Append>,
+    refused: final_errors::RefusedBatches,
+    open: final_errors::OpenBatches,
     held: Held,
     groups: groups::Groups,
     searches: list_offsets::Searches,
@@ -196,6 +206,8 @@ impl ClientService {
             confirmations: confirmations::Confirmations::default(),
             forwards: forwards::Forwards::default(),
             appends: VecDeque::new(),
+            refused: final_errors::RefusedBatches::default(),
+            open: final_errors::OpenBatches::default(),
             held: Held::default(),
             groups: groups::Groups::default(),
             searches: list_offsets::Searches::default(),

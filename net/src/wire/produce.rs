@@ -14,8 +14,9 @@ whole_messages! {
 }
 
 impl ProduceRequest {
-    /// Reads a request up to its records. `None` unless it has exactly one partition.
-    pub(crate) fn decode_start(version: i16, r: &mut Reader<'_>) -> Option<Self> {
+    /// Reads a request up to the first `bytes` of its records. The records are absent if `r` has
+    /// fewer. `None` unless the request has exactly one partition.
+    pub(crate) fn decode_start(version: i16, r: &mut Reader<'_>, bytes: usize) -> Option<Self> {
         let (layout, at) = (layout_of::<Self>(version), "ProduceRequest");
         let one = |r: &mut Reader<'_>| {
             read_length32(r, layout, at)
@@ -35,10 +36,14 @@ impl ProduceRequest {
             _ => topic.topic_id = Field::read(r, layout, at).ok()?,
         }
         one(r)?;
-        topic.partition_data.push(ProducePartition {
-            index: Field::read(r, layout, at).ok()?,
-            records: None,
-        });
+        let index = Field::read(r, layout, at).ok()?;
+        let length = read_length32(r, layout, at).ok().flatten();
+        let records = length
+            .filter(|length| *length >= bytes)
+            .and_then(|_| r.slice(bytes, at).ok());
+        topic
+            .partition_data
+            .push(ProducePartition { index, records });
         request.topic_data.push(topic);
         Some(request)
     }

@@ -11,6 +11,7 @@ mod damaged_voters;
 mod discovery;
 mod durability;
 mod epoch_ends;
+mod final_errors;
 mod graceful;
 mod groups;
 mod histories;

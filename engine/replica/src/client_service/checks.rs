@@ -6,11 +6,10 @@
 //! back, the later Produce requests of the same connection wait in line, since their order counts.
 //! What waits is bounded by the limit on bytes of requests in flight.
 
-use super::{Answer, Asker, ClientService, Lane};
+use super::{Answer, Asker, ClientService, LineId};
 use crate::now::Now;
 use crate::replica::Replica;
 use bytes::Bytes;
-use quorate_net::connection_set::ConnectionId;
 use quorate_net::wire::produce::ProduceRequest;
 use quorate_raft::Role;
 use quorate_storage::format::{
@@ -177,9 +176,6 @@ pub(super) fn without_key<'a>(
         })
 }
 
-/// A connection in its lane.
-type LineId = (Lane, ConnectionId);
-
 /// Requests of one connection: the first is being checked, the others wait for it.
 struct Line {
     first: Asker,
@@ -263,7 +259,7 @@ impl Checks {
     fn hand_out(&mut self, asker: Asker, request: ProduceRequest) {
         let id = CheckId(self.next_id);
         self.next_id += 1;
-        let line = line_of(asker);
+        let line = asker.line();
         let others = VecDeque::new();
         self.lines.insert(
             line,
@@ -308,10 +304,6 @@ impl Checks {
     }
 }
 
-fn line_of(asker: Asker) -> LineId {
-    (asker.lane, asker.origin.connection)
-}
-
 impl ClientService {
     /// The next check for the thread that does them, while it has not too many.
     pub fn next_check(&mut self) -> Option<BatchCheck> {
@@ -331,7 +323,7 @@ impl ClientService {
         mut request: ProduceRequest,
         answers: &mut Vec<Answer>,
     ) {
-        if let Some(line) = self.checks.lines.get_mut(&line_of(asker)) {
+        if let Some(line) = self.checks.lines.get_mut(&asker.line()) {
             line.others.push_back((asker, request));
             return;
         }
@@ -389,7 +381,8 @@ impl ClientService {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_net::connection_set::Origin;
+    use crate::client_service::Lane;
+    use quorate_net::connection_set::{ConnectionId, Origin};
     use quorate_net::{Connection, Limits, ListenerKind};
     use quorate_raft::Instant;
 

@@ -1,18 +1,19 @@
 //! Appends of clients: checked, appended, and answered after their commit, never before.
 
 use super::checks::{Verdicts, without_key};
-use super::known_errors::known_error;
+use super::final_errors::{Judgement, Numbered, is_promise, is_retriable};
+use super::known_errors::{known_error, tell_kafka_python};
 use super::{Answer, Asker, ClientService, Reply, positive_ms};
 use crate::now::Now;
-use crate::replica::{Produced, Replica};
+use crate::replica::{ProduceError, Produced, Replica};
 use quorate_net::wire::Few;
 use quorate_net::wire::produce::{
-    ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceResponse,
-    ProduceTopicResponse, RecordError,
+    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse, RecordError,
 };
 use quorate_net::{ApiKey, ApiResponse};
 use quorate_raft::{ErrorCode, Instant, LeaderInfo, Offset, Role};
-use quorate_storage::format::{BatchError, Codec, Decompressor, check_produced};
+use quorate_storage::SequenceError;
+use quorate_storage::format::{BatchError, BatchInfo, Codec, Decompressor, check_produced};
 use std::collections::VecDeque;
 
 /// First version in which zstd is known to all readers (KIP-110;
@@ -26,8 +27,11 @@ const TIMEOUT_SWEEP_MS: u64 = 100;
 pub(super) struct Append {
     asker: Asker,
     response: ProduceResponse,
+    /// The batch of each partition in the response, if its producer is idempotent.
+    batches: Few<Option<Numbered>>,
     /// Committed once the high watermark is here.
     end: Offset,
+    arrived: Instant,
     deadline: Instant,
 }
 
@@ -35,6 +39,15 @@ impl Append {
     /// Who waits for it.
     pub(super) fn asker(&self) -> Asker {
         self.asker
+    }
+
+    /// The response for each batch, and its numbers.
+    fn results(
+        &mut self,
+    ) -> impl Iterator<Item = (&mut ProducePartitionResponse, Option<Numbered>)> {
+        let topics = self.response.responses.iter_mut();
+        let partitions = topics.flat_map(|topic| &mut topic.partition_responses);
+        partitions.zip(self.batches.iter().copied())
     }
 }
 
@@ -71,6 +84,14 @@ impl Refusal {
         }
     }
 
+    fn of_replica(asker: Asker, error: ProduceError) -> Self {
+        let version = asker.origin.version;
+        Self::new(
+            known_error(ApiKey::Produce, version, error.error_code()),
+            error,
+        )
+    }
+
     fn of_batch(error: BatchError) -> Self {
         Self::new(error.error_code(), &error).naming(error)
     }
@@ -104,23 +125,35 @@ impl ClientService {
         answers: &mut Vec<Answer>,
     ) {
         let mut response = ProduceResponse::default();
+        let mut batches = Few::new();
         let mut end = None;
         let mut refused = None;
-        let mut places = 0..;
+        let mut is_behind_append = false;
         for topic in &request.topic_data {
             let mut partitions = Few::with_capacity(topic.partition_data.len());
             for partition in &topic.partition_data {
-                let place = places.next().unwrap_or(usize::MAX);
+                let place = batches.len();
                 let fault_of = || verdicts.of(place);
                 let fault = self.topic_fault(asker, &topic.name, topic.topic_id, partition.index);
-                let taken = match fault {
+                let records = partition.records.as_deref();
+                let numbered = records.filter(|_| fault.is_none()).and_then(Numbered::of);
+                let taken = match fault.or_else(|| self.node_fault(replica, request.acks)) {
                     Some(error) => Err(Refusal::bare(error)),
-                    None => self.append(now, replica, asker, request.acks, partition, fault_of),
+                    None => self.append(now, replica, asker, records, numbered, fault_of),
                 };
                 match &taken {
                     Ok(taken) => end = end.max(Some(taken.end)),
-                    Err(refusal) => refused = Some(refusal.error_code),
+                    Err(refusal) => {
+                        refused = Some(refusal.error_code);
+                        if numbered.is_some() && !is_retriable(refusal.error_code) {
+                            // An append before it may still get a retriable error.
+                            let awaited = self.end_awaited_by(asker);
+                            is_behind_append |= awaited.is_some();
+                            end = end.max(awaited);
+                        }
+                    }
                 }
+                batches.push(numbered);
                 partitions.push(partition_response(replica, partition.index, taken));
             }
             response.responses.push(ProduceTopicResponse {
@@ -136,18 +169,36 @@ impl ClientService {
             }));
             return;
         }
-        match end {
-            Some(end) if replica.raft().high_watermark() < Some(end) => self.park(Append {
-                asker,
-                response,
-                end,
-                deadline: now.instant.plus_ms(positive_ms(request.timeout_ms)),
-            }),
-            _ => {
-                self.name_leader_in_produce(&replica.raft().leader_info(), &mut response);
-                answers.push(asker.answer(ApiResponse::Produce(response)));
-            }
+        let mut append = Append {
+            asker,
+            response,
+            batches,
+            end: end.unwrap_or_default(),
+            arrived: now.instant,
+            deadline: now.instant.plus_ms(positive_ms(request.timeout_ms)),
+        };
+        // A commit in this turn may not have reached the earlier appends yet.
+        if replica.raft().high_watermark() < end || is_behind_append {
+            return self.park(append);
         }
+        self.name_leader_in_produce(&replica.raft().leader_info(), &mut append.response);
+        answers.push(self.finish_append(append));
+    }
+
+    /// Why this node takes no batch of a request.
+    fn node_fault(&self, replica: &Replica, acks: i16) -> Option<ErrorCode> {
+        if !(-1..=1).contains(&acks) {
+            return Some(ErrorCode::INVALID_REQUIRED_ACKS);
+        }
+        let leads = !self.refuses_appends && replica.raft().role() == Role::Leader;
+        (!leads).then_some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+    }
+
+    /// The end of the last append that waits on the connection of `asker`.
+    fn end_awaited_by(&self, asker: Asker) -> Option<Offset> {
+        let mut waiting = self.appends.iter();
+        let last = waiting.rfind(|append| append.asker.line() == asker.line());
+        last.map(|append| append.end)
     }
 
     /// Lets an append wait, in the order of what they wait for. A duplicate waits for less than
@@ -162,27 +213,89 @@ impl ClientService {
     /// Checks a batch whole and appends it, unless it is there already. `fault_of` says what is
     /// wrong with its records if check_produced does not see it.
     fn append<I: Iterator<Item = BatchError>>(
-        &self,
+        &mut self,
         now: Now,
         replica: &mut Replica,
         asker: Asker,
-        acks: i16,
-        partition: &ProducePartition,
+        records: Option<&[u8]>,
+        numbered: Option<Numbered>,
         fault_of: impl Fn() -> I,
     ) -> Result<Taken, Refusal> {
-        if !(-1..=1).contains(&acks) {
-            return Err(Refusal::bare(ErrorCode::INVALID_REQUIRED_ACKS));
-        }
-        if self.refuses_appends || replica.raft().role() != Role::Leader {
-            return Err(Refusal::bare(ErrorCode::NOT_LEADER_OR_FOLLOWER));
-        }
-        let Some(records) = &partition.records else {
+        let Some(records) = records else {
             return Err(Refusal::new(
                 ErrorCode::INVALID_RECORD,
                 "the request has no record batch",
             ));
         };
-        let info = check_produced(records).map_err(Refusal::of_batch)?;
+        let checked = match asker.origin.slot.is_discarded() {
+            true => Err(Refusal::new(
+                ErrorCode::MESSAGE_TOO_LARGE,
+                "the request is larger than quorate.frame.max.bytes. Send smaller batches",
+            )),
+            false => check_produced(records).map_err(Refusal::of_batch),
+        };
+        let is_malformed = checked.is_err() && !asker.origin.slot.is_discarded();
+        let checked = checked.and_then(|info| self.check_rules(asker, records, info, fault_of));
+        let append = |replica: &mut Replica, info: BatchInfo| {
+            let produced = replica.append_produced(now, records, &info);
+            produced.map_err(|error| Refusal::of_replica(asker, error))
+        };
+        // The numbers of a corrupt batch prove nothing, and its retry may be sound.
+        let is_corrupt = matches!(&checked, Err(no) if no.error_code == ErrorCode::CORRUPT_MESSAGE);
+        let Some(batch) = numbered.filter(|_| !is_corrupt) else {
+            return append(replica, checked?).map(taken);
+        };
+        let out_of_order = match replica.find_produced(now, &batch.numbers) {
+            // The log has it, even if the rules have changed since. It has no malformed batch.
+            Ok(Some(found)) => {
+                let malformed = checked.err().filter(|_| is_malformed);
+                return malformed.map_or(Ok(taken(found)), Err);
+            }
+            Ok(None) => None,
+            Err(ProduceError::Sequence(error @ SequenceError::OutOfOrder { .. })) => Some(error),
+            Err(error) => return Err(Refusal::of_replica(asker, error)),
+        };
+        let (line, epoch) = (asker.line(), replica.raft().epoch());
+        let judgement = self
+            .refused
+            .judge(now.instant, line, epoch, &batch, out_of_order);
+        let gap_start = match judgement {
+            Judgement::Next { gap_start } => gap_start,
+            Judgement::Sequence(error) => return Err(Refusal::of_replica(asker, error.into())),
+            Judgement::BehindRefused => {
+                return Err(Refusal::new(
+                    ErrorCode::NOT_ENOUGH_REPLICAS,
+                    "an earlier batch of this producer was refused. Send this batch again",
+                ));
+            }
+            Judgement::Again(code, message) => {
+                // Only a new check names the records.
+                let same = checked.err().filter(|fresh| fresh.error_code == code);
+                return Err(same.unwrap_or_else(|| Refusal::new(code, message)));
+            }
+        };
+        let produced = checked.and_then(|info| append(replica, info));
+        match &produced {
+            Ok(_) => self.refused.on_appended(&batch),
+            Err(refusal) if is_retriable(refusal.error_code) => {}
+            Err(refusal) => {
+                let message = refusal.message.clone().unwrap_or_default();
+                let error = (refusal.error_code, message);
+                self.refused
+                    .remember(now.instant, line, epoch, batch, gap_start, error);
+            }
+        }
+        produced.map(taken)
+    }
+
+    /// Checks a well-formed batch against the rules of this log and of the request's version.
+    fn check_rules<I: Iterator<Item = BatchError>>(
+        &self,
+        asker: Asker,
+        records: &[u8],
+        info: BatchInfo,
+        fault_of: impl Fn() -> I,
+    ) -> Result<BatchInfo, Refusal> {
         if info.codec == Codec::Zstd && asker.origin.version < ZSTD_SINCE_VERSION {
             return Err(Refusal::new(
                 ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
@@ -195,14 +308,22 @@ impl ClientService {
         if self.checks.needs_keys && info.codec == Codec::None {
             Refusal::if_any(without_key(records, &mut Decompressor::new()))?;
         }
-        let produced = replica.produce(now, records, &info);
-        let produced = produced.map_err(|error| {
-            Refusal::new(
-                known_error(ApiKey::Produce, asker.origin.version, error.error_code()),
-                error,
-            )
-        })?;
-        Ok(taken(produced))
+        Ok(info)
+    }
+
+    /// Makes the response. Every response to a Produce leaves through here.
+    fn finish_append(&mut self, mut append: Append) -> Answer {
+        let (asker, arrived) = (append.asker, append.arrived);
+        for (partition, batch) in append.results() {
+            let Some(batch) = batch else { continue };
+            let error = partition.error_code;
+            if self.open.holds_back(arrived, asker.line(), &batch, error) {
+                hold_back(partition);
+            } else if asker.origin.slot.is_kafka_python() {
+                tell_kafka_python(partition, batch.count());
+            }
+        }
+        asker.answer(ApiResponse::Produce(append.response))
     }
 
     fn name_leader_in_produce(&self, leader: &LeaderInfo, response: &mut ProduceResponse) {
@@ -228,7 +349,7 @@ impl ClientService {
             .appends
             .pop_front_if(|append| append.end <= high_watermark)
         {
-            answers.push(append.asker.answer(ApiResponse::Produce(append.response)));
+            answers.push(self.finish_append(append));
         }
     }
 
@@ -255,20 +376,27 @@ impl ClientService {
         }
     }
 
-    fn failed_append(&self, replica: &Replica, mut append: Append, error: ErrorCode) -> Answer {
-        let partitions = append
-            .response
-            .responses
-            .iter_mut()
-            .flat_map(|topic| &mut topic.partition_responses)
-            .filter(|partition| is_promise(partition.error_code));
-        for partition in partitions {
-            partition.error_code = error;
-            partition.base_offset = Offset(-1);
+    fn failed_append(&mut self, replica: &Replica, mut append: Append, error: ErrorCode) -> Answer {
+        for (partition, batch) in append.results() {
+            if is_promise(partition.error_code) {
+                partition.error_code = error;
+                partition.base_offset = Offset(-1);
+            } else if batch.is_some() && !is_retriable(partition.error_code) {
+                // It waited for an earlier append, whose result is not known.
+                hold_back(partition);
+            }
         }
         self.name_leader_in_produce(&replica.raft().leader_info(), &mut append.response);
-        append.asker.answer(ApiResponse::Produce(append.response))
+        self.finish_append(append)
     }
+}
+
+/// Replaces a final error by one that makes the producer send the batch again.
+fn hold_back(partition: &mut ProducePartitionResponse) {
+    let message = "an earlier batch of this producer has no result yet. Send both again";
+    partition.error_code = ErrorCode::NOT_ENOUGH_REPLICAS;
+    partition.error_message = Some(message.to_owned());
+    partition.record_errors.clear();
 }
 
 /// What is known of a batch that is in the log, now or before.
@@ -314,9 +442,4 @@ fn partition_response(
         }
     }
     response
-}
-
-/// Whether a producer that gets this answer believes its batch to be committed.
-fn is_promise(error: ErrorCode) -> bool {
-    error.is_none() || error == ErrorCode::DUPLICATE_SEQUENCE_NUMBER
 }

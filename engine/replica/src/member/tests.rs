@@ -1,5 +1,7 @@
 //! The stages of a member, from its start to its end.
 
+mod final_errors;
+
 use super::*;
 use crate::client_service::{BatchRules, ProducerIds};
 use quorate_net::connection_set::ConnectionId;
@@ -183,9 +185,14 @@ impl Driven {
     fn produce(&mut self) {
         let mut builder = BatchBuilder::produced();
         builder.push(NewRecord::value(1_000, b"x"));
+        self.send(0, 60_000, builder.build());
+    }
+
+    /// A client sends a batch on the connection with this number.
+    fn send(&mut self, connection: u64, timeout_ms: i32, batch: Vec<u8>) {
         let partition = ProducePartition {
             index: 0,
-            records: Some(builder.build().into()),
+            records: Some(batch.into()),
         };
         let topic = ProduceTopic {
             name: TOPIC.into(),
@@ -194,12 +201,12 @@ impl Driven {
         };
         let request = ProduceRequest {
             acks: -1,
-            timeout_ms: 60_000,
+            timeout_ms,
             topic_data: [topic].into(),
             ..Default::default()
         };
         let origin = Origin {
-            connection: ConnectionId::default(),
+            connection: ConnectionId::of_number(connection),
             slot: Slot::nowhere(ApiKey::Produce, VERSION),
             version: VERSION,
             frame_bytes: 0,

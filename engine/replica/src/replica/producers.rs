@@ -274,9 +274,27 @@ impl Replica {
         if self.raft.role() != Role::Leader {
             return Err(ProduceError::NotLeader(self.raft.leader_info()));
         }
-        if let Some(found) = self.find_produced(now, info)? {
-            return Ok(found);
+        if info.producer_id >= 0 {
+            let numbers = ProducerBatch {
+                producer_id: info.producer_id,
+                producer_epoch: info.producer_epoch,
+                first_sequence: info.base_sequence,
+                last_sequence: sequence_after(info.base_sequence, info.count - 1),
+            };
+            if let Some(found) = self.find_produced(now, &numbers)? {
+                return Ok(found);
+            }
         }
+        self.append_produced(now, batch, info)
+    }
+
+    /// Appends a checked batch, whatever its sequence numbers are.
+    pub(crate) fn append_produced(
+        &mut self,
+        now: Now,
+        batch: &[u8],
+        info: &BatchInfo,
+    ) -> Result<Produced, ProduceError> {
         if self.is_disk_full() {
             return Err(ProduceError::DiskFull);
         }
@@ -319,24 +337,15 @@ impl Replica {
     }
 
     /// Where a batch that is there already is; `None` if it is to be appended.
-    fn find_produced(
+    pub(crate) fn find_produced(
         &mut self,
         now: Now,
-        info: &BatchInfo,
+        batch: &ProducerBatch,
     ) -> Result<Option<Produced>, ProduceError> {
-        if info.producer_id < 0 {
-            return Ok(None);
-        }
         if self.producers.behind.is_some() {
             return Err(ProduceError::NotReady);
         }
-        let batch = ProducerBatch {
-            producer_id: info.producer_id,
-            producer_epoch: info.producer_epoch,
-            first_sequence: info.base_sequence,
-            last_sequence: sequence_after(info.base_sequence, info.count - 1),
-        };
-        let found = match self.producers.states.check(now.instant, &batch)? {
+        let found = match self.producers.states.check(now.instant, batch)? {
             SequenceCheck::Next => None,
             SequenceCheck::Duplicate {
                 base_offset,
