@@ -345,7 +345,8 @@ keys! {
         Value("67108864"),
         "The size of a segment file. The node writes each segment full of zeros before its first \
          use. Larger segments therefore need more free disk space in advance, and smaller ones \
-         cause more rolls. Kafka's default is 1 GiB.";
+         cause more rolls. The node rounds the size down to a multiple of 4,096. Above 1 GiB, which \
+         is Kafka's default, it uses 1 GiB and logs a warning.";
     INTERNAL_SEGMENT_BYTES = "internal.metadata.log.segment.bytes",
         bytes(65536, i32::MAX as i64),
         Derived("as `metadata.log.segment.bytes`"),
@@ -411,7 +412,10 @@ keys! {
     PRODUCER_IDS_MAX = "producer.ids.max", count(16, 16_777_216), Value("65536"),
         "The number of idempotent producers that the node remembers, at about 200 bytes each. \
          Above it, the node forgets the producer that wrote least recently. A batch that this \
-         producer retries is then appended twice. Set the same value on all nodes.";
+         producer retries is then appended twice. A snapshot holds only the 65,536 producers that \
+         wrote last, so a node that starts from one forgets the others. Commits wait while the \
+         node copies the producers for a recovery point, so millions of them cause pauses. Set \
+         the same value on all nodes.";
     PRODUCER_ID_EXPIRATION = "producer.id.expiration.ms", ms(1), Value("86400000"),
         "The idle time after which the leader forgets an idempotent producer, by its own clock. \
          The producer may then continue at any sequence number.";
@@ -436,8 +440,9 @@ keys! {
     PIN_CPUS = "quorate.pin.cpus",
         Kind::Text("CPU numbers, separated by commas, none twice"),
         Derived("no pinning"),
-        "The CPUs for the raft loop, the log writer (if split) and the client loops, in this \
-         order. Further loops are not pinned.";
+        "The CPUs for the raft loop, the log writer and the client loops, in this order. The \
+         second CPU is unused if the log writer shares the raft loop's thread (`quorate.cores`). \
+         Further loops are not pinned.";
     CLIENT_LOOPS = "quorate.client.loops", count(0, 64), Value("0"),
         "The number of threads that serve client connections. With 0, the raft loop serves them. \
          With more threads, the raft loop no longer decodes requests and encodes responses of \

@@ -425,3 +425,25 @@ fn a_key_with_another_meaning_is_not_suggested() {
         );
     }
 }
+
+#[test]
+fn segment_size_above_one_gib_is_reduced_with_a_warning() {
+    let key = "metadata.log.segment.bytes";
+    let read = |line: String| {
+        let text = format!("{MINIMAL}{line}\n");
+        ServerConfig::read(Path::new("server.properties"), &text, "host.example")
+    };
+    for name in [key.to_owned(), format!("internal.{key}")] {
+        let (config, warnings) = read(format!("{name}=2000000000")).unwrap();
+        assert_eq!(config.segment_bytes, 1 << 30);
+        let start = format!("server.properties:7: {name} = 2000000000, but a segment holds");
+        assert!(
+            matches!(&warnings[..], [one] if one.starts_with(&start)),
+            "{warnings:?}"
+        );
+        let described = config.described.iter().find(|one| one.name == name);
+        assert_eq!(described.unwrap().value.as_deref(), Some("1073741824"));
+    }
+    assert!(read(format!("{key}=1073741824")).unwrap().1.is_empty());
+    assert!(read(format!("{key}=2147483648")).is_err());
+}

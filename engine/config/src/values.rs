@@ -8,6 +8,7 @@ use super::keys::{self, Absent, Key, Kind};
 use super::{ConfigError, ValueFault};
 use crate::properties::{self, Property};
 use quorate_net::security::{LOGIN_KEYS, STORE_KEYS, with_home};
+use quorate_storage::LogConfig;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -43,6 +44,25 @@ fn path_warning(file: &Path, Property { key, value, line }: &Property) -> Option
     ))
 }
 
+/// Reduces a segment size that Kafka allows and the log does not, and returns the warning. Files
+/// with such a size must start.
+fn reduce_segment_size(
+    file: &Path,
+    Property { key, value, line }: &mut Property,
+) -> Option<String> {
+    let sizes = [&keys::SEGMENT_BYTES, &keys::INTERNAL_SEGMENT_BYTES];
+    sizes.iter().find(|size| key == size.name)?;
+    let max = LogConfig::SEGMENT_BYTES_MAX;
+    let bytes = u64::try_from(value.parse::<i32>().ok()?).ok();
+    let bytes = bytes.filter(|bytes| *bytes > max)?;
+    *value = max.to_string();
+    Some(format!(
+        "{}:{line}: {key} = {bytes}, but a segment holds at most {max} bytes (1 GiB). The node \
+         uses {max}. Set that value or a lower one",
+        file.display()
+    ))
+}
+
 /// The key of a listener as it is kept, if it is one of those that listeners have.
 fn listener_key(name: &str) -> Option<String> {
     let (listener, key) = name.strip_prefix("listener.name.")?.split_once('.')?;
@@ -75,6 +95,8 @@ impl Values {
             let trimmed = property.value.trim_end();
             property.value.truncate(trimmed.len());
             values.warnings.extend(path_warning(path, &property));
+            let reduced = reduce_segment_size(path, &mut property);
+            values.warnings.extend(reduced);
             faults.note(values.add(property));
         }
         values

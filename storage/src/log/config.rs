@@ -26,6 +26,10 @@ pub struct LogConfig {
 pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
 impl LogConfig {
+    /// The largest `segment_bytes` that has an effect.
+    #[doc(hidden)]
+    pub const SEGMENT_BYTES_MAX: u64 = SEGMENT_BYTES_MAX;
+
     /// Length of a segment's file while it is active.
     #[must_use]
     pub fn segment_file_bytes(&self) -> u64 {

@@ -405,7 +405,8 @@ impl<D: Disk> Close<D> {
             return Ok(None);
         };
         assert_eq!(producers.end, self.end_offset, "where the producers stand");
-        write_file_atomically(disk, dir, PRODUCERS_NAME, &producers.content)
+        let producers = &producers.encode();
+        write_file_atomically(disk, dir, PRODUCERS_NAME, producers)
             .during(Operation::WriteStateFile, &dir.join(PRODUCERS_NAME))?;
         let path = dir.join(VOTER_SETS_NAME);
         let before = read_voter_sets(disk, dir).during(Operation::Read, &path)?;
@@ -414,7 +415,7 @@ impl<D: Disk> Close<D> {
                 .during(Operation::WriteStateFile, &path)?;
         }
         let segments = segment_lengths(disk, dir, &self.segments)?;
-        let (epochs, producers) = (&self.epochs, &producers.content);
+        let epochs = &self.epochs;
         Ok(Some(manifest(&segments, epochs, producers, &self.voters)))
     }
 }

@@ -21,7 +21,7 @@ use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
 use crate::error::{Context, Operation, StorageError};
 use crate::format::crc32c;
-use crate::log::producers::ProducerSnapshot;
+use crate::log::producers::{PRODUCERS_FILE_BYTES_MAX, ProducerSnapshot};
 use crate::segment::{SegmentFile, segment_path};
 use bytes::{Buf, BufMut};
 use quorate_raft::Offset;
@@ -31,7 +31,7 @@ pub(crate) const PROOF_NAME: &str = "quorate-proof.tmp";
 const MAGIC: u32 = u32::from_be_bytes(*b"QPRF");
 const VERSION: u32 = 1;
 /// A larger file is not read.
-const BYTES_MAX: usize = 64 * 1024 * 1024;
+const BYTES_MAX: usize = PRODUCERS_FILE_BYTES_MAX + 64 * 1024 * 1024;
 
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl ProofPlan {
             at: self.producers.end,
             segments: segment_lengths(disk, dir, &self.segments)?,
             voters: self.voters.clone(),
-            producers: self.producers.content.clone(),
+            producers: self.producers.encode(),
         };
         let written = write_file_atomically(disk, dir, PROOF_NAME, &proof.encode())
             .during(Operation::WriteStateFile, &dir.join(PROOF_NAME));

@@ -26,6 +26,7 @@ mod lost_records;
 mod own_files;
 mod pages;
 mod quota;
+mod recovery_point;
 mod refusals;
 mod released;
 mod walkthroughs;

@@ -16,6 +16,7 @@ use quorate_storage::{
 };
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// Log that is walked over in one turn while the states are made anew: some milliseconds with the
 /// smallest batches.
@@ -89,8 +90,13 @@ impl ProduceError {
     }
 }
 
-/// Producers up to which copies are kept: to copy so many takes less than a millisecond.
-const COPIED_MAX: usize = 4096;
+/// Bytes of log between two copies of few producers, at most. A start after a kill reads the log
+/// from a copy on, so a large `log.tail.bytes` must not make copies rare.
+const COPY_INTERVAL_MAX: usize = 32 * 1024 * 1024;
+
+/// Bytes of log between two copies for each producer, at least. This is about a producer's size, so
+/// copies move no more bytes than appends do.
+const COPY_INTERVAL_PER_PRODUCER: usize = 128;
 
 /// The states, and how far they follow the log.
 pub(super) struct Producers {
@@ -99,7 +105,7 @@ pub(super) struct Producers {
     behind: Option<Behind>,
     /// Copies of one or two earlier ends of the log, ascending. The first is mostly committed, so
     /// that after a cut only what follows it is walked over again.
-    earlier: VecDeque<(Offset, ProducerStates)>,
+    earlier: VecDeque<(Offset, Arc<ProducerStates>)>,
     /// Bytes between two copies, and since the last one.
     copy_interval: usize,
     uncopied: usize,
@@ -134,7 +140,7 @@ impl Producers {
             states,
             behind: None,
             earlier: VecDeque::new(),
-            copy_interval,
+            copy_interval: copy_interval.min(COPY_INTERVAL_MAX),
             uncopied: 0,
             committed: Offset(0),
             floor: None,
@@ -159,18 +165,17 @@ impl Producers {
     fn observe(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
         self.states.observe_batch(now.instant, header, batch);
         self.uncopied += header.size;
-        if self.uncopied >= self.copy_interval && self.earlier.len() < 2 {
+        let least = self.states.len() * COPY_INTERVAL_PER_PRODUCER;
+        if self.uncopied >= self.copy_interval.max(least) && self.earlier.len() < 2 {
             self.copy(header.end_offset());
         }
     }
 
-    /// Remembers the states, which are those at `end`, unless they are many.
+    /// Remembers the states, which are those at `end`.
     fn copy(&mut self, end: Offset) {
         self.uncopied = 0;
-        if self.states.len() <= COPIED_MAX {
-            self.earlier.push_back((end, self.states.clone()));
-            self.forget_copies();
-        }
+        self.earlier.push_back((end, Arc::new(self.states.clone())));
+        self.forget_copies();
     }
 
     pub(super) fn on_commit(&mut self, high_watermark: Offset) {
@@ -192,7 +197,7 @@ impl Producers {
         while self.earlier.pop_back_if(|(at, _)| *at > end).is_some() {}
         let next = match self.earlier.back() {
             Some((at, states)) => {
-                self.states = states.clone();
+                self.states = ProducerStates::clone(states);
                 *at
             }
             None => match &self.floor {
@@ -215,7 +220,7 @@ impl Producers {
     }
 
     /// A committed offset at which the producers are known, and what is known of them.
-    pub(super) fn known_at(&self) -> Option<(Offset, &ProducerStates)> {
+    pub(super) fn known_at(&self) -> Option<(Offset, &Arc<ProducerStates>)> {
         let (at, states) = self.earlier.front()?;
         (*at <= self.committed).then_some((*at, states))
     }
@@ -368,9 +373,9 @@ impl Replica {
             .earlier
             .front()
             .is_none_or(|(at, _)| end < *at);
-        if is_behind && states.len() <= COPIED_MAX {
+        if is_behind {
             states.seen_all(now.instant);
-            self.producers.earlier.push_front((end, states));
+            self.producers.earlier.push_front((end, Arc::new(states)));
         }
     }
 

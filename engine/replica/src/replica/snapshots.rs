@@ -271,7 +271,8 @@ impl Replica {
             && base > self.snapshots.proven
         {
             self.snapshots.proven = base;
-            self.effects.push(Effect::Prove(states.snapshot(at)));
+            let producers = quorate_storage::ProducerSnapshot::shared(Arc::clone(states), at);
+            self.effects.push(Effect::Prove(producers));
         }
     }
 

@@ -22,28 +22,55 @@ use crate::format::crc32c;
 use crate::log::group_offsets::GroupOffsets;
 use bytes::{Buf, BufMut};
 use quorate_raft::{Instant, Offset};
+use std::sync::Arc;
 
 const VERSION: i16 = 0;
 
-/// Longest file that is read: the most producers that there can be are far fewer.
-pub(crate) const PRODUCERS_FILE_BYTES_MAX: usize = 1 << 30;
+/// Longest file that is read. The largest `producer.ids.max` needs 1.7 GB.
+pub(crate) const PRODUCERS_FILE_BYTES_MAX: usize = 1 << 31;
 
 /// Producers in a snapshot of the log, at most. They take 99 bytes each, and a batch holds 8 MiB.
 const IN_SNAPSHOT_MAX: usize = 65_536;
 
-/// What the log knows of idempotent producers at its end, to be stored by a clean stop.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// What the log knows of idempotent producers at one offset, to be stored. The thread that writes
+/// the file encodes it, because that takes long for many producers.
+#[derive(Clone, Debug)]
 pub struct ProducerSnapshot {
     /// End of the log that it was taken at (exclusive).
     pub(crate) end: Offset,
-    /// The file's content.
-    pub(crate) content: Vec<u8>,
+    states: Arc<ProducerStates>,
 }
 
+impl ProducerSnapshot {
+    /// As [`ProducerStates::snapshot`], without a copy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shared(states: Arc<ProducerStates>, end: Offset) -> Self {
+        Self { end, states }
+    }
+
+    /// The file's content.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        self.states.encode(self.end)
+    }
+}
+
+impl PartialEq for ProducerSnapshot {
+    fn eq(&self, other: &Self) -> bool {
+        self.end == other.end && self.states.is_same(&other.states)
+    }
+}
+
+impl Eq for ProducerSnapshot {}
+
 impl ProducerStates {
-    /// The states as a file, taken when the log ended at `end` (exclusive). Ages are not kept.
+    /// The states for a file, taken when the log ended at `end` (exclusive). Ages are not kept.
     #[must_use]
     pub fn snapshot(&self, end: Offset) -> ProducerSnapshot {
+        ProducerSnapshot::shared(Arc::new(self.clone()), end)
+    }
+
+    fn encode(&self, end: Offset) -> Vec<u8> {
         let mut content = vec![0; 4];
         content.put_i16(VERSION);
         content.put_i64(end.0);
@@ -56,7 +83,7 @@ impl ProducerStates {
         self.groups.encode(&mut content);
         let sum = crc32c(&content[4..]);
         content[..4].copy_from_slice(&sum.to_be_bytes());
-        ProducerSnapshot { end, content }
+        content
     }
 
     /// The same, with no more producers than a snapshot of the log has room for: those that wrote
@@ -64,7 +91,7 @@ impl ProducerStates {
     pub(crate) fn snapshot_newest(&self, end: Offset) -> Vec<u8> {
         let surplus = self.len().saturating_sub(IN_SNAPSHOT_MAX);
         if surplus == 0 {
-            return self.snapshot(end).content;
+            return self.encode(end);
         }
         let mut newest = Self::new(self.limits, end);
         newest.groups = self.groups.clone();
@@ -72,7 +99,7 @@ impl ProducerStates {
             let index = newest.insert(*producer);
             newest.link_newest(index);
         }
-        newest.snapshot(end).content
+        newest.encode(end)
     }
 
     /// The states in a file's content; `None` unless it is whole and was taken at `end`.

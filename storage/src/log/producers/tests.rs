@@ -346,7 +346,7 @@ proptest! {
         prop_assert!(again.states.is_same(&log.states));
         // Stored and restored, it is the same; with any byte changed or missing, it is nothing.
         let end = Offset(77);
-        let content = log.states.snapshot(end).content;
+        let content = log.states.snapshot(end).encode();
         let restored = ProducerStates::restore(LIMITS, end, &content).expect("a whole file");
         prop_assert!(restored.is_same(&log.states));
         prop_assert!(ProducerStates::restore(LIMITS, Offset(78), &content).is_none());
