@@ -12,6 +12,7 @@ mod common;
 
 mod admin_page;
 mod check;
+mod final_errors;
 mod group;
 mod program;
 mod readers;

@@ -31,6 +31,8 @@ public final class Client {
         settings.put("bootstrap.servers", arguments[1]);
         if (mode.equals("produce")) {
             produce(settings, arguments[2], Integer.parseInt(arguments[3]));
+        } else if (mode.equals("steps")) {
+            follow(settings, arguments[2], arguments[3]);
         } else if (mode.equals("subscribe")) {
             subscribe(settings, arguments[2]);
         } else if (mode.equals("time")) {
@@ -55,6 +57,24 @@ public final class Client {
                 if (number % RECORDS_PER_STEP == 0) {
                     Thread.sleep(STEP_MS);
                 }
+            }
+        }
+    }
+
+    private static void follow(Properties settings, String topic, String steps) {
+        settings.put("batch.size", "0");
+        StringSerializer text = new StringSerializer();
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(settings, text, text)) {
+            for (int number = 0; number < steps.length(); number++) {
+                if (steps.charAt(number) == '.') {
+                    producer.flush();
+                    continue;
+                }
+                String value = "value-" + number;
+                String key = steps.charAt(number) == 'k' ? value : null;
+                producer.send(new ProducerRecord<>(topic, 0, key, value), (at, error) ->
+                    System.out.println(
+                        error != null ? "failed " + value : "acked " + value + " " + at.offset()));
             }
         }
     }

@@ -32,6 +32,22 @@ async function produce(kafka, topic, count, idempotent) {
   await producer.disconnect();
 }
 
+async function follow(kafka, topic) {
+  const producer = kafka.producer({ idempotent: true, maxInFlightRequests: 1 });
+  await producer.connect();
+  for (const [number, step] of [...process.argv[5]].entries()) {
+    const value = `value-${number}`;
+    const messages = [{ key: step === "k" ? value : null, value, partition: 0 }];
+    if (step !== ".") {
+      await producer.send({ topic, messages }).then(
+        ([{ baseOffset }]) => console.log(`acked ${value} ${baseOffset}`),
+        () => console.log(`failed ${value}`),
+      );
+    }
+  }
+  await producer.disconnect();
+}
+
 async function subscribe(kafka, topic) {
   // It looks for the next coordinator only after its last retry, and each retry waits for a Fetch.
   const quick = { maxWaitTimeInMs: 500, retry: { retries: 2 } };
@@ -77,7 +93,7 @@ const kafka = new Kafka({
   logLevel: logLevel.DEBUG,
   logCreator: () => ({ log }) => console.error(JSON.stringify(log)),
 });
-const task = { produce, subscribe, time: find }[mode];
+const task = { produce, steps: follow, subscribe, time: find }[mode];
 task(kafka, topic, Number(number), settings === "idempotent").catch((error) => {
   console.error("failed:", error);
   process.exit(1);

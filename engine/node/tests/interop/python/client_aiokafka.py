@@ -44,6 +44,22 @@ async def produce(bootstrap, topic, count, idempotent):
     await producer.stop()
 
 
+async def follow(bootstrap, topic, steps):
+    def delivered(value, sent):
+        print(f"failed {value}" if sent.exception() else f"acked {value} {sent.result().offset}")
+
+    settings = {"enable_idempotence": True, "max_batch_size": 1}
+    async with AIOKafkaProducer(bootstrap_servers=bootstrap, **settings) as producer:
+        for number, step in enumerate(steps):
+            value = f"value-{number}"
+            if step == ".":
+                await producer.flush()
+            else:
+                key = value.encode() if step == "k" else None
+                sent = await producer.send(topic, value.encode(), key, partition=0)
+                sent.add_done_callback(lambda sent, value=value: delivered(value, sent))
+
+
 async def consume(bootstrap, topic):
     settings = {"auto_offset_reset": "earliest", **how_to_get_in()}
     consumer = AIOKafkaConsumer(bootstrap_servers=bootstrap, **settings)
@@ -81,6 +97,8 @@ if __name__ == "__main__":
     mode, servers, name = sys.argv[1:4]
     if mode == "produce":
         asyncio.run(produce(servers, name, int(sys.argv[4]), sys.argv[5] == "idempotent"))
+    elif mode == "steps":
+        asyncio.run(follow(servers, name, sys.argv[4]))
     elif mode == "subscribe":
         asyncio.run(subscribe(servers, name))
     elif mode == "time":

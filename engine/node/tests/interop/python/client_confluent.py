@@ -43,6 +43,23 @@ def produce(bootstrap, topic, count, idempotent):
     sys.exit(producer.flush(60))
 
 
+def follow(bootstrap, topic, steps):
+    settings = {"enable.idempotence": True, "batch.num.messages": 1, "linger.ms": 0}
+    producer = Producer({"bootstrap.servers": bootstrap, **settings})
+
+    def delivered(error, message):
+        value = message.value().decode()
+        print(f"failed {value}" if error else f"acked {value} {message.offset()}", flush=True)
+
+    for number, step in enumerate(steps):
+        value = f"value-{number}"
+        if step == ".":
+            producer.flush(60)
+        else:
+            key = value if step == "k" else None
+            producer.produce(topic, value, key, partition=0, on_delivery=delivered)
+
+
 def consume(bootstrap, topic):
     # librdkafka wants the name of a group even where none is joined.
     settings = {
@@ -93,6 +110,8 @@ if __name__ == "__main__":
     mode, servers, name = sys.argv[1:4]
     if mode == "produce":
         produce(servers, name, int(sys.argv[4]), sys.argv[5] == "idempotent")
+    elif mode == "steps":
+        follow(servers, name, sys.argv[4])
     elif mode == "subscribe":
         subscribe(servers, name, sys.argv[4:])
     elif mode == "time":

@@ -44,6 +44,20 @@ def produce(bootstrap, topic, count):
     producer.close(5)
 
 
+def follow(bootstrap, topic, steps):
+    producer = KafkaProducer(bootstrap_servers=bootstrap, batch_size=1)
+    for number, step in enumerate(steps):
+        value = f"value-{number}"
+        if step == ".":
+            producer.flush(60)
+        else:
+            key = value.encode() if step == "k" else None
+            sent = producer.send(topic, value.encode(), key, partition=0)
+            sent.add_callback(lambda value, at: print("acked", value, at.offset), value)
+            sent.add_errback(lambda value, _: print("failed", value), value)
+    producer.close(5)
+
+
 def consume(bootstrap, topic):
     consumer = KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest", **ACCESS)
     consumer.assign([TopicPartition(topic, 0)])
@@ -78,6 +92,8 @@ if __name__ == "__main__":
     servers = servers.split(",")
     if mode == "produce":
         produce(servers, name, int(sys.argv[4]))
+    elif mode == "steps":
+        follow(servers, name, sys.argv[4])
     elif mode == "subscribe":
         subscribe(servers, name)
     elif mode == "time":

@@ -15,6 +15,8 @@ func main() {
 	switch driver.Mode {
 	case "produce":
 		produce(connect(kgo.RecordPartitioner(kgo.ManualPartitioner())))
+	case "steps":
+		follow(connect(kgo.RecordPartitioner(kgo.ManualPartitioner())), os.Args[4])
 	case "consume":
 		consume(assign(kgo.NewOffset().AtStart()))
 	case "subscribe":
@@ -54,6 +56,27 @@ func produce(client *kgo.Client) {
 		})
 	})
 	driver.Check(client.Flush(context.Background()))
+}
+
+func follow(client *kgo.Client, steps string) {
+	defer client.Close()
+	for number, step := range steps {
+		if step == '.' {
+			driver.Check(client.Flush(context.Background()))
+			continue
+		}
+		record := &kgo.Record{Topic: driver.Topic, Value: fmt.Appendf(nil, "value-%d", number)}
+		if step == 'k' {
+			record.Key = record.Value
+		}
+		client.Produce(context.Background(), record, func(record *kgo.Record, err error) {
+			if err != nil {
+				fmt.Println("failed", string(record.Value))
+			} else {
+				driver.Report(record.Value, record.Offset, nil)
+			}
+		})
+	}
 }
 
 func consume(client *kgo.Client) {
