@@ -345,8 +345,8 @@ keys! {
         Value("67108864"),
         "The size of a segment file. The node writes each segment full of zeros before its first \
          use. Larger segments therefore need more free disk space in advance, and smaller ones \
-         cause more rolls. The node rounds the size down to a multiple of 4,096. Above 1 GiB, which \
-         is Kafka's default, it uses 1 GiB and logs a warning.";
+         cause more rolls. The node rounds the size down to a multiple of 4,096. Above 1 GiB, \
+         which is Kafka's default, it uses 1 GiB and logs a warning.";
     INTERNAL_SEGMENT_BYTES = "internal.metadata.log.segment.bytes",
         bytes(65536, i32::MAX as i64),
         Derived("as `metadata.log.segment.bytes`"),
