@@ -72,7 +72,10 @@ public final class Client {
                 }
                 String value = "value-" + number;
                 String key = steps.charAt(number) == 'k' ? value : null;
-                producer.send(new ProducerRecord<>(topic, 0, key, value), (at, error) ->
+                var record = new ProducerRecord<>(topic, 0, key, value);
+                // Two short records would share a batch, and fail together.
+                record.headers().add("padding", new byte[100]);
+                producer.send(record, (at, error) ->
                     System.out.println(
                         error != null ? "failed " + value : "acked " + value + " " + at.offset()));
             }
