@@ -71,9 +71,13 @@ pub use snapshot::times::{TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 pub use snapshot::write::remove_older_snapshots;
 pub use tools::backup::{
     Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, is_left_by_restore,
-    restore_backup,
+    restore_backup, restore_backup_with_gap,
 };
 pub use tools::checkpoint::CheckpointWriter;
 pub use tools::dump::{BatchDump, Dump, DumpError, Listed, RecordDump, dump};
+pub use tools::fresh_start::{OFFSET_GAP, after_gap};
 pub use tools::recover::{Survivor, look_at_survivor, make_only_voter};
+pub use tools::remains::Remains;
+pub use tools::successor::Successor;
+pub use tools::swap::{finish_swap, is_swap_interrupted};
 pub use tools::verify::{VerifyFault, VerifyReport, verify_dir};

@@ -3,5 +3,9 @@
 pub(crate) mod backup;
 pub(crate) mod checkpoint;
 pub(crate) mod dump;
+pub(crate) mod fresh_start;
 pub(crate) mod recover;
+pub(crate) mod remains;
+pub(crate) mod successor;
+pub(crate) mod swap;
 pub(crate) mod verify;

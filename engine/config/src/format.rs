@@ -18,7 +18,8 @@ use quorate_storage::format::{
     encode_partition_metadata,
 };
 use quorate_storage::{
-    BackupError, CheckpointWriter, NewVoters, is_left_by_restore, restore_backup,
+    BackupError, CheckpointWriter, NewVoters, OFFSET_GAP, is_left_by_restore, is_swap_interrupted,
+    restore_backup_with_gap,
 };
 use std::fs;
 use std::io;
@@ -277,6 +278,22 @@ pub fn format_from(
     first: &FirstVoters,
     from: Option<BackupSource<'_>>,
 ) -> Result<Formatted, FormatError> {
+    format_with_gap(config, request, first, from, OFFSET_GAP)
+}
+
+/// The same with new records `offset_gap` offsets after the end of the backup.
+///
+/// # Errors
+/// As [`format_from`].
+#[doc(hidden)]
+pub fn format_with_gap(
+    config: &ServerConfig,
+    request: FormatRequest<'_>,
+    first: &FirstVoters,
+    from: Option<BackupSource<'_>>,
+    offset_gap: i64,
+) -> Result<Formatted, FormatError> {
+    let from = from.map(|from| (from, offset_gap));
     let own = check_first_voters(config, first)?;
     if from.is_some() && *first == FirstVoters::Configured && config.voters.is_empty() {
         return Err(FormatError::BackupWithoutVoters);
@@ -320,6 +337,10 @@ pub fn check_formatted(config: &ServerConfig) -> Result<Meta, FormatError> {
     check_node(config, &meta)?;
     let missing = config.topic_dir().join(PARTITION_METADATA);
     let Some(topic_id) = read_topic_id(&missing)? else {
+        if is_swap_interrupted(&config.topic_dir()) {
+            let advice = io::Error::other("`quorate recover` was interrupted. Run it again");
+            return Err(io_error("open", &config.topic_dir())(advice));
+        }
         if has_nothing_but(BOOTSTRAP_SNAPSHOT, &config.topic_dir())? {
             return Ok(meta);
         }
@@ -501,7 +522,7 @@ fn write_directory(
     config: &ServerConfig,
     meta: &Meta,
     first: &FirstVoters,
-    from: Option<BackupSource<'_>>,
+    from: Option<(BackupSource<'_>, i64)>,
     now_s: u64,
 ) -> Result<(), FormatError> {
     let log = config.topic_dir();
@@ -525,7 +546,7 @@ fn restore(
     config: &ServerConfig,
     meta: &Meta,
     voters: Option<LoggedVoters>,
-    from: BackupSource<'_>,
+    (from, offset_gap): (BackupSource<'_>, i64),
 ) -> Result<(), FormatError> {
     let ids: Vec<NodeId> = config
         .voters
@@ -536,7 +557,14 @@ fn restore(
     let voters = voters.map_or(NewVoters::Configured(&ids), NewVoters::Logged);
     let cluster_id = Some(&*meta.cluster_id).filter(|id| *id != FROM_QUORUM);
     let log = config.topic_dir();
-    restore_backup(from.path, &log, cluster_id, voters, from.progress)?;
+    restore_backup_with_gap(
+        from.path,
+        &log,
+        cluster_id,
+        voters,
+        offset_gap,
+        from.progress,
+    )?;
     Ok(())
 }
 

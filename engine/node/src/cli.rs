@@ -8,6 +8,7 @@ mod append;
 mod args;
 mod checkpoint;
 mod connect;
+mod copy;
 mod describe;
 mod error;
 mod log;
@@ -27,6 +28,7 @@ pub use error::{CliError, RecoverError};
 use args::{Cli, Command, LogCommand, LogFormat, LogLevel, QuorumCommand, SnapshotCommand};
 use clap::Parser;
 use clap::error::ErrorKind;
+use error::Failure;
 use quorate_dev::VoterLogging;
 use quorate_host::signals;
 use quorate_observe::logging;
@@ -58,19 +60,23 @@ pub fn main() -> ExitCode {
     code
 }
 
-fn end(outcome: Result<(), CliError>) -> ExitCode {
+fn end(outcome: Result<(), Failure>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         // Whoever read our output has enough (`quorate tail | head`): not a failure.
-        Err(error) if error.is_broken_pipe() => ExitCode::SUCCESS,
-        Err(error) => {
+        Err(Failure::Known(error)) if error.is_broken_pipe() => ExitCode::SUCCESS,
+        Err(Failure::Known(error)) => {
             complain(&error.to_string());
             ExitCode::from(error.exit_code())
+        }
+        Err(Failure::Refused(reason)) => {
+            complain(&reason);
+            ExitCode::FAILURE
         }
     }
 }
 
-fn run(command: Command, logging: VoterLogging) -> Result<(), CliError> {
+fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
     // The supervisor of `quorate dev` must stop its voters first.
     if !matches!(command, Command::Dev(_)) {
         signals::end_also_as_process_1()?;
@@ -78,7 +84,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), CliError> {
     if let Some(access) = command.access() {
         connect::use_access(access)?;
     }
-    match command {
+    let done = match command {
         Command::Dev(args) => node::dev(args, logging),
         Command::Format(args) => node::format(&args),
         Command::RandomUuid => node::random_uuid(),
@@ -90,7 +96,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), CliError> {
         Command::Quorum(QuorumCommand::RemoveVoter(args)) => voters::remove(&args),
         Command::Quorum(QuorumCommand::Upgrade(args)) => voters::upgrade(&args),
         Command::Quorum(QuorumCommand::Policy(args)) => policy::run(&args),
-        Command::Recover(args) => recover::run(&args),
+        Command::Recover(args) => return recover::run(&args),
         Command::Append(args) => append::run(args),
         Command::Tail(args) => tail::run(args),
         Command::Checkpoint(args) => checkpoint::run(args),
@@ -103,7 +109,8 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), CliError> {
         Command::Certs(args) => security::certs(&args),
         Command::Completions(args) => manual::completions(&args),
         Command::Man(args) => manual::man(&args),
-    }
+    };
+    Ok(done?)
 }
 
 /// Help and version as clap has them; a wrong command line in one line.

@@ -12,6 +12,7 @@
 //! | 10001 | | id of the cluster, UTF-8 |
 //! | 10002 | | producers and offsets of consumer groups, as in the file `quorate-producers` |
 //! | 10003 | 8, 8 each | ends of earlier snapshots, and when they were made, in ms |
+//! | 10080 | 25 | the policy (`policy.rs`), if no Voters record follows |
 //!
 //! | tag of the footer | bytes | field |
 //! |---|---|---|
@@ -22,6 +23,7 @@
 use super::batch::BATCH_HEADER_BYTES;
 use super::builder::{BatchBuilder, NewRecord};
 use super::control::first_value;
+use super::policy::CleanupPolicy;
 use super::record::records;
 use super::varint::{put_unsigned, take_unsigned};
 use super::voters::{KRAFT_VERSION, KRAFT_VOTERS, LoggedVoters, decode_voters, encode};
@@ -35,6 +37,7 @@ const PLACE_TAG: u64 = 10_000;
 const CLUSTER_TAG: u64 = 10_001;
 const PRODUCERS_TAG: u64 = 10_002;
 const EARLIER_TAG: u64 = 10_003;
+const POLICY_TAG: u64 = 10_080;
 
 const INDEX_TAG: u64 = 10_000;
 const TIMES_TAG: u64 = 10_001;
@@ -141,13 +144,20 @@ pub(crate) fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> 
     if !header.earlier.is_empty() {
         put(EARLIER_TAG, &put_times(&header.earlier));
     }
+    let (fixed, voters) = match &header.voters {
+        Some(voters) if voters.is_only_policy() => (voters.policy, None),
+        voters => (None, voters.as_ref()),
+    };
+    if let Some(policy) = fixed {
+        put(POLICY_TAG, &policy.encode());
+    }
     let mut value = vec![0, 0];
     value.extend_from_slice(&header.last_timestamp.to_be_bytes());
     put_unsigned(&mut value, count);
     value.extend_from_slice(&tags);
     let mut builder = BatchBuilder::control(Offset(0), epoch);
     push(&mut builder, header.last_timestamp, SNAPSHOT_HEADER, &value);
-    if let Some(voters) = &header.voters {
+    if let Some(voters) = voters {
         let version = [0, 0, 0, 1, 0];
         push(&mut builder, header.last_timestamp, KRAFT_VERSION, &version);
         push(
@@ -210,6 +220,9 @@ impl SnapshotHeader {
                 CLUSTER_TAG => header.cluster_id = Some(str::from_utf8(field).ok()?.to_owned()),
                 PRODUCERS_TAG => header.producers = Some(field.to_vec()),
                 EARLIER_TAG => header.earlier = take_times(field)?,
+                POLICY_TAG => {
+                    header.voters = Some(LoggedVoters::only_policy(CleanupPolicy::decode(field)?));
+                }
                 _ => {}
             }
             Some(())
@@ -217,7 +230,8 @@ impl SnapshotHeader {
         header.voters = records(batch)
             .ok()?
             .filter_map(|record| decode_voters(&record.ok()?))
-            .last();
+            .last()
+            .or(header.voters);
         Some(header)
     }
 }

@@ -66,6 +66,23 @@ pub struct LoggedVoters {
     pub policy: Option<CleanupPolicy>,
 }
 
+impl LoggedVoters {
+    /// The policy of a quorum with fixed voters, which a restore gives it. Only snapshots hold it.
+    pub(crate) fn only_policy(policy: CleanupPolicy) -> Self {
+        Self {
+            policy: Some(policy),
+            ..Self::default()
+        }
+    }
+
+    /// Whether this says only the policy, and the configuration names the voters.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_only_policy(&self) -> bool {
+        self.voters.is_empty() && self.policy.is_some()
+    }
+}
+
 /// The control batch that makes these the voters. `begins`: it is the log's first, which also sets
 /// the kraft.version to 1. The Voters record is then the second of the batch. `timestamp` in ms.
 #[must_use]

@@ -409,7 +409,7 @@ fn report(
     };
     RecoveryReport {
         dir: dir.to_path_buf(),
-        is_new: found.segments.is_empty(),
+        is_new: found.segments.is_empty() && found.snapshot.is_none(),
         is_clean: found.clean.is_some(),
         is_foreign: found.identity.is_none() && !found.segments.is_empty(),
         segments: found.indexed.len(),

@@ -9,6 +9,8 @@
 //! Blocks for as long as it takes to read the log since the last snapshot and to write the whole
 //! state. It changes nothing but its own file.
 
+mod uncompacted;
+
 use crate::disk::{Disk, DiskFile, OpenMode, found, read_full};
 use crate::error::{Context, Operation, ReadError, StorageError};
 use crate::format::{
@@ -464,9 +466,14 @@ impl SnapshotPlan {
         };
         if let Some(previous) = &self.previous {
             let path = path_of(self.index.dir(), previous.id);
-            read_batches(disk, &path, previous, pace, |header, batch| {
-                keep(header, batch, false)
-            })?;
+            uncompacted::read_latest(
+                disk,
+                &path,
+                previous,
+                self.keys_max,
+                pace,
+                |header, batch| keep(header, batch, false),
+            )?;
         }
         self.walk(
             disk,

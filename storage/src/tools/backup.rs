@@ -7,15 +7,16 @@
 use crate::disk::file_disk::FileDisk;
 use crate::disk::{Disk, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::format::{BatchHeader, LoggedVoters, SnapshotHeader, SnapshotPlace};
+use crate::format::{BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotPlace};
 use crate::log::group_offsets::GroupOffsets;
-use crate::log::log_start::{LOG_START_NAME, LogStart};
+use crate::log::history_file::HISTORY_NAME;
+use crate::log::log_start::LOG_START_NAME;
 use crate::log::producers::{ProducerLimits, ProducerStates};
-use crate::log::state_file::{write_quorum_state, write_quorum_state_without_voters};
 use crate::snapshot::check::check_batches;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
-use quorate_raft::{ElectionState, Epoch, NodeId, Offset, OffsetAndEpoch};
+use crate::tools::fresh_start::{OFFSET_GAP, after_gap, begin_log};
+use quorate_raft::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
 /// Called with the bytes that were read since the last call.
@@ -148,6 +149,12 @@ impl<'a> Backup<'a> {
         }
     }
 
+    /// Says an epoch that the quorum has reached, in case that the log has no batch.
+    #[doc(hidden)]
+    pub fn know_epoch(&mut self, epoch: Epoch) {
+        self.last.0 = epoch;
+    }
+
     /// Ends the file. `end`: all records before it were added.
     ///
     /// # Errors
@@ -228,7 +235,8 @@ pub enum NewVoters<'a> {
     Configured(&'a [NodeId]),
 }
 
-/// Has the log in `dir`, which no node has used, begin with the backup `path`.
+/// Has the log in `dir`, which no node has used, begin with the backup `path`. The records keep
+/// their offsets. New ones begin 10^12 offsets later, where the returned snapshot ends.
 ///
 /// # Errors
 /// If the backup is not whole, or what the file system says. The directory can be used again then.
@@ -239,37 +247,65 @@ pub fn restore_backup(
     voters: NewVoters<'_>,
     progress: Progress<'_>,
 ) -> Result<SnapshotInfo, BackupError> {
+    restore_backup_with_gap(path, dir, cluster_id, voters, OFFSET_GAP, progress)
+}
+
+/// The same with new records `offset_gap` offsets after the end of the backup.
+///
+/// # Errors
+/// As [`restore_backup`].
+#[doc(hidden)]
+pub fn restore_backup_with_gap(
+    path: &Path,
+    dir: &Path,
+    cluster_id: Option<&str>,
+    voters: NewVoters<'_>,
+    offset_gap: i64,
+    progress: Progress<'_>,
+) -> Result<SnapshotInfo, BackupError> {
     let backup = open_snapshot(&FileDisk, path).map_err(explain(path))?;
     let Some(readable_from) = backup.readable_from else {
         let path = path.to_path_buf();
         return Err(BackupError::Renumbered { path });
     };
+    let id = after_gap(backup.id, offset_gap).ok_or_else(|| BackupError::Damaged {
+        path: path.to_path_buf(),
+        position: 0,
+        expected: "an end that leaves room for new records".into(),
+        found: format!("offset {}, epoch {}", backup.id.offset, backup.id.epoch),
+    })?;
     remove_leftovers(dir)?;
     let policy = backup.voters.as_ref().and_then(|set| set.voters.policy);
-    let logged = match &voters {
-        NewVoters::Logged(voters) => Some(LoggedVoters {
-            policy,
-            ..voters.clone()
-        }),
-        NewVoters::Configured(_) => None,
+    let (logged, fixed) = match voters {
+        NewVoters::Logged(voters) => (Some(LoggedVoters { policy, ..voters }), None),
+        NewVoters::Configured(ids) => {
+            let policy = policy.filter(|policy| *policy != CleanupPolicy::default());
+            (policy.map(LoggedVoters::only_policy), Some(ids))
+        }
     };
+    let (stored, _) = read_header(&FileDisk, path).map_err(explain(path))?;
+    let read = |stored: Vec<u8>| {
+        ProducerStates::restore(ProducerLimits::default(), backup.id.offset, &stored)
+    };
+    let producers = stored.producers.and_then(read);
+    // Without earlier snapshots, the time of the tombstones starts with the first compaction.
     let header = SnapshotHeader {
         last_timestamp: backup.last_timestamp_ms,
-        place: Some(SnapshotPlace {
-            id: backup.id,
-            readable_from,
-        }),
+        place: Some(SnapshotPlace { id, readable_from }),
         cluster_id: cluster_id.map(str::to_owned),
-        earlier: backup.earlier.clone(),
         voters: logged,
-        producers: read_header(&FileDisk, path)
-            .map_err(explain(path))?
-            .0
-            .producers,
+        producers: producers.map(|states| states.snapshot_newest(id.offset)),
+        ..SnapshotHeader::default()
     };
-    let to = SnapshotWriter::<FileDisk>::usual_path(dir, backup.id);
+    let to = SnapshotWriter::<FileDisk>::usual_path(dir, id);
     let mut writer = SnapshotWriter::create(&FileDisk, dir, to, header)?;
+    // All voters that get this backup with this gap have the same log, and so the same origin.
+    let mut origin = id.offset.0.cast_unsigned();
     let copy = |header: &BatchHeader, batch: &[u8]| {
+        origin = mix(
+            mix(origin, header.base_offset.0.cast_unsigned()),
+            header.crc.into(),
+        );
         progress(header.size as u64);
         match header.is_control() {
             true => Ok(()),
@@ -281,28 +317,23 @@ pub fn restore_backup(
         return Err(explain(path)(error));
     }
     let info = writer.finish()?;
-    // The first start makes the segments, as after a snapshot that replaced the log.
-    let start = LogStart {
-        at: backup.id,
-        is_replacing: true,
-    };
-    start.write(&FileDisk, dir)?;
-    let election = ElectionState {
-        epoch: backup.id.epoch,
-        ..ElectionState::default()
-    };
-    let written = match voters {
-        NewVoters::Logged(_) => write_quorum_state_without_voters(&FileDisk, dir, &election),
-        NewVoters::Configured(ids) => write_quorum_state(&FileDisk, dir, &election, ids),
-    };
-    written.during(Operation::WriteStateFile, dir)?;
+    begin_log(dir, id, origin, fixed)?;
     Ok(info)
+}
+
+/// Adds a number to a hash that is the same in every release.
+fn mix(hash: u64, number: u64) -> u64 {
+    (hash ^ number)
+        .wrapping_mul(0x9E37_79B9_7F4A_7C15)
+        .rotate_left(31)
 }
 
 /// Whether an interrupted [`restore_backup`] may have left a file of this name.
 #[must_use]
 pub fn is_left_by_restore(name: &str) -> bool {
-    name.starts_with(LOG_START_NAME) || name.contains(".checkpoint")
+    name.starts_with(LOG_START_NAME)
+        || name.starts_with(HISTORY_NAME)
+        || name.contains(".checkpoint")
 }
 
 fn remove_leftovers(dir: &Path) -> Result<(), StorageError> {

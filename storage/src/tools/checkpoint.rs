@@ -7,12 +7,14 @@
 use crate::disk::Disk;
 use crate::disk::file_disk::FileDisk;
 use crate::format::{
-    BatchHeader, LoggedVoters, snapshot_footer_batch, snapshot_header_batch, stamp, voters_batch,
+    BATCH_HEADER_BYTES, BatchHeader, LoggedVoters, snapshot_footer_batch, snapshot_header_batch,
+    stamp, voters_batch,
 };
 use crate::segment::{TEMPORARY_SUFFIX, snapshot_name};
 use quorate_raft::{Epoch, Offset};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 /// A snapshot file that is being written. Unless it is finished, nothing of it stays.
@@ -84,6 +86,32 @@ impl CheckpointWriter {
         let header = BatchHeader::parse(batch).expect("a whole batch");
         self.next = header.end_offset();
         self.out.write_all(batch)
+    }
+
+    /// Says what the snapshot covers after all, once everything was added. The arguments are those
+    /// of [`Self::create`].
+    ///
+    /// # Errors
+    /// What the file system says.
+    #[doc(hidden)]
+    pub fn settle(&mut self, end: Offset, epoch: Epoch, last_timestamp: i64) -> io::Result<()> {
+        self.out.flush()?;
+        let (file, written) = (self.out.get_ref(), File::open(&self.temporary)?);
+        let mut first = snapshot_header_batch(last_timestamp);
+        stamp(&mut first, Offset(0), epoch);
+        file.write_all_at(&first, 0)?;
+        let (mut position, bytes) = (first.len() as u64, written.metadata()?.len());
+        while epoch != self.epoch && position < bytes {
+            let mut front = [0; BATCH_HEADER_BYTES];
+            written.read_exact_at(&mut front, position)?;
+            let header = BatchHeader::parse(&front).map_err(io::Error::other)?;
+            stamp(&mut front, header.base_offset, epoch);
+            file.write_all_at(&front, position)?;
+            position += header.size as u64;
+        }
+        self.path.set_file_name(snapshot_name(end, epoch));
+        (self.epoch, self.last_timestamp) = (epoch, last_timestamp);
+        Ok(())
     }
 
     /// Ends the file, makes it durable and gives it its name. Returns its path.

@@ -44,6 +44,11 @@ pub struct Survivor {
 /// # Errors
 /// As a start would name it.
 pub fn look_at_survivor(dir: &Path) -> Result<Survivor, RecoveryError> {
+    read_survivor(dir).map(|(survivor, _)| survivor)
+}
+
+/// The same with all that was found.
+pub(super) fn read_survivor(dir: &Path) -> Result<(Survivor, Found), RecoveryError> {
     std::fs::read_dir(dir).during(Operation::List, dir)?;
     let election = read_quorum_state(&FileDisk, dir)?.unwrap_or_default();
     let inspection = Inspection {
@@ -58,19 +63,23 @@ pub fn look_at_survivor(dir: &Path) -> Result<Survivor, RecoveryError> {
         Some(found) => found,
         None => inspect(&FileDisk, &inspection, directory, None, &mut |_, _| {})?,
     };
-    Ok(Survivor {
+    let survivor = Survivor {
         dir: dir.to_path_buf(),
         quorum_epoch: election.epoch,
         last_epoch: found.end_epoch,
         log_end: found.log_end,
         voters: newest_voters(&found).pop(),
         configured: read_quorum_voters(&FileDisk, dir)?,
-    })
+    };
+    Ok((survivor, found))
 }
 
 /// Makes `voter` the only one in the log of `survivor`, from `epoch` on, which must be newer than
 /// any that the quorum had. `cluster_id` is that of the quorum, `now_ms` the time since 1970.
 /// Returns the offset of the record that says so.
+///
+/// The log continues without a gap, so it uses the offsets of lost records again. `quorate recover`
+/// avoids that: it writes a new log (`successor.rs`).
 ///
 /// # Errors
 /// What the disk says, or what is wrong with the log.

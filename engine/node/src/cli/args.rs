@@ -1,7 +1,9 @@
 //! Every command and flag with its help text.
 
+mod recover;
 mod security;
 
+pub(super) use recover::{Gap, RecoverArgs};
 pub(super) use security::{AclCommand, CertsArgs, Place, UserCommand};
 
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
@@ -275,6 +277,8 @@ pub(super) struct FormatArgs {
     /// names one.
     #[arg(long, value_name = "FILE", conflicts_with = "no_initial_controllers")]
     pub from: Option<PathBuf>,
+    #[command(flatten)]
+    pub gap: Gap,
     /// Succeed if the directory is already formatted for this node and this cluster
     #[arg(long, short = 'g')]
     pub ignore_formatted: bool,
@@ -474,31 +478,6 @@ pub(super) struct PolicyArgs {
     /// Change a setting. May be given several times
     #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
     pub set: Vec<(String, String)>,
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = "\
-All nodes of the quorum must be stopped. Give the data directories of all nodes that survive: the
-command takes the one with the most records, and says whether committed records can be missing. The
-directories of the others are not changed. Never start them again: format them, and add their nodes.
-
-Examples:
-  quorate recover --dir /var/lib/quorate --config server.properties
-  quorate recover --dir /mnt/node-1 --dir /mnt/node-2 --dry-run")]
-pub(super) struct RecoverArgs {
-    /// Data directory of a node (log.dirs). May be given several times
-    #[arg(long = "dir", value_name = "DIR", required = true)]
-    pub dirs: Vec<PathBuf>,
-    /// Configuration file of the node that has the most records. Needed for fixed voters
-    /// (controller.quorum.voters), whose addresses the log does not name
-    #[arg(long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
-    /// Only compare the directories and say what may be missing
-    #[arg(long)]
-    pub dry_run: bool,
-    /// Name of the log's topic (quorum.topic.name)
-    #[arg(long, value_name = "NAME", default_value = "__cluster_metadata")]
-    pub topic: String,
 }
 
 #[derive(Debug, Args)]

@@ -3,9 +3,11 @@
 use super::CliError;
 use super::args::{Addresses, CheckpointArgs};
 use super::connect::{connect, options, run as run_on_quorum};
+use super::copy::{copy_log, policy};
 use super::output::Output;
 use quorate_net::ListenerKind;
 use quorate_net::client::{Client, OffsetSpec, Search};
+use quorate_observe::progress::Meter;
 use quorate_raft::Offset;
 use quorate_storage::CheckpointWriter;
 use quorate_storage::format::{BatchHeader, batches};
@@ -29,7 +31,7 @@ async fn write(args: &CheckpointArgs, search: Search) -> Result<(), CliError> {
         return Err(CliError::Trimmed { start });
     }
     let end = client.list_offsets(OffsetSpec::Latest).await?;
-    let Some(last) = last_before(&mut client, end).await? else {
+    let Some(mut last) = last_before(&mut client, end).await? else {
         return Err(CliError::NothingCommitted);
     };
     let checkpoint = CheckpointWriter::create(&args.to, end, last.epoch, last.max_timestamp);
@@ -37,17 +39,15 @@ async fn write(args: &CheckpointArgs, search: Search) -> Result<(), CliError> {
         dir: args.to.clone(),
         source,
     })?;
-    let mut next = Offset(0);
-    while next < end {
-        let fetched = client.fetch(next, WAIT_MS, BYTES_MAX).await?.records;
-        for batch in batches(&fetched) {
-            let (header, range) = batch.map_err(broken(next))?;
-            if header.end_offset() > next && header.base_offset < end {
-                checkpoint.add(&fetched[range])?;
-                next = header.end_offset();
-            }
-        }
-    }
+    // A user who may only read gets a checkpoint too.
+    let policy = policy(&mut client).await.unwrap_or_default();
+    let mut meter = Meter::new("saved", false);
+    let add = |header: &BatchHeader, batch: &[u8]| {
+        last = *header;
+        Ok(checkpoint.add(batch)?)
+    };
+    let end = copy_log(&mut client, start, policy, &mut meter, add).await?;
+    checkpoint.settle(end, last.epoch, last.max_timestamp)?;
     let path = checkpoint.finish()?;
     let mut out = Output::new();
     out.line(path.display())?;

@@ -258,6 +258,20 @@ pub enum RecoverError {
     },
 }
 
+/// Why a command failed. Programs match [`CliError`] as a whole, so it gets no more variants.
+#[derive(Debug)]
+pub(super) enum Failure {
+    Known(CliError),
+    /// The whole message.
+    Refused(String),
+}
+
+impl<E: Into<CliError>> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Self::Known(error.into())
+    }
+}
+
 impl From<StorageError> for CliError {
     fn from(error: StorageError) -> Self {
         Self::Backup(error.into())

@@ -19,7 +19,7 @@ use quorate_host::{io_engine, mount};
 use quorate_net::client::ClientError;
 use quorate_observe::progress::Meter;
 use quorate_raft::{ErrorCode, NodeId};
-use quorate_storage::check_data_dir;
+use quorate_storage::{FileDisk, check_data_dir, open_snapshot};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, getpid, getppid, kill_process, pidfd_open};
@@ -66,7 +66,7 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
         path,
         progress: &mut progress,
     });
-    let formatted = format::format_from(&config, request, &first, from)?;
+    let formatted = format::format_with_gap(&config, request, &first, from, args.gap.offset_gap)?;
     let (verb, meta) = match &formatted {
         Formatted::New(meta) => ("formatted", meta),
         Formatted::Already(meta) => ("was already formatted (nothing changed)", meta),
@@ -82,8 +82,24 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
         config.log_dir.join(meta_properties::FILE_NAME).display(),
         uuid::encode(*directory_id)
     ))?;
+    if let (Formatted::New(_), Some(backup)) = (&formatted, &args.from) {
+        out.line(restored(backup, args.gap.offset_gap)?)?;
+    }
     choose_flush_method(&config, args.flush_method.as_deref(), &mut out)?;
     Ok(out.flush()?)
+}
+
+/// Says how the log of a restored quorum continues.
+fn restored(backup: &Path, offset_gap: i64) -> Result<String, CliError> {
+    let info = open_snapshot(&FileDisk, backup)?;
+    let policy = info.voters.and_then(|set| set.voters.policy);
+    let end = info.id.offset.0;
+    Ok(format!(
+        "restored the records before offset {end}, with cleanup.policy={}. New records begin at \
+         offset {}, so that no offset is used twice",
+        policy.unwrap_or_default().cleanup,
+        end + offset_gap
+    ))
 }
 
 /// Stores how the log is to be flushed: as told, or as tried out, once for a device.

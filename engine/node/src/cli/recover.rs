@@ -1,18 +1,22 @@
 //! `quorate recover`: one surviving directory becomes the only voter of its quorum.
 
+mod proof;
+
 use super::args::RecoverArgs;
-use super::connect::unix_ms;
-use super::error::{CliError, RecoverError};
+use super::error::{CliError, Failure, RecoverError};
 use super::output::Output;
 use quorate_config::ServerConfig;
-use quorate_config::meta_properties::Meta;
+use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_net::KRAFT_VERSIONS;
-use quorate_raft::{DirectoryId, Endpoint, Epoch, NodeId, ReplicaKey};
+use quorate_observe::progress::Meter;
+use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey};
 use quorate_storage::format::{LoggedVoter, VoterListener};
 use quorate_storage::{
-    DirLock, Survivor, lock_dir, lock_log_dir, look_at_survivor, make_only_voter,
+    DirLock, RecoveryError, Remains, Successor, after_gap, finish_swap, is_swap_interrupted,
+    lock_dir, lock_log_dir,
 };
-use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::io::{self, IsTerminal, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,126 +24,212 @@ use std::time::Duration;
 /// How long another voter may take to accept a connection.
 const CONNECT_WAIT: Duration = Duration::from_secs(1);
 
+const PROVEN: &str = "no committed record is missing: these directories are a majority of the \
+                      voters. This holds only if none of them is an older copy";
+
 /// A data directory that is given.
 struct Given {
     dir: PathBuf,
+    log_dir: PathBuf,
     meta: Meta,
-    survivor: Survivor,
+    remains: Remains,
     _locks: [DirLock; 2],
 }
 
 /// Compares the directories, says what may be missing, and makes the best one the only voter.
-pub(super) fn run(args: &RecoverArgs) -> Result<(), CliError> {
-    let mut given: Vec<Given> = Vec::new();
-    for dir in &args.dirs {
-        let one = look(dir, &args.topic)?;
-        if let Some(first) = given.first()
-            && first.meta.cluster_id != one.meta.cluster_id
-        {
-            return Err(RecoverError::OtherCluster {
-                dir: one.dir,
-                found: one.meta.cluster_id,
-                first: first.dir.clone(),
-                first_id: first.meta.cluster_id.clone(),
-            }
-            .into());
-        }
-        given.push(one);
-    }
-    let rank = |one: &&Given| (one.survivor.last_epoch, one.survivor.log_end);
-    let best = given
-        .iter()
-        .max_by_key(rank)
-        .expect("the command line asks for one");
-    let mut out = Output::new();
-    for one in &given {
-        let Survivor {
-            log_end,
-            last_epoch,
-            ..
-        } = one.survivor;
-        let id = one.meta.node_id;
-        let dir = one.dir.display();
-        out.line(format_args!(
-            "node {id}: log end {log_end}, epoch {last_epoch}, in {dir}"
-        ))?;
-    }
-    let voters = voter_ids(best);
-    out.line(what_is_missing(&given, &voters))?;
-    out.flush()?;
-    if args.dry_run {
-        out.line(format_args!("nothing was changed (--dry-run)"))?;
-        return Ok(out.flush()?);
-    }
+pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let config = args.config.as_deref().map(ServerConfig::from_file);
     let config = config.transpose()?;
-    let others = other_voters(best, config.as_ref())?;
-    refuse_running(&others)?;
-    let newest = given
-        .iter()
-        .map(|one| one.survivor.quorum_epoch.max(one.survivor.last_epoch));
-    let epoch = Epoch(newest.max().unwrap_or_default().0 + 1);
-    let Meta {
-        cluster_id,
-        node_id,
-        ..
-    } = &best.meta;
-    let offset = make_only_voter(
-        &best.survivor,
-        own_voter(best, config.as_ref()),
-        epoch,
-        cluster_id,
-        unix_ms(),
-    )?;
-    out.line(format_args!(
-        "node {node_id} is the only voter now (offset {offset}, epoch {epoch}). Start it with \
+    let given = args.dirs.iter().map(|dir| read(dir, args));
+    let given: Vec<Given> = given.collect::<Result<_, _>>()?;
+    refuse_strangers(&given)?;
+    given.iter().try_for_each(|one| say(summary(one)))?;
+    let best = longest(&given, config.as_ref())?;
+    let doubt = proof::doubt(&given, best);
+    say(doubt.as_deref().unwrap_or(PROVEN))?;
+    let successor = Successor {
+        dir: &best.log_dir,
+        remains: &best.remains,
+        start: new_start(&given, best, args.gap.offset_gap)?,
+        voter: own_voter(best, config.as_ref()),
+        cluster_id: Some(&*best.meta.cluster_id).filter(|id| *id != FROM_QUORUM),
+    };
+    let (id, OffsetAndEpoch { offset, epoch }) = (best.meta.node_id, successor.start);
+    say(format_args!(
+        "plan: node {id} becomes the only voter. Its records keep their offsets, and new records \
+         begin at offset {offset}. Its old log stays in {}. The new log needs {} MiB",
+        successor.kept().display(),
+        best.remains.bytes().div_ceil(1 << 20)
+    ))?;
+    if let Some(option) = args.only_plan() {
+        return say(format_args!("nothing was changed ({option})"));
+    }
+    refuse_running(&other_voters(best, config.as_ref())?)?;
+    if doubt.is_some() && !args.yes && io::stdin().is_terminal() {
+        confirm()?;
+    }
+    if best.remains.recovered != Some(successor.start) {
+        write(&successor)?;
+    }
+    let mut lines = vec![format!(
+        "node {id} is the only voter now (offset {offset}, epoch {epoch}). Start it with \
          log.dirs={}, format the other nodes again, and add them with `quorate quorum add-voter`",
         best.dir.display()
-    ))?;
-    Ok(out.flush()?)
+    )];
+    let others = given.iter().filter(|one| one.dir != best.dir);
+    let replaced = others.filter(|one| one.remains.recovered.is_some());
+    lines.extend(replaced.map(|one| {
+        let dir = one.dir.display();
+        format!("never start {dir}: an earlier run made it an only voter, so it would lead too")
+    }));
+    // The work is done, also if nobody reads this.
+    let _ = say(lines.join("\n"));
+    Ok(())
 }
 
-fn look(dir: &Path, topic: &str) -> Result<Given, CliError> {
+/// Prints a line. Unlike in other commands, a closed pipe is a failure: the work is still to do.
+fn say(line: impl Display) -> Result<(), Failure> {
+    let mut out = Output::new();
+    let said = out.line(line).and_then(|()| out.flush());
+    said.map_err(|error| Failure::Refused(format!("cannot print the plan: {error}")))
+}
+
+fn confirm() -> Result<(), Failure> {
+    let question = "Committed records may be lost. Continue? [y/N] ";
+    io::stderr().write_all(question.as_bytes())?;
+    let mut line = String::new();
+    io::stdin().read_line(&mut line)?;
+    match line.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::Refused(
+            "the plan was not confirmed, so nothing was changed".to_owned(),
+        )),
+    }
+}
+
+fn write(successor: &Successor<'_>) -> Result<(), Failure> {
+    let mut meter = Meter::new("copied", false);
+    let (mut bytes, total) = (0, successor.remains.bytes());
+    let written = successor.write(&mut |more| {
+        bytes += more;
+        meter.tell(bytes, total);
+    });
+    match written {
+        Err(RecoveryError::Storage(error)) if error.is_no_room() => Err(Failure::Refused(format!(
+            "{} has no room for the new log of {total} bytes. The old log is kept. Free disk \
+             space, or copy the data directory to a larger disk. Then run the command again",
+            successor.dir.display()
+        ))),
+        written => Ok(written?),
+    }
+}
+
+fn read(dir: &Path, args: &RecoverArgs) -> Result<Given, Failure> {
     let meta = Meta::read(dir).map_err(quorate_config::format::FormatError::from)?;
     let meta = meta.ok_or_else(|| RecoverError::NoNode {
         dir: dir.to_owned(),
     })?;
-    let log_dir = dir.join(format!("{topic}-0"));
+    let log_dir = dir.join(format!("{}-0", args.topic));
     let locks = [lock_dir(dir)?, lock_log_dir(&log_dir)?];
+    if is_swap_interrupted(&log_dir) {
+        let dir = dir.display();
+        if let Some(option) = args.only_plan() {
+            return Err(Failure::Refused(format!(
+                "an earlier run was interrupted in {dir}. Run the command without {option}: it \
+                 completes that run first"
+            )));
+        }
+        finish_swap(&log_dir)?;
+        say(format_args!("completed an interrupted run in {dir}"))?;
+    }
     Ok(Given {
         dir: dir.to_owned(),
+        remains: Remains::read(&log_dir, DirectoryId(meta.directory_id))?,
+        log_dir,
         meta,
-        survivor: look_at_survivor(&log_dir)?,
         _locks: locks,
     })
 }
 
-/// All voters of the quorum, as the best of the directories knows them.
-fn voter_ids(best: &Given) -> BTreeSet<NodeId> {
-    let survivor = &best.survivor;
-    match &survivor.voters {
-        Some(set) => set.voters.voters.iter().map(|voter| voter.key.id).collect(),
-        None => survivor.configured.iter().copied().collect(),
+/// Logs of different clusters or histories cannot be compared.
+fn refuse_strangers(given: &[Given]) -> Result<(), Failure> {
+    // A node that never reached its quorum has no cluster id.
+    let mut members = given
+        .iter()
+        .filter(|one| one.meta.cluster_id != FROM_QUORUM);
+    if let Some(first) = members.next()
+        && let Some(other) = members.find(|one| one.meta.cluster_id != first.meta.cluster_id)
+    {
+        return Err(RecoverError::OtherCluster {
+            dir: other.dir.clone(),
+            found: other.meta.cluster_id.clone(),
+            first: first.dir.clone(),
+            first_id: first.meta.cluster_id.clone(),
+        }
+        .into());
+    }
+    for (place, one) in given.iter().enumerate() {
+        let mut earlier = given[..place].iter();
+        if let Some(other) = earlier.find(|other| !other.remains.is_comparable(&one.remains)) {
+            return Err(Failure::Refused(format!(
+                "the logs have different histories, and each may have committed records that the \
+                 other lacks ({}; {}). Give only the directories of the history that you want. \
+                 Choose an --offset-gap that leads past both ends",
+                summary(other),
+                summary(one)
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn summary(one: &Given) -> String {
+    let (id, log) = (one.meta.node_id, &one.remains.survivor);
+    let dir = match one.remains.recovered {
+        Some(_) => &log.dir,
+        None => &one.dir,
+    };
+    let (end, epoch, dir) = (log.log_end, log.last_epoch, dir.display());
+    format!("node {id}: log end {end}, epoch {epoch}, in {dir}")
+}
+
+/// The directory that would win an election. Of equal ones, that which needs no other command.
+fn longest<'a>(given: &'a [Given], config: Option<&ServerConfig>) -> Result<&'a Given, CliError> {
+    let rank = |one: &&Given| {
+        let log = &one.remains.survivor;
+        let is_configured = config.is_some_and(|config| config.node_id == one.meta.node_id);
+        let is_recovered = one.remains.recovered.is_some();
+        (log.last_epoch, log.log_end, is_configured, is_recovered)
+    };
+    let best = given.iter().max_by_key(rank);
+    let best = best.expect("the command line asks for one");
+    let dir = best.log_dir.clone();
+    match best.remains.is_log() {
+        true => Ok(best),
+        false => Err(CliError::NoLog { dir }),
     }
 }
 
-/// A committed record is on a majority of the voters. Each majority has one of the given ones if
-/// the others are fewer than that.
-fn what_is_missing(given: &[Given], voters: &BTreeSet<NodeId>) -> String {
-    let is_given = |id: &&NodeId| given.iter().any(|one| one.meta.node_id == **id);
-    let absent: Vec<NodeId> = voters.iter().filter(|id| !is_given(id)).copied().collect();
-    let majority = voters.len() / 2 + 1;
-    if absent.len() < majority {
-        return "no committed record is missing: every majority of the voters includes one of these \
-                nodes"
-            .to_owned();
+/// Where the new log begins: a gap after all offsets and epochs of the given logs.
+fn new_start(given: &[Given], best: &Given, offset_gap: i64) -> Result<OffsetAndEpoch, Failure> {
+    let mut end = OffsetAndEpoch::default();
+    for log in given.iter().map(|one| &one.remains.survivor) {
+        end.offset = end.offset.max(log.log_end);
+        end.epoch = end.epoch.max(log.quorum_epoch).max(log.last_epoch);
     }
-    let absent: Vec<String> = absent.iter().map(ToString::to_string).collect();
-    format!(
-        "committed records may be missing: voters {} can have committed records that no given \
-         directory has. If one of their directories survives, give it with --dir as well",
-        absent.join(", ")
-    )
+    // Clients may have seen the first epochs of a log that an earlier run made of another node.
+    let others = given.iter().filter(|one| one.dir != best.dir);
+    for start in others.filter_map(|one| one.remains.recovered) {
+        end.epoch = end.epoch.max(start.epoch);
+        end.offset = end.offset.max(start.offset);
+    }
+    after_gap(end, offset_gap).ok_or_else(|| {
+        Failure::Refused(format!(
+            "too few numbers are left after offset {} and epoch {}. Use a smaller --offset-gap, or \
+             leave out a directory with a damaged quorum-state",
+            end.offset, end.epoch
+        ))
+    })
 }
 
 /// Where the other voters are reached: as the log names them, or else the configuration.
@@ -158,7 +248,7 @@ fn other_voters(
             id: own,
         });
     }
-    let mut voters: Vec<(NodeId, Endpoint)> = match (&best.survivor.voters, config) {
+    let mut voters: Vec<(NodeId, Endpoint)> = match (&best.remains.survivor.voters, config) {
         (Some(set), _) => {
             let voters = set.voters.voters.iter();
             let addresses = voters.flat_map(|voter| {
@@ -202,7 +292,7 @@ fn own_voter(best: &Given, config: Option<&ServerConfig>) -> LoggedVoter {
         name: name.to_owned(),
         endpoint,
     };
-    let set = best.survivor.voters.iter();
+    let set = best.remains.survivor.voters.iter();
     let mut known = set.flat_map(|set| &set.voters.voters);
     let listeners = match (config, known.find(|voter| voter.key.id == key.id)) {
         (Some(config), _) => {

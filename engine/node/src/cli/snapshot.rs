@@ -3,15 +3,16 @@
 use super::CliError;
 use super::args::{Addresses, InspectArgs, SaveArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
+use super::copy::{copy_log, policy};
 use super::output::Output;
 use quorate_config::meta_properties::java_date;
 use quorate_net::ListenerKind;
 use quorate_net::client::{Client, ClientError, OffsetSpec, Search};
 use quorate_net::wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
 use quorate_observe::progress::Meter;
-use quorate_raft::{Endpoint, ErrorCode, Offset, ReplicaKey};
+use quorate_raft::{Endpoint, ErrorCode, ReplicaKey};
 use quorate_storage::format::{
-    Cleanup, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, VoterListener, batches,
+    BatchHeader, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, VoterListener,
 };
 use quorate_storage::{Backup, GroupOffsets, SnapshotContents, inspect_snapshot};
 use serde::Serialize;
@@ -19,10 +20,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// How long the leader may hold an answer: only committed records are asked for.
-const WAIT_MS: i32 = 0;
-/// Records per answer.
-const BYTES_MAX: i32 = 4 << 20;
+/// How often a copy begins, if retention removes records before they are read.
+const ATTEMPTS: u32 = 3;
 
 /// Writes the backup, reads it again and says what it holds.
 pub(super) fn save(args: &SaveArgs) -> Result<(), CliError> {
@@ -39,29 +38,36 @@ async fn write(args: &SaveArgs, search: Search) -> Result<(), CliError> {
     let Addresses(bootstrap) = &args.bootstrap_server;
     let options = options(&args.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
+    let mut attempt = 1;
+    loop {
+        match write_once(args, &mut client).await {
+            Err(CliError::Client(error))
+                if error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE)
+                    && attempt < ATTEMPTS =>
+            {
+                tracing::warn!("retention has removed records that were not saved: starting again");
+                attempt += 1;
+            }
+            written => return written,
+        }
+    }
+}
+
+async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<(), CliError> {
     let cluster_id = client.describe_cluster().await?.cluster_id;
-    let policy = policy(&mut client).await?;
-    let voters = voters(&client.describe_quorum().await?, policy);
+    let policy = policy(client).await?;
+    let quorum = client.describe_quorum().await?;
+    let voters = voters(&quorum, policy);
     // Before the records, so that no offset is after their end.
-    let groups = groups(&mut client).await?;
+    let groups = groups(client).await?;
     let mut meter = Meter::new("saved", args.progress);
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
-    let begun_at = local_start(&mut client).await?;
     let mut backup = Backup::create(&args.file, start, &cluster_id, voters, groups, unix_ms())?;
-    let copied = copy(&mut client, &mut backup, start, &mut meter).await;
-    // A compacted log forgets after a while that a key was deleted.
-    let kept_ms = policy.filter(|policy| policy.cleanup == Cleanup::Compact);
-    let kept_ms = kept_ms.map(|policy| policy.delete_retention_ms);
-    let checked = match copied {
-        Ok((end, ended_at)) => match kept_ms.map(u64::try_from) {
-            Some(Ok(ms)) if ended_at > begun_at && meter.elapsed_ms() >= ms => {
-                Err(CliError::SavedTooSlowly { ms })
-            }
-            _ => Ok(end),
-        },
-        Err(error) => Err(error),
-    };
-    match checked {
+    for partition in quorum.topics.iter().flat_map(|topic| &topic.partitions) {
+        backup.know_epoch(partition.leader_epoch);
+    }
+    let add = |_: &BatchHeader, batch: &[u8]| Ok(backup.add(batch)?);
+    match copy_log(client, start, policy, &mut meter, add).await {
         Ok(end) => {
             backup.finish(end)?;
             Ok(())
@@ -71,75 +77,6 @@ async fn write(args: &SaveArgs, search: Search) -> Result<(), CliError> {
             Err(error)
         }
     }
-}
-
-/// Copies all committed records. Returns their end, and where the leader's own log begins now.
-///
-/// Below the start of its log a leader reads from its newest snapshot, and that lacks records that
-/// newer ones replace. So the copy must not end before that snapshot does. That is certain if the
-/// last round read nothing but the log.
-async fn copy(
-    client: &mut Client,
-    backup: &mut Backup<'_>,
-    start: Offset,
-    meter: &mut Meter,
-) -> Result<(Offset, Offset), CliError> {
-    let (mut next, mut bytes) = (start, 0);
-    loop {
-        let (from, leader) = (next, client.leader_address().cloned());
-        let end = client.list_offsets(OffsetSpec::Latest).await?;
-        while next < end {
-            let fetched = client.fetch(next, WAIT_MS, BYTES_MAX).await?.records;
-            for batch in batches(&fetched) {
-                let broken = |source| CliError::Batch {
-                    offset: next,
-                    source,
-                };
-                let (header, range) = batch.map_err(broken)?;
-                if header.end_offset() > next && header.base_offset < end {
-                    bytes += range.len() as u64;
-                    backup.add(&fetched[range])?;
-                    next = header.end_offset();
-                }
-            }
-            meter.tell(bytes, estimate(bytes, next.0 - start.0, end.0 - start.0));
-        }
-        let own = local_start(client).await?;
-        if own <= from && leader.as_ref() == client.leader_address() {
-            return Ok((end, own));
-        }
-    }
-}
-
-/// How many bytes `all` offsets have if `seen` of them have so many.
-fn estimate(bytes: u64, seen: i64, all: i64) -> u64 {
-    let (seen, all) = (seen.max(1).unsigned_abs(), all.unsigned_abs());
-    let total = u128::from(bytes) * u128::from(all) / u128::from(seen);
-    u64::try_from(total).unwrap_or(u64::MAX)
-}
-
-/// Where the leader's own log begins. Releases that do not say it keep everything.
-async fn local_start(client: &mut Client) -> Result<Offset, CliError> {
-    match client.list_offsets(OffsetSpec::FirstSegment).await {
-        Err(error) if error.error_code() == Some(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT) => {
-            Ok(Offset(0))
-        }
-        start => Ok(start?),
-    }
-}
-
-/// How much of its log the quorum keeps; `None` if it is too old to say it.
-async fn policy(client: &mut Client) -> Result<Option<CleanupPolicy>, CliError> {
-    let settings = match client.log_settings().await {
-        Err(ClientError::Unsupported { .. }) => return Ok(None),
-        settings => settings?,
-    };
-    let mut policy = CleanupPolicy::default();
-    for (name, value) in settings {
-        // A later release may have more of them.
-        let _ = policy.set(&name, Some(&value));
-    }
-    Ok(Some(policy))
 }
 
 /// The offsets of consumer groups. Older releases have none.

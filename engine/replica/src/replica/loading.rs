@@ -115,6 +115,7 @@ impl Replica {
     fn on_snapshot_whole(&mut self, now: Now, whole: WholeSnapshot) {
         let id = whole.info.id;
         let set = whole.info.voters.clone();
+        let set = set.filter(|set| !set.voters.is_only_policy());
         let voters = set.as_ref().map(|set| {
             let listener = self.voters_listener();
             voters_record(listener, set)

@@ -158,6 +158,13 @@ impl Replica {
         self.snapshots.limits = limits;
         if let Some(WholeSnapshot { info, producers }) = snapshot {
             self.producers.set_floor(info.id.offset, producers);
+            if let Some(set) = info
+                .voters
+                .as_ref()
+                .filter(|set| set.voters.is_only_policy())
+            {
+                self.snapshots.note_policy(set);
+            }
             self.snapshots.stored = vec![info];
             self.tell_core_of_snapshots();
         }

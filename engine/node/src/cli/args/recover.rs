@@ -1,0 +1,60 @@
+//! The arguments of `quorate recover`, and those that it shares with a restore.
+
+use clap::Args;
+use quorate_storage::OFFSET_GAP;
+use std::path::PathBuf;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+All nodes of the quorum must be stopped. Give the data directories of all nodes that survive: the
+command takes the one with the most records, and says whether committed records can be missing. If
+they can, it asks at a terminal before it writes. It keeps the old log beside the new one.
+
+The directories of the others are not changed. Never start them again: format them, and add their
+nodes.
+
+Examples:
+  quorate recover --dir /var/lib/quorate --config server.properties
+  quorate recover --dir /mnt/node-1 --dir /mnt/node-2 --plan")]
+pub(in crate::cli) struct RecoverArgs {
+    /// Data directory of a node (log.dirs). May be given several times
+    #[arg(long = "dir", value_name = "DIR", required = true)]
+    pub dirs: Vec<PathBuf>,
+    /// Configuration file of the node that has the most records. Needed for fixed voters
+    /// (controller.quorum.voters), whose addresses the log does not name
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+    /// Only show the plan, and what may be missing
+    #[arg(long)]
+    pub plan: bool,
+    /// The same as --plan
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask at a terminal, even if committed records may be lost
+    #[arg(long, short)]
+    pub yes: bool,
+    #[command(flatten)]
+    pub gap: Gap,
+    /// Name of the log's topic (quorum.topic.name)
+    #[arg(long, value_name = "NAME", default_value = "__cluster_metadata")]
+    pub topic: String,
+}
+
+impl RecoverArgs {
+    /// The option that forbids changes, if one is given.
+    pub(in crate::cli) fn only_plan(&self) -> Option<&'static str> {
+        let plan = self.plan.then_some("--plan");
+        plan.or(self.dry_run.then_some("--dry-run"))
+    }
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Gap {
+    /// Offsets that stay unused between the restored or recovered records and the new ones
+    ///
+    /// The gap must cover all offsets that the lost quorum used after these records. All voters of
+    /// a restore need the same value.
+    #[arg(long, value_name = "COUNT", default_value_t = OFFSET_GAP)]
+    #[arg(value_parser = clap::value_parser!(i64).range(0..=1000 * OFFSET_GAP))]
+    pub offset_gap: i64,
+}

@@ -1,0 +1,93 @@
+//! Decides whether the given directories prove that no committed record is missing.
+//!
+//! A committed record is on a majority of the voters. Those voters may be the known ones with one
+//! more or one less, because a change needs only a majority of its result. More than half of the
+//! known voters meet each such majority. Exactly half do not.
+
+use super::Given;
+use quorate_raft::{DirectoryId, NodeId, ReplicaKey};
+use quorate_storage::{LoggedSet, Survivor};
+use std::collections::BTreeSet;
+
+/// Why committed records may be missing from the log of `best`. `None`: none is.
+pub(super) fn doubt(given: &[Given], best: &Given) -> Option<String> {
+    let survivor = &best.remains.survivor;
+    let voters: Vec<ReplicaKey> = match &survivor.voters {
+        Some(set) => set.voters.voters.iter().map(|voter| voter.key).collect(),
+        None => survivor
+            .configured
+            .iter()
+            .copied()
+            .map(ReplicaKey::of)
+            .collect(),
+    };
+    let (mut counted, mut reasons) = (BTreeSet::new(), Vec::new());
+    for one in given {
+        match objection(one, given, &voters) {
+            None => drop(counted.insert(one.meta.node_id)),
+            Some(reason) => reasons.push(format!(" {} {reason}.", one.dir.display())),
+        }
+    }
+    let contradicting = given.iter().filter(|one| contradicts(one, best));
+    let more = contradicting.map(|one| {
+        let (dir, id) = (one.dir.display(), best.meta.node_id);
+        format!(" {dir} knows of records that node {id} lacks.")
+    });
+    let more: Vec<String> = more.collect();
+    if 2 * counted.len() > voters.len() && more.is_empty() {
+        return None;
+    }
+    let ids = voters.iter().map(|voter| voter.id);
+    let absent = ids.filter(|id| !counted.contains(id));
+    let absent: Vec<String> = absent.map(|id: NodeId| id.to_string()).collect();
+    let who = match absent.len() {
+        0 => "other nodes".to_owned(),
+        1 => format!("voter {}", absent[0]),
+        _ => format!("voters {}", absent.join(", ")),
+    };
+    Some(format!(
+        "committed records may be missing: {who} can have committed records that no given \
+         directory has.{} If another directory survives, give it with --dir as well",
+        [reasons, more].concat().concat()
+    ))
+}
+
+/// Whether `one` shows that the log of `best` may have left that of the quorum.
+fn contradicts(one: &Given, best: &Given) -> bool {
+    if one.remains.history.committed > best.remains.survivor.log_end {
+        return true;
+    }
+    let (log, best) = (&one.remains.survivor, &best.remains.survivor);
+    let named_at = |log: &Survivor| log.voters.as_ref().map(|set| set.offset);
+    // Release 0.2.0 recovers without a new history. Its only voter stands in the place of records.
+    let is_alone = |set: &LoggedSet| set.voters.voters.len() == 1 && log.log_end > set.offset;
+    best.voters.as_ref().is_some_and(is_alone) && named_at(log) < named_at(best)
+}
+
+/// Why a directory may lack records that its node has acknowledged as a voter.
+fn objection(one: &Given, given: &[Given], voters: &[ReplicaKey]) -> Option<&'static str> {
+    const REPLACED: &str = "does not count, because its voter had another directory";
+    let (id, directory) = (one.meta.node_id, DirectoryId(one.meta.directory_id));
+    let Some(voter) = voters.iter().find(|voter| voter.id == id) else {
+        return Some("does not count, because it belongs to no known voter");
+    };
+    if !one.remains.has_records() {
+        return Some("does not count, because its log is empty");
+    }
+    if one.remains.history.committed > one.remains.survivor.log_end {
+        return Some("does not count, because its log is an older copy");
+    }
+    if voter.directory_id != DirectoryId::UNDEFINED {
+        return (voter.directory_id != directory).then_some(REPLACED);
+    }
+    // The log does not name the directories of fixed voters, but the other voters remember them.
+    let others = given.iter().filter(|other| other.meta.node_id != id);
+    let holders = others.clone().flat_map(|other| &other.remains.holders);
+    let mut known = holders.filter(|holder| holder.id == id).peekable();
+    if known.peek().is_none() && others.count() > 0 {
+        return Some("does not count, because no other given directory confirms its directory id");
+    }
+    known
+        .any(|holder| holder.directory_id != directory)
+        .then_some(REPLACED)
+}

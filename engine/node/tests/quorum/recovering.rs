@@ -1,0 +1,206 @@
+//! `quorate recover` claims only what the directories prove, and loses nothing that they hold.
+
+use crate::common::{
+    Finished, QUORATE, TestResult, assert_refused, commit_offset, committed_offset, contents,
+    format, numbered_batch, quorate, read_all, run, s, server, voter, voters, wait_for,
+};
+use crate::restoring::{
+    GAP, ask, assert_all_read, compact_past, leader_client, lines, put, set_compact, upgrade,
+};
+use quorate_testbed::Voters;
+use std::fs;
+use std::process::Command;
+
+const PROVEN: &str = "no committed record is missing";
+const DOUBTED: &str = "committed records may be missing";
+
+fn arguments(voters: &Voters, ids: &[i32], more: &[&str]) -> Vec<String> {
+    let dir = |id: &i32| {
+        [
+            "--dir".to_owned(),
+            voters.data_dir(*id).display().to_string(),
+        ]
+    };
+    let mut all = vec!["recover".to_owned()];
+    all.extend(ids.iter().flat_map(dir));
+    all.extend(more.iter().map(|word| (*word).to_owned()));
+    all
+}
+
+fn recover(voters: &Voters, ids: &[i32], more: &[&str]) -> Finished {
+    quorate(&arguments(voters, ids, more), "", s(60))
+}
+
+fn assert_plan(voters: &Voters, ids: &[i32], words: &[&str]) {
+    let plan = recover(voters, ids, &["--plan"]).expect_success();
+    assert!(words.iter().all(|word| plan.contains(word)), "{plan}");
+    assert_ne!(plan.contains(PROVEN), plan.contains(DOUBTED), "{plan}");
+}
+
+/// Runs the command at a terminal, where somebody types `typed`.
+fn recover_at_terminal(voters: &Voters, ids: &[i32], typed: &str) -> Finished {
+    let line = format!("{QUORATE} {}", arguments(voters, ids, &[]).join(" "));
+    let mut command = Command::new("script");
+    command.args(["-qec", &line, "/dev/null"]);
+    run(command, typed, s(60))
+}
+
+/// Voter 2 has 10 records, and the others have 60. No node runs. The end of the lost log.
+fn leave_2_behind(voters: &mut Voters) -> TestResult<i64> {
+    voters.append(&lines("early", 10))?;
+    for id in 1..=3 {
+        voters.wait_until_caught_up(id)?;
+    }
+    voters.stop(2)?;
+    wait_for("another leader", s(60), || voters.try_leader());
+    voters.append(&lines("late", 50))?;
+    let end = voters.leader()?.high_watermark.0;
+    voters.kill_all(&[1, 3])?;
+    Ok(end)
+}
+
+fn format_again(voters: &Voters, id: i32) -> TestResult {
+    fs::remove_dir_all(voters.data_dir(id))?;
+    format(voters.config(id), &["--cluster-id", "ours"]).expect_success();
+    Ok(())
+}
+
+#[test]
+fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
+    let mut voters = voters(3).start()?;
+    upgrade(&voters);
+    leave_2_behind(&mut voters)?;
+    let before = contents(&voters.log_dir(2));
+    assert_plan(
+        &voters,
+        &[2],
+        &[DOUBTED, "voters 1, 3", "nothing was changed"],
+    );
+    let declined = recover_at_terminal(&voters, &[2], "n\n");
+    assert_eq!(declined.status.code(), Some(1), "{declined:?}");
+    assert!(declined.stdout.contains("Continue?"), "{declined:?}");
+    assert!(contents(&voters.log_dir(2)) == before);
+
+    let first = recover_at_terminal(&voters, &[2], "y\n").expect_success();
+    assert!(first.contains("node 2 is the only voter now"), "{first}");
+    let kept = voters.log_dir(2).join("before-recover-1");
+    for (path, content) in before
+        .iter()
+        .filter(|(path, _)| !path.ends_with("segment.spare"))
+    {
+        let name = path.file_name().expect("a name");
+        assert!(fs::read(kept.join(name))? == *content, "{name:?}");
+    }
+    // Its new epoch and its single voter prove nothing, also after it has led.
+    voters.start(2)?;
+    voters.leader()?;
+    voters.stop(2)?;
+    assert_plan(&voters, &[2], &[DOUBTED]);
+
+    let second = recover(&voters, &[2, 3], &[]).expect_success();
+    for words in [PROVEN, "node 3 is the only voter now", "never start"] {
+        assert!(second.contains(words), "{second}");
+    }
+    voters.start(3)?;
+    voters.leader()?;
+    assert_eq!(read_all(&voters.address(3)).len(), 60);
+
+    // With a record of its own, the recovered log is another history than that of voter 1.
+    voters.append("new\n")?;
+    voters.stop(3)?;
+    assert_refused(&recover(&voters, &[1, 3], &[]), &["different histories"]);
+    Ok(())
+}
+
+#[test]
+fn directory_that_was_formatted_again_proves_nothing() -> TestResult {
+    for is_logged in [false, true] {
+        let mut voters = voters(3).cluster_id("ours").start()?;
+        if is_logged {
+            upgrade(&voters);
+        }
+        leave_2_behind(&mut voters)?;
+        assert_plan(&voters, &[2, 3], &[PROVEN, "node 3 becomes"]);
+        format_again(&voters, 3)?;
+        assert_plan(&voters, &[2, 3], &[DOUBTED, "its log is empty"]);
+        // As if it had fetched the first records from the leader.
+        fs::remove_dir_all(voters.log_dir(3))?;
+        fs::create_dir(voters.log_dir(3))?;
+        crate::common::copy_files(&voters.log_dir(2), &voters.log_dir(3));
+        assert_plan(&voters, &[2, 3], &[DOUBTED, "had another directory"]);
+    }
+    Ok(())
+}
+
+#[test]
+fn half_of_the_voters_prove_nothing_because_they_may_have_been_removed() -> TestResult {
+    let mut voters = voters(2).start()?;
+    upgrade(&voters);
+    voters.append("one\n")?;
+    voters.stop_all()?;
+    assert_plan(&voters, &[2], &[DOUBTED, "voter 1"]);
+    assert_plan(&voters, &[1, 2], &[PROVEN]);
+    Ok(())
+}
+
+#[test]
+fn consumer_that_was_ahead_of_the_survivor_gets_every_new_record() -> TestResult {
+    let mut voters = voters(3).start()?;
+    let producer = leader_client(&voters)?.init_producer_id(None)?.id;
+    let numbered = numbered_batch(b"numbered", producer, 0, 0);
+    let appended = leader_client(&voters)?.produce(&numbered)?;
+    assert!(commit_offset(voters.port(voters.leader()?.leader_id), "g", 1).is_none());
+    let position = leave_2_behind(&mut voters)?;
+    let config = voters.config(2).display().to_string();
+    let said = recover(&voters, &[2], &["--config", &config]).expect_success();
+    assert!(said.contains(DOUBTED), "{said}");
+
+    // An interruption while the new files move in.
+    let (log, new) = (voters.log_dir(2), voters.log_dir(2).join("recover-new"));
+    fs::create_dir(&new)?;
+    for name in ["partition.metadata", "quorum-state"] {
+        fs::rename(log.join(name), new.join(name))?;
+    }
+    assert_refused(
+        &server(voters.config(2)),
+        &["was interrupted. Run it again"],
+    );
+    assert_refused(&recover(&voters, &[2], &["--plan"]), &["interrupted"]);
+    let said = recover(&voters, &[2], &["--config", &config]).expect_success();
+    assert!(said.contains("completed an interrupted run"), "{said}");
+    assert!(!log.join("before-recover-2").exists());
+
+    voters.start(2)?;
+    assert!(voters.leader()?.high_watermark.0 > GAP);
+    assert_eq!(read_all(&voters.address(2)).len(), 11);
+    assert_eq!(committed_offset(&voters, "g"), Some(1));
+    let retried = leader_client(&voters)?.produce(&numbered)?;
+    assert_eq!(retried, appended, "a retry is not appended again");
+    voters.append(&lines("new", 80))?;
+    assert_all_read(&voters, position, &lines("new", 80))
+}
+
+#[test]
+fn compacted_log_keeps_its_records_and_its_policy() -> TestResult {
+    let mut voters = voter()
+        .setting("internal.metadata.log.segment.bytes=65536")
+        .setting("metadata.log.max.record.bytes.between.snapshots=65536")
+        .start()?;
+    set_compact(&voters, "86400000");
+    compact_past(&voters, put(&voters, "in the snapshot", Some(b"1"))?);
+    put(&voters, "in the log", Some(b"2"))?;
+    let read = |voters: &Voters| {
+        let mut records = read_all(&voters.bootstrap());
+        records.retain(|record| record.key.as_deref() != Some(b"filler"));
+        records
+    };
+    let before = read(&voters);
+    assert_eq!(before.len(), 2);
+    voters.kill(1)?;
+    recover(&voters, &[1], &[]).expect_success();
+    voters.start_all()?;
+    assert!(ask(&voters, &["quorum", "policy"]).contains("cleanup.policy=compact"));
+    compact_past(&voters, put(&voters, "filler", Some(b""))?);
+    assert_eq!(read(&voters), before);
+    Ok(())
+}

@@ -1,0 +1,336 @@
+//! Backups end, and a restored quorum keeps its policy and uses no offset twice.
+
+#![allow(clippy::disallowed_methods)] // deadlines of the harness
+
+use crate::common::{
+    Deadline, RawClient, TestResult, assert_passing, commit_offset, committed_offset,
+    consumer_from, format, get, numbered_batch, quorate, read_all, run, s, scratch_dir, voter,
+    voters, wait_for,
+};
+use quorate_client::{Client, ListenerKind, Offset, read_records};
+use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_storage::{FileDisk, read_history};
+use quorate_testbed::Voters;
+use rdkafka::Message;
+use rdkafka::error::KafkaError;
+use serde_json::Value;
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
+use std::{fs, thread};
+
+pub const GAP: i64 = 1_000_000_000_000;
+const SMALL: &str = "internal.metadata.log.segment.bytes=65536
+metadata.log.max.record.bytes.between.snapshots=65536";
+
+pub fn ask(voters: &Voters, arguments: &[&str]) -> String {
+    run(voters.client(arguments), "", s(60)).expect_success()
+}
+
+pub fn lines(word: &str, count: usize) -> String {
+    (0..count).map(|n| format!("{word} {n}\n")).collect()
+}
+
+pub fn leader_client(voters: &Voters) -> TestResult<RawClient> {
+    let leader = voters.leader()?.leader_id;
+    let client = RawClient::connect(&voters.address(leader))?;
+    client.wait_for_answers(s(60))?;
+    Ok(client)
+}
+
+pub fn put(voters: &Voters, key: &str, value: Option<&[u8]>) -> TestResult<i64> {
+    let mut builder = BatchBuilder::produced();
+    builder.push(NewRecord {
+        timestamp: 1,
+        key: Some(key.as_bytes()),
+        value,
+        headers: &[],
+    });
+    let batch = builder.build();
+    Ok(wait_for("an append", s(60), || {
+        let produced = leader_client(voters).ok()?.produce(&batch).ok()?;
+        (produced.error == 0).then_some(produced.offset)
+    }))
+}
+
+fn log_start(voters: &Voters, id: i32) -> Option<i64> {
+    let status = get(&voters.admin_address(id), "/api/status").ok()?;
+    serde_json::from_str::<Value>(&status.body).ok()?["quorum"]["log_start_offset"].as_i64()
+}
+
+/// Updates one key until the logs of all nodes begin after `offset`.
+pub fn compact_past(voters: &Voters, offset: i64) {
+    wait_for("the log to begin later", s(90), || {
+        put(voters, "filler", Some(&[7; 8192])).ok()?;
+        let mut ids = voters.ids();
+        ids.all(|id| log_start(voters, id) > Some(offset))
+            .then_some(())
+    });
+}
+
+pub fn upgrade(voters: &Voters) {
+    wait_for("the upgrade", s(60), || {
+        let upgraded = run(voters.client(&["quorum", "upgrade"]), "", s(60));
+        upgraded.status.success().then_some(())
+    });
+}
+
+pub fn set_compact(voters: &Voters, delete_retention_ms: &str) {
+    upgrade(voters);
+    let retention = format!("delete.retention.ms={delete_retention_ms}");
+    let policy = "cleanup.policy=compact";
+    ask(
+        voters,
+        &["quorum", "policy", "--set", policy, "--set", &retention],
+    );
+}
+
+/// Loses all disks, and starts the voters with the backup. What `format` said.
+fn restore(voters: &mut Voters, backup: &Path) -> TestResult<String> {
+    let ids: Vec<i32> = voters.ids().collect();
+    voters.kill_all(&ids)?;
+    let mut said = String::new();
+    for id in ids {
+        fs::remove_dir_all(voters.data_dir(id))?;
+        let more = [
+            "--cluster-id",
+            "restored",
+            "--from",
+            &backup.to_string_lossy(),
+        ];
+        said = format(voters.config(id), &more).expect_success();
+    }
+    voters.start_all()?;
+    Ok(said)
+}
+
+fn save(voters: &Voters, backup: &Path) {
+    ask(voters, &["snapshot", "save", &backup.to_string_lossy()]);
+}
+
+/// # Panics
+/// Unless `quorate tail`, our library and librdkafka all read exactly `expected` from `from` on.
+pub fn assert_all_read(voters: &Voters, from: i64, expected: &str) -> TestResult {
+    let tailed = ask(voters, &["tail", "--from", &from.to_string()]);
+    let values = tailed.lines().filter_map(|line| line.split_once(": "));
+    let tailed: String = values.map(|(_, value)| format!("{value}\n")).collect();
+    assert_eq!(tailed, expected, "tail");
+
+    let bootstrap = [(
+        "127.0.0.1".to_owned(),
+        voters.port(voters.leader()?.leader_id),
+    )];
+    let read = quorate_client::run(async {
+        let mut client = Client::connect(&bootstrap, ListenerKind::Client).await?;
+        let (mut next, mut read) = (Offset(from), Vec::new());
+        loop {
+            let fetched = client.fetch(next, 0, 1 << 20).await?;
+            next = read_records(&fetched, next, |record| {
+                read.extend([record.value.unwrap_or_default(), b"\n"].concat());
+            })?;
+            if next >= fetched.high_watermark {
+                return TestResult::Ok(read);
+            }
+        }
+    })?;
+    assert_eq!(String::from_utf8_lossy(&read.expect("records")), expected);
+
+    let (consumer, deadline) = (
+        consumer_from(&voters.bootstrap(), from),
+        Deadline::after(s(60)),
+    );
+    let mut read = Vec::new();
+    loop {
+        deadline.check("librdkafka reads to the end");
+        match consumer.poll(Duration::from_millis(100)) {
+            Some(Ok(message)) => {
+                read.extend([message.payload().unwrap_or_default(), b"\n"].concat())
+            }
+            Some(Err(KafkaError::PartitionEOF(_))) => break,
+            Some(Err(error)) => assert_passing(&error),
+            None => {}
+        }
+    }
+    assert_eq!(String::from_utf8_lossy(&read), expected, "librdkafka");
+    Ok(())
+}
+
+#[test]
+fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
+    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let backup = dir.path().join("backup");
+    voters.append(&lines("saved", 100))?;
+    assert!(commit_offset(voters.port(1), "g", 17).is_none());
+    save(&voters, &backup);
+    let saved = read_all(&voters.bootstrap());
+    // The lost records have a later epoch than the backup knows.
+    voters.stop(1)?;
+    voters.start_all()?;
+    voters.append(&lines("lost", 50))?;
+    let producer = leader_client(&voters)?.init_producer_id(None)?.id;
+    let numbered = |sequence| numbered_batch(b"numbered", producer, 0, sequence);
+    assert_eq!(leader_client(&voters)?.produce(&numbered(0))?.error, 0);
+    let lost = voters.leader()?;
+
+    // This consumer keeps its position and its epoch across the restore.
+    let running = consumer_from(&voters.bootstrap(), 0);
+    let next_value = || match running.poll(Duration::from_millis(100))? {
+        Ok(message) => message.payload().map(<[u8]>::to_vec),
+        Err(KafkaError::PartitionEOF(_)) => None,
+        Err(error) => {
+            assert_passing(&error);
+            None
+        }
+    };
+    wait_for("the last lost record", s(60), || {
+        next_value().filter(|value| value == b"numbered")
+    });
+
+    let said = restore(&mut voters, &backup)?;
+    assert!(
+        said.contains(&format!("begin at offset {}", GAP + 101)),
+        "{said}"
+    );
+    assert_eq!(read_all(&voters.bootstrap()), saved);
+    assert_eq!(committed_offset(&voters, "g"), Some(17));
+    assert!(voters.leader()?.leader_epoch > lost.leader_epoch);
+    voters.append(&lines("new", 80))?;
+    for value in lines("new", 80).lines() {
+        assert_eq!(
+            wait_for("a new record", s(60), next_value),
+            value.as_bytes()
+        );
+    }
+    assert_all_read(&voters, lost.high_watermark.0, &lines("new", 80))?;
+
+    // The producer continues, and a retry is still appended once.
+    let first = leader_client(&voters)?.produce(&numbered(1))?;
+    assert_eq!((first.error, first.offset > GAP), (0, true));
+    assert_eq!(leader_client(&voters)?.produce(&numbered(1))?, first);
+
+    // The backup of a restored quorum has a gap inside.
+    save(&voters, &backup);
+    let saved = read_all(&voters.bootstrap());
+    assert_eq!(saved.len(), 181);
+    voters.append(&lines("lost", 5))?;
+    let position = voters.leader()?.high_watermark.0;
+    restore(&mut voters, &backup)?;
+    assert_eq!(read_all(&voters.bootstrap()), saved);
+    voters.append(&lines("newer", 9))?;
+    assert_all_read(&voters, position, &lines("newer", 9))
+}
+
+#[test]
+fn fixed_voters_keep_the_policy_of_their_backup() -> TestResult {
+    let (mut voters, dir) = (voters(3).setting(SMALL).start()?, scratch_dir());
+    let backup = dir.path().join("backup");
+    set_compact(&voters, "0");
+    put(&voters, "stays", Some(b"old"))?;
+    put(&voters, "deleted", Some(b"value"))?;
+    put(&voters, "stays", Some(b"new"))?;
+    put(&voters, "deleted", None)?;
+    save(&voters, &backup);
+    let said = restore(&mut voters, &backup)?;
+    assert!(said.contains("cleanup.policy=compact"), "{said}");
+    let origin = |id| read_history(&FileDisk, &voters.log_dir(id)).map(|one| one.history.origin);
+    assert_ne!(origin(1)?, 0);
+    assert_eq!([origin(2)?, origin(3)?], [origin(1)?; 2]);
+
+    // The tombstone expires, and the value before it must not come back.
+    let values = wait_for("the tombstone to expire", s(90), || {
+        compact_past(&voters, put(&voters, "filler", Some(b"")).ok()?);
+        let mut records = read_all(&voters.bootstrap());
+        records.retain(|record| record.key.as_deref() != Some(b"filler"));
+        let values = records.into_iter().map(|record| record.value);
+        values.collect::<Option<Vec<_>>>()
+    });
+    assert_eq!(values, [b"new"]);
+
+    voters.kill_all(&[1, 2, 3])?;
+    voters.start_all()?;
+    let is_compacted = || ask(&voters, &["quorum", "policy"]).contains("cleanup.policy=compact");
+    assert!(is_compacted());
+    upgrade(&voters);
+    assert!(is_compacted());
+    Ok(())
+}
+
+/// Holds back the Fetch requests that pass a relay.
+#[derive(Default)]
+struct Hold {
+    is_on: AtomicBool,
+    held: AtomicUsize,
+}
+
+fn relay(listener: TcpListener, to: String, hold: &Arc<Hold>) {
+    fn pass(mut client: TcpStream, to: &str, hold: &Hold) -> io::Result<()> {
+        let mut server = TcpStream::connect(to)?;
+        let (mut responses, mut back) = (server.try_clone()?, client.try_clone()?);
+        thread::spawn(move || io::copy(&mut responses, &mut back));
+        let mut size = [0; 4];
+        while client.read_exact(&mut size).is_ok() {
+            let mut request = vec![0; u32::from_be_bytes(size) as usize];
+            client.read_exact(&mut request)?;
+            if request[..2] == [0, 1] && hold.is_on.load(SeqCst) {
+                hold.held.fetch_add(1, SeqCst);
+                wait_for("the release", s(120), || {
+                    (!hold.is_on.load(SeqCst)).then_some(())
+                });
+            }
+            server.write_all(&[&size[..], &request].concat())?;
+        }
+        server.shutdown(Shutdown::Both)
+    }
+    let hold = Arc::clone(hold);
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let (to, hold) = (to.clone(), Arc::clone(&hold));
+            thread::spawn(move || pass(client, &to, &hold));
+        }
+    });
+}
+
+#[test]
+fn backup_and_checkpoint_end_although_their_last_records_are_compacted_away() -> TestResult {
+    let (mut voters, dir) = (voter().setting(SMALL).format()?, scratch_dir());
+    let (listener, hold) = (TcpListener::bind("127.0.0.1:0")?, Arc::<Hold>::default());
+    let (front, peer) = (listener.local_addr()?, voters.peer_address(1));
+    voters.set(
+        1,
+        &format!("advertised.listeners=CLIENT://{front},CONTROLLER://{peer}"),
+    )?;
+    relay(listener, voters.address(1), &hold);
+    voters.start_all()?;
+    set_compact(&voters, "86400000");
+    let (to, backup) = (dir.path().to_string_lossy(), dir.path().join("backup"));
+    let backup = backup.to_string_lossy();
+    for arguments in [["snapshot", "save", &backup], ["checkpoint", "--to", &to]] {
+        let last = put(&voters, "moved", Some(b"before"))?;
+        hold.held.store(0, SeqCst);
+        hold.is_on.store(true, SeqCst);
+        let printed = thread::scope(|scope| {
+            let command = scope.spawn(|| ask(&voters, &arguments));
+            wait_for("a Fetch", s(60), || {
+                (hold.held.load(SeqCst) > 0).then_some(())
+            });
+            let moved = put(&voters, "moved", Some(b"meanwhile")).expect("an offset");
+            compact_past(&voters, moved.max(last));
+            hold.is_on.store(false, SeqCst);
+            command.join().expect("a command that ends")
+        });
+        let path = match arguments[0] {
+            "snapshot" => &backup,
+            _ => printed.trim(),
+        };
+        quorate(&["snapshot", "inspect", path], "", s(30)).expect_success();
+        let content = fs::read(path)?;
+        assert!(
+            content.windows(9).any(|bytes| bytes == b"meanwhile"),
+            "{path}"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,179 @@
+//! What a stopped node has left of its quorum's log, for `quorate recover`.
+//!
+//! A directory that an earlier run has recovered has the highest epoch and offset, but no more
+//! records than before. As long as nobody has used the recovered log, the one before it counts.
+
+use crate::disk::file_disk::FileDisk;
+use crate::disk::found;
+use crate::error::{Context, Operation, ReadError, RecoveryError, StorageError};
+use crate::format::{BatchHeader, batches};
+use crate::log::history_file::read_history;
+use crate::log::segment_index::SegmentIndex;
+use crate::log::state_file::read_voter_holders;
+use crate::recovery::found::Found;
+use crate::recovery::repair::newest_voters;
+use crate::tools::recover::{Survivor, read_survivor};
+use quorate_raft::{DirectoryId, Holder, OffsetAndEpoch, StoredHistory};
+use std::fs;
+use std::io;
+use std::path::Path;
+
+/// One line: the offset at which a recovered log began, and the folder of the log before it.
+pub(super) const RECOVERED_NAME: &str = "quorate-recovered";
+
+/// Bytes of the log that are read at once.
+const READ_BYTES: usize = 1024 * 1024;
+
+/// The log of a stopped node.
+#[doc(hidden)]
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Remains {
+    /// The log that counts. Its folder is a kept one if `recovered` is set.
+    pub survivor: Survivor,
+    /// The start of the unused log that an earlier run has made of it.
+    pub recovered: Option<OffsetAndEpoch>,
+    /// The data directory of each fixed voter, as this node knew it.
+    pub holders: Vec<Holder>,
+    /// The history of the log, and how much of it the node knew to be committed.
+    pub history: StoredHistory,
+    pub(super) found: Found,
+}
+
+impl Remains {
+    /// Reads the log in `dir` and changes nothing. `own`: the id of its data directory.
+    ///
+    /// # Errors
+    /// As a start would name it.
+    pub fn read(dir: &Path, own: DirectoryId) -> Result<Self, RecoveryError> {
+        let newest = Self::read_folder(dir, own)?;
+        let path = dir.join(RECOVERED_NAME);
+        let line = found(fs::read_to_string(&path)).during(Operation::Read, &path)?;
+        let line = line.unwrap_or_default();
+        let Some((start, folder)) = line.trim_end().split_once(' ') else {
+            return Ok(newest);
+        };
+        let (kept, begun) = (dir.join(folder), newest.found.log_start);
+        if start.parse() != Ok(begun.offset.0) || !kept.is_dir() || newest.is_used()? {
+            return Ok(newest);
+        }
+        Ok(Self {
+            recovered: Some(begun),
+            ..Self::read_folder(&kept, own)?
+        })
+    }
+
+    fn read_folder(dir: &Path, own: DirectoryId) -> Result<Self, RecoveryError> {
+        let (mut survivor, found) = read_survivor(dir)?;
+        leave_out_forced_voter(&mut survivor, &found);
+        Ok(Self {
+            survivor,
+            recovered: None,
+            // A damaged list proves nothing, like a missing one.
+            holders: read_voter_holders(&FileDisk, dir, own).unwrap_or_default(),
+            history: read_history(&FileDisk, dir)?,
+            found,
+        })
+    }
+
+    /// Whether the two logs may be of one history.
+    #[must_use]
+    pub fn is_comparable(&self, other: &Self) -> bool {
+        let (ours, theirs) = (self.history.history, other.history.history);
+        let ids_agree = ours.id == theirs.id || ours.id == 0 || theirs.id == 0;
+        ours.origin == theirs.origin && ids_agree
+            || self.may_follow(other)
+            || other.may_follow(self)
+    }
+
+    /// An empty log, or one of an older release, names no history. It can belong to that of `other`
+    /// unless its last record is from before the origin of `other`.
+    fn may_follow(&self, other: &Self) -> bool {
+        let log = &self.survivor;
+        let is_later = log.log_end.0 == 0 || log.last_epoch >= other.history.origin_epoch;
+        !self.history.history.is_known() && is_later
+    }
+
+    /// Whether the node has stored a record since it was formatted or loaded a snapshot.
+    #[must_use]
+    pub fn has_records(&self) -> bool {
+        self.survivor.log_end > self.found.log_start.offset
+    }
+
+    /// Whether a node has ever opened the folder, or `quorate format` has made it.
+    #[must_use]
+    pub fn is_log(&self) -> bool {
+        self.found.has_partition_metadata
+    }
+
+    /// About the size of a copy of the records.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        let snapshot = self.found.snapshot.as_ref();
+        self.found.bytes + snapshot.map_or(0, |snapshot| snapshot.bytes)
+    }
+
+    /// Whether a recovered log has got a record from a client, or another voter.
+    fn is_used(&self) -> Result<bool, StorageError> {
+        let sets = newest_voters(&self.found);
+        let mut is_used = sets.iter().any(|set| set.voters.voters.len() != 1);
+        self.walk(|header, _| {
+            is_used |= !header.is_control();
+            Ok(!is_used)
+        })?;
+        Ok(is_used)
+    }
+
+    /// Calls `see` for each batch of the segments, until it returns false.
+    pub(super) fn walk(
+        &self,
+        mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, StorageError>,
+    ) -> Result<(), StorageError> {
+        let (dir, found) = (&self.survivor.dir, &self.found);
+        let (mut next, end) = (found.log_start.offset, found.log_end);
+        let (segments, epochs) = (found.indexed.clone(), found.epochs.clone());
+        let index = SegmentIndex::new(dir.clone(), next, end, segments, epochs);
+        let damaged =
+            |text: String| StorageError::new(Operation::Read, dir, 0, io::Error::other(text));
+        while next < end {
+            let before = next;
+            let read = index.plan(next, READ_BYTES, end);
+            let bytes = match read.map(|plan| plan.run(&FileDisk)).transpose() {
+                Ok(bytes) => bytes.unwrap_or_default(),
+                Err(ReadError::Storage(error)) => return Err(error),
+                Err(error) => return Err(damaged(error.to_string())),
+            };
+            for batch in batches(&bytes) {
+                let (header, range) = batch.map_err(|error| damaged(error.to_string()))?;
+                next = header.end_offset();
+                if !see(&header, &bytes[range])? {
+                    return Ok(());
+                }
+            }
+            if next == before {
+                return Err(damaged(format!("no segment holds offset {next}")));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Release 0.2.0 recovers by a last batch that names one voter, in an epoch without a leader. That
+/// batch says nothing about the quorum, so the log counts as it was before.
+fn leave_out_forced_voter(survivor: &mut Survivor, found: &Found) {
+    let named = found.voter_sets.encode();
+    let headers = batches(&named).flatten().map(|(header, _)| header);
+    let mut forced: Vec<BatchHeader> = headers.collect();
+    let mut epochs = found.epochs.clone();
+    // Kafka's leaders add their LeaderChange to the batch, as a third record.
+    while let Some(header) = forced.pop().filter(|header| header.count <= 2)
+        && header.end_offset() == survivor.log_end
+        && epochs.pop().map(|last| last.start_offset) == Some(header.base_offset)
+    {
+        let before = epochs.last().map(|last| last.epoch);
+        survivor.last_epoch = before.unwrap_or(found.log_start.epoch);
+        survivor.log_end = header.base_offset;
+        let mut sets = newest_voters(found).into_iter();
+        survivor.voters = sets.rfind(|set| set.offset < header.base_offset);
+    }
+}

@@ -1,0 +1,162 @@
+//! Writes the log with which one survivor continues alone: a snapshot with all its records and
+//! itself as the only voter. `swap.rs` puts that log in the place of the old one.
+
+use crate::disk::Disk;
+use crate::disk::file_disk::FileDisk;
+use crate::disk::reserve::write_file_atomically;
+use crate::error::{Context, Operation, RecoveryError, StorageError};
+use crate::format::{
+    BatchHeader, LoggedVoter, LoggedVoters, SnapshotHeader, SnapshotPlace,
+    encode_partition_metadata, stamp,
+};
+use crate::log::state_file::{PARTITION_METADATA_NAME, read_partition_metadata};
+use crate::recovery::repair::newest_voters;
+use crate::snapshot::check::check_batches;
+use crate::snapshot::info::SnapshotInfo;
+use crate::snapshot::write::SnapshotWriter;
+use crate::tools::fresh_start::begin_log;
+use crate::tools::remains::{RECOVERED_NAME, Remains};
+use crate::tools::swap::{give_up_swap, next_kept_name, prepare_swap, swap};
+use quorate_raft::{Offset, OffsetAndEpoch};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The log that follows that of a survivor.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Successor<'a> {
+    /// The log's folder in the data directory.
+    pub dir: &'a Path,
+    /// What was read there.
+    pub remains: &'a Remains,
+    /// Its first offset, and an epoch above all that the quorum had.
+    pub start: OffsetAndEpoch,
+    /// Its only voter.
+    pub voter: LoggedVoter,
+    /// The id of the cluster, if the node knows it.
+    pub cluster_id: Option<&'a str>,
+}
+
+impl Successor<'_> {
+    /// The folder that holds the survivor's old log after [`Self::write`].
+    #[must_use]
+    pub fn kept(&self) -> PathBuf {
+        match self.remains.recovered {
+            Some(_) => self.remains.survivor.dir.clone(),
+            None => self.dir.join(next_kept_name(self.dir)),
+        }
+    }
+
+    /// Writes the log. `progress` is called with the bytes that were copied since the last call.
+    ///
+    /// # Errors
+    /// What the disk says, or what is wrong with the old log. No old file is lost.
+    pub fn write(&self, progress: &mut dyn FnMut(u64)) -> Result<(), RecoveryError> {
+        let new = prepare_swap(self.dir)?;
+        if let Err(error) = self.write_files(&new, progress) {
+            // The first error matters, and the next run removes what stays.
+            let _ = give_up_swap(self.dir);
+            return Err(error);
+        }
+        Ok(swap(self.dir)?)
+    }
+
+    fn write_files(&self, new: &Path, progress: &mut dyn FnMut(u64)) -> Result<(), RecoveryError> {
+        let path = SnapshotWriter::<FileDisk>::usual_path(new, self.start);
+        let mut writer = SnapshotWriter::create(&FileDisk, new, path, self.header())?;
+        let mut add = |header: &BatchHeader, batch: &[u8]| {
+            progress(header.size as u64);
+            match header.is_control() {
+                true => Ok(()),
+                false => writer.add(batch),
+            }
+        };
+        let copied = self.copy_snapshot(&mut add)?;
+        self.remains.walk(|header, batch| {
+            if header.base_offset >= copied {
+                add(header, batch)?;
+            }
+            Ok(true)
+        })?;
+        writer.finish()?;
+        let random = FileDisk.unique_id().during(Operation::Read, new)?;
+        begin_log(new, self.start, u128::from_be_bytes(random) as u64, None)?;
+        let kept = self.kept();
+        let folder = kept.file_name().unwrap_or_default().display();
+        let line = format!("{} {folder}\n", self.start.offset);
+        let topic_id = read_partition_metadata(&FileDisk, self.dir)?.unwrap_or_default();
+        for (name, content) in [
+            (RECOVERED_NAME, line.into_bytes()),
+            (PARTITION_METADATA_NAME, encode_partition_metadata(topic_id)),
+        ] {
+            write_file_atomically(&FileDisk, new, name, &content)
+                .during(Operation::WriteStateFile, &new.join(name))?;
+        }
+        Ok(())
+    }
+
+    fn header(&self) -> SnapshotHeader {
+        let found = &self.remains.found;
+        let snapshot = self.snapshot();
+        let readable = snapshot.map(|one| one.readable_from.unwrap_or(one.id.offset));
+        let mut sets = newest_voters(found);
+        sets.extend(snapshot.and_then(|snapshot| snapshot.voters.clone()));
+        sets.sort_by_key(|set| set.offset);
+        let mut sets = sets.into_iter().rev();
+        let named = sets.clone().find_map(|set| set.voters.cluster_id);
+        let cluster_id = self.cluster_id.map(str::to_owned).or(named);
+        SnapshotHeader {
+            last_timestamp: snapshot.map_or(0, |snapshot| snapshot.last_timestamp_ms),
+            place: Some(SnapshotPlace {
+                id: self.start,
+                readable_from: readable.unwrap_or(found.log_start.offset),
+            }),
+            cluster_id: cluster_id.clone(),
+            producers: Some(found.producers.snapshot_newest(self.start.offset)),
+            voters: Some(LoggedVoters {
+                voters: vec![self.voter.clone()],
+                cluster_id,
+                policy: sets.find_map(|set| set.voters.policy),
+                ..LoggedVoters::default()
+            }),
+            ..SnapshotHeader::default()
+        }
+    }
+
+    /// The snapshot that stands for the first records. Kafka's counts only if segments are gone.
+    fn snapshot(&self) -> Option<&SnapshotInfo> {
+        let found = &self.remains.found;
+        let is_shortened = found.log_start.offset > Offset(0);
+        let snapshot = found.snapshot.as_ref();
+        snapshot.filter(|snapshot| snapshot.readable_from.is_some() || is_shortened)
+    }
+
+    /// Copies the records of the snapshot. Returns its end.
+    fn copy_snapshot(
+        &self,
+        add: &mut impl FnMut(&BatchHeader, &[u8]) -> Result<(), StorageError>,
+    ) -> Result<Offset, RecoveryError> {
+        let Some(snapshot) = self.snapshot() else {
+            return Ok(Offset(0));
+        };
+        let path = snapshot.path(&self.remains.survivor.dir);
+        let mut next = Offset(0);
+        check_batches(&FileDisk, &path, |header, batch| {
+            if snapshot.readable_from.is_some() || header.is_control() {
+                return add(header, batch);
+            }
+            // Kafka's snapshots number their records anew. Consumers never get them.
+            let mut batch = batch.to_vec();
+            stamp(&mut batch, next, header.epoch);
+            next = Offset(next.0 + i64::from(header.last_offset_delta) + 1);
+            if next > snapshot.id.offset {
+                let text = "Kafka's snapshot has more records than there are offsets before the \
+                            log. Recover another directory";
+                let source = io::Error::other(text);
+                return Err(StorageError::new(Operation::Read, &path, 0, source));
+            }
+            add(header, &batch)
+        })?;
+        Ok(snapshot.id.offset)
+    }
+}

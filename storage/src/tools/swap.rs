@@ -1,0 +1,154 @@
+//! Replaces all files of a log's folder, and keeps the old ones in a folder inside it. The log's
+//! folder itself stays, because a disk may be mounted there.
+//!
+//! `partition.metadata` leaves first and arrives last. No release starts without it, so no node
+//! sees a mixture. An interruption before it has left changes nothing. After that, [`finish_swap`]
+//! completes the swap.
+
+use crate::disk::file_disk::FileDisk;
+use crate::disk::{Disk, found};
+use crate::error::{Context, Operation, StorageError};
+use crate::log::state_file::PARTITION_METADATA_NAME;
+use crate::segment::SPARE_NAME;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// Holds the new files until they move in.
+const NEW: &str = "recover-new";
+/// Holds the old files until all of them are there.
+const OLD: &str = "recover-old";
+
+fn has_log(dir: &Path) -> bool {
+    dir.join(PARTITION_METADATA_NAME).exists()
+}
+
+/// Whether `quorate recover` was interrupted while it moved the files of the log in `dir`.
+#[doc(hidden)]
+#[must_use]
+pub fn is_swap_interrupted(dir: &Path) -> bool {
+    let old = dir.join(OLD);
+    !has_log(dir) && has_log(&dir.join(NEW)) && (has_log(&old) || !old.exists())
+}
+
+/// Makes the empty folder for the new files. They must include a `partition.metadata`.
+pub(super) fn prepare_swap(dir: &Path) -> Result<PathBuf, StorageError> {
+    give_up_swap(dir)?;
+    // In this order, files that were only prepared never look like an interrupted swap.
+    for name in [OLD, NEW] {
+        let path = dir.join(name);
+        fs::create_dir(&path).during(Operation::CreateDir, &path)?;
+        sync(dir)?;
+    }
+    Ok(dir.join(NEW))
+}
+
+/// Removes what was prepared for a swap that has not begun.
+pub(super) fn give_up_swap(dir: &Path) -> Result<(), StorageError> {
+    assert!(!is_swap_interrupted(dir), "{}", dir.display());
+    let (new, old) = (dir.join(NEW), dir.join(OLD));
+    found(fs::remove_dir_all(&new)).during(Operation::Remove, &new)?;
+    sync(dir)?;
+    found(fs::remove_dir(&old)).during(Operation::Remove, &old)?;
+    Ok(())
+}
+
+/// The name of the folder in `dir` that the next swap leaves the old files in.
+pub(super) fn next_kept_name(dir: &Path) -> String {
+    let mut names = (1_u32..).map(|number| format!("before-recover-{number}"));
+    let free = names.find(|name| !dir.join(name).exists());
+    free.expect("a free number")
+}
+
+/// Replaces the files of `dir` by the prepared ones.
+pub(super) fn swap(dir: &Path) -> Result<(), StorageError> {
+    move_files(dir, &dir.join(OLD), &[PARTITION_METADATA_NAME.to_owned()])?;
+    finish_swap(dir)
+}
+
+/// Completes the swap in `dir`, if one was interrupted.
+///
+/// # Errors
+/// What the file system says. The call can be repeated.
+#[doc(hidden)]
+pub fn finish_swap(dir: &Path) -> Result<(), StorageError> {
+    if !is_swap_interrupted(dir) {
+        return Ok(());
+    }
+    let (new, old) = (dir.join(NEW), dir.join(OLD));
+    if old.exists() {
+        // It holds only zeros, and the next start needs its room.
+        let spare = dir.join(SPARE_NAME);
+        found(FileDisk.remove(&spare)).during(Operation::Remove, &spare)?;
+        move_files(dir, &old, &files(dir)?)?;
+        let kept = dir.join(next_kept_name(dir));
+        fs::rename(&old, &kept).during(Operation::Rename, &old)?;
+        sync(dir)?;
+    }
+    let names = files(&new)?.into_iter();
+    let (last, first): (Vec<_>, Vec<_>) = names.partition(|name| name == PARTITION_METADATA_NAME);
+    move_files(&new, dir, &first)?;
+    move_files(&new, dir, &last)?;
+    fs::remove_dir(&new).during(Operation::Remove, &new)
+}
+
+fn files(dir: &Path) -> Result<Vec<String>, StorageError> {
+    FileDisk.list(dir).during(Operation::List, dir)
+}
+
+fn sync(dir: &Path) -> Result<(), StorageError> {
+    FileDisk.sync_dir(dir).during(Operation::FlushDir, dir)
+}
+
+fn move_files(from: &Path, to: &Path, names: &[String]) -> Result<(), StorageError> {
+    for name in names {
+        let path = from.join(name);
+        fs::rename(&path, to.join(name)).during(Operation::Rename, &path)?;
+    }
+    sync(to)?;
+    sync(from)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NAMES: [&str; 3] = ["a", PARTITION_METADATA_NAME, "z"];
+
+    fn fill(dir: &Path, content: &str) {
+        for name in NAMES {
+            fs::write(dir.join(name), content).unwrap();
+        }
+    }
+
+    fn contents(dir: &Path) -> [String; 3] {
+        NAMES.map(|name| fs::read_to_string(dir.join(name)).unwrap())
+    }
+
+    #[test]
+    fn swap_that_is_interrupted_after_any_rename_is_completed() {
+        let meta = PARTITION_METADATA_NAME;
+        let out = [meta, "z", "a"].map(|name| (name.to_owned(), format!("{OLD}/{name}")));
+        let kept = [(OLD.to_owned(), "before-recover-1".to_owned())];
+        let into = ["z", "a", meta].map(|name| (format!("{NEW}/{name}"), name.to_owned()));
+        let renames = [&out[..], &kept, &into].concat();
+        for count in 0..=renames.len() {
+            let scratch = tempfile::tempdir().unwrap();
+            let dir = scratch.path();
+            fill(dir, "old");
+            fill(&prepare_swap(dir).unwrap(), "new");
+            for (from, to) in &renames[..count] {
+                fs::rename(dir.join(from), dir.join(to)).unwrap();
+            }
+            let is_between = count > 0 && count < renames.len();
+            assert_eq!(is_swap_interrupted(dir), is_between, "{count}");
+            finish_swap(dir).unwrap();
+            if count == 0 {
+                assert_eq!(contents(dir), ["old"; 3]);
+                fill(&prepare_swap(dir).unwrap(), "new");
+                swap(dir).unwrap();
+            }
+            assert_eq!(contents(dir), ["new"; 3], "{count}");
+            assert_eq!(contents(&dir.join("before-recover-1")), ["old"; 3]);
+        }
+    }
+}
