@@ -103,7 +103,9 @@ impl Identity {
         self.known_cluster_id().is_some_and(|own| own != cluster_id)
     }
 
-    fn refuses_cluster(&self, cluster_id: Option<&str>) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refuses_cluster(&self, cluster_id: Option<&str>) -> bool {
         match cluster_id {
             Some(id) => self.is_other_cluster(id),
             None => self.cluster_id_strict,

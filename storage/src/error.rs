@@ -98,6 +98,18 @@ impl StorageError {
         is_no_room(&self.source) && !flushes.contains(&self.operation)
     }
 
+    /// Whether the file cannot be read because it is damaged. Another try would fail as well.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        /// What Linux says of a sector that cannot be read.
+        const EIO: i32 = 5;
+        let kinds = [io::ErrorKind::InvalidData, io::ErrorKind::UnexpectedEof];
+        let source = &self.source;
+        self.operation == Operation::Read
+            && (source.raw_os_error() == Some(EIO) || kinds.contains(&source.kind()))
+    }
+
     pub(crate) fn new(operation: Operation, path: &Path, position: u64, source: io::Error) -> Self {
         let path = path.to_path_buf();
         Self {

@@ -57,6 +57,7 @@ pub use log::state_file::{
 pub use log::tail;
 pub use log::voter_sets::{LoggedSet, voters_in};
 pub use recovery::found::Torn;
+pub use recovery::mend::{Mended, OtherCopies, mend_log, voters_of_damaged_log};
 pub use recovery::open::open_log;
 pub use recovery::repair::{OpenedLog, RecoveryReport};
 pub use segment::BLOCK_BYTES;
@@ -67,8 +68,9 @@ pub use snapshot::make::{Pace, SnapshotError, SnapshotPlan, snapshot_producers};
 pub use snapshot::mutant::SnapshotMutant;
 pub use snapshot::pace::{Appended, SnapshotPace};
 pub use snapshot::read::SnapshotRead;
+pub use snapshot::room::keep_snapshot_room;
 pub use snapshot::times::{TimeIndex, TimeQuery, TimeSearch, TimedRecord};
-pub use snapshot::write::remove_older_snapshots;
+pub use snapshot::write::{remove_older_snapshots, remove_snapshot};
 pub use tools::backup::{
     Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, is_left_by_restore,
     restore_backup, restore_backup_with_gap,

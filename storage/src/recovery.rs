@@ -1,9 +1,10 @@
 //! Opening a log: `open.rs` decides whether it must be read, `inspect.rs` reads it without changing
-//! a byte, `repair.rs` acts on what was found.
+//! a byte, `repair.rs` acts on what was found. `mend.rs` repairs damage with the help of others.
 
 pub(crate) mod found;
 pub(crate) mod inspect;
 pub(crate) mod marks;
+pub(crate) mod mend;
 pub(crate) mod open;
 pub(crate) mod proven;
 pub(crate) mod read_ahead;

@@ -15,5 +15,7 @@ pub(crate) mod make;
 pub(crate) mod mutant;
 pub(crate) mod pace;
 pub(crate) mod read;
+pub(crate) mod room;
+mod scan;
 pub(crate) mod times;
 pub(crate) mod write;

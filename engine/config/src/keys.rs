@@ -387,7 +387,8 @@ keys! {
     LOG_BYTES_MAX = "log.max.bytes", bytes(-1, i64::MAX), Value("-1"),
         "The log size at which a leader starts to refuse appends of clients, with \
          POLICY_VIOLATION. At 90 % of it, the node raises an alarm. Replication and the leader's \
-         own records continue. -1 means no limit.";
+         own records continue. The batches and the newest snapshot count. A segment holds at most \
+         an eighth of this size. -1 means no limit.";
     CATCH_UP_BYTES = "fetch.catch.up.bytes.per.s", bytes(MIB, 1024 * 1024 * MIB),
         Value("33554432"),
         "The amount of data per second that a leader reads from disk for lagging replicas while \

@@ -8,5 +8,5 @@ pub mod lone_log;
 mod mailbox;
 pub mod raft_loop;
 pub mod raft_service;
-mod repair;
+pub(crate) mod repair;
 mod wait;

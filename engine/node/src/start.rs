@@ -2,6 +2,7 @@
 
 mod error;
 pub mod flush_probe;
+mod mending;
 mod opened;
 mod placement;
 mod ports;

@@ -247,7 +247,9 @@ impl Eyes {
     }
 
     fn readiness(&self, now: Now) -> Vec<Check> {
-        health::readiness(now.instant, self.known())
+        let mut checks = health::readiness(now.instant, self.known());
+        checks.extend(health::snapshots(self.admin.inquirer.snapshot_failures()));
+        checks
     }
 
     fn scrape(&self, now: Now, files: Option<LogFiles>) -> Scrape<'_> {
@@ -260,6 +262,7 @@ impl Eyes {
             traffic: &self.traffic,
             status: self.known(),
             last: self.admin.inquirer.last(),
+            snapshot_failures: self.admin.inquirer.snapshot_failures(),
             files,
         }
     }

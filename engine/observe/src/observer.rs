@@ -332,7 +332,7 @@ impl Observer {
         let record = raft.voters_record();
         let reassignment = record.and_then(|record| record.reassignment.as_ref());
         let targets = reassignment.iter().flat_map(|known| &known.target);
-        self.respondent.answer(NodeStatus {
+        let status = NodeStatus {
             at: now.instant,
             wall_ms: now.wall_ms,
             role: raft.role(),
@@ -360,7 +360,9 @@ impl Observer {
             targets: targets.map(|key| key.id).collect(),
             quorum: raft.describe(now.instant),
             changed: self.changed,
-        });
+        };
+        let failures = replica.snapshot_failures().clone();
+        self.respondent.answer_with(status, failures);
     }
 }
 

@@ -89,7 +89,7 @@ pub use output::*;
 pub use pipeline::FETCH_PIPELINE_DEPTH_MAX;
 pub use raft::Raft;
 pub use slow_disk::SlowDisk;
-pub use snapshot::StoredSnapshot;
+pub use snapshot::{ANY_EPOCH, StoredSnapshot};
 pub use stamp::{Mismatch, Rejected, Stamp};
 pub use trouble::{DiskTrouble, OffsetRange};
 pub use types::*;

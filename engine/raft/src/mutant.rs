@@ -60,6 +60,8 @@ pub enum Mutant {
     EpochLeapTaken,
     /// No voter waits for the votes of others to be saved.
     SlowVotesIgnored,
+    /// A damaged snapshot is neither reported nor replaced.
+    SnapshotNeverRepaired,
     /// A voter refuses its vote to a replica that its own log does not name as a voter.
     StrangerRefused,
     /// A voter does not follow a leader that its own log does not name as a voter.

@@ -84,6 +84,8 @@ pub struct Raft {
     pub(crate) log: LogView,
     /// Those on the disk, ascending.
     pub(crate) snapshots: Vec<StoredSnapshot>,
+    /// A replica with a damaged snapshot has asked for one that reaches this offset.
+    pub(crate) wanted_snapshot: Option<Offset>,
     pub(crate) voters: Voters,
     /// Records of the Fetch response that is handled which name the voters.
     pub(crate) fetched_voters: Vec<VotersRecord>,

@@ -54,6 +54,7 @@ impl Raft {
             config,
             log,
             snapshots: Vec::new(),
+            wanted_snapshot: None,
             leader_endpoint: None,
             committed: None,
             gone: Vec::new(),

@@ -3,6 +3,10 @@
 //!
 //! The core knows the ends of snapshots, never their bytes. Whoever drives it stores each piece,
 //! and says when the whole snapshot is durable. Only then does it replace the log.
+//!
+//! A replica whose own snapshot is damaged loads another one beside its log. It asks with the epoch
+//! [`ANY_EPOCH`], which means: the newest snapshot, if it ends at this offset or later. A node that
+//! has none makes one. Kafka's nodes and release 0.2.0 respond that they have no such snapshot.
 
 use crate::error_code::ErrorCode;
 use crate::log_view::LogView;
@@ -10,6 +14,7 @@ use crate::membership::VoterChangeError;
 use crate::message::{
     FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Request, Response,
 };
+use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken};
 use crate::raft::{Raft, State};
 use crate::requests::RequestKind;
@@ -19,6 +24,10 @@ use alloc::vec::Vec;
 
 /// No log reaches it.
 const OFFSET_LIMIT: i64 = i64::MAX / 2;
+
+/// In the id of a snapshot that is asked for: any snapshot will do that reaches the offset.
+#[doc(hidden)]
+pub const ANY_EPOCH: Epoch = Epoch(-1);
 
 /// A whole snapshot on the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,6 +120,42 @@ impl Raft {
         if let State::Follower(follower) = &mut self.state {
             follower.looks_for_snapshot = true;
         }
+        // The question cannot be asked within a session.
+        if self.question_for_snapshot().is_some() {
+            self.end_session();
+        }
+    }
+
+    /// Whether damaged snapshots are repaired. Only a mutant says no.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn repairs_snapshots(&self) -> bool {
+        !self.is_mutant(Mutant::SnapshotNeverRepaired)
+    }
+
+    /// Has a follower load a snapshot that reaches its log, because its own is damaged. The log
+    /// stays, so the follower forgets nothing that it has acknowledged.
+    #[doc(hidden)]
+    pub fn replace_snapshot(&mut self, now: Instant, out: &mut Outputs) {
+        let any = OffsetAndEpoch {
+            offset: self.log.start(),
+            epoch: ANY_EPOCH,
+        };
+        if let State::Follower(follower) = &mut self.state
+            && follower.loading.is_none()
+        {
+            follower.loading = Some(Loading::new(any, true));
+            self.end_session();
+        }
+        self.settle(now, out);
+    }
+
+    /// The offset up to which another replica needs a snapshot that this one does not have yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wanted_snapshot(&self) -> Option<Offset> {
+        let newest = self.newest_snapshot().map(|id| id.offset);
+        self.wanted_snapshot.filter(|end| newest < Some(*end))
     }
 
     /// Writes the record that names the voters once more, for whatever else the log says in it. If
@@ -173,29 +218,41 @@ impl Raft {
         if request.current_leader_epoch > self.epoch() {
             self.on_newer_epoch_outside(now, request.current_leader_epoch, out);
         }
-        let stored = self.snapshots.iter().find(|stored| stored.id == request.id);
+        let stored = self.find_snapshot(request);
+        // A node that repairs its snapshot before its start is no replica yet. Any node may serve
+        // it, because a snapshot holds only committed records.
+        let asks_anybody = request.id.epoch == ANY_EPOCH && request.replica.id < 0;
         let size = stored.map(|stored| stored.size);
         let position = u64::try_from(request.position).ok();
-        let error = if request.current_leader_epoch < self.epoch() {
+        let found = match (size, position) {
+            (None, _) => ErrorCode::SNAPSHOT_NOT_FOUND,
+            (Some(size), Some(position)) if position < size => ErrorCode::NONE,
+            _ => ErrorCode::POSITION_OUT_OF_RANGE,
+        };
+        let error = if asks_anybody {
+            found
+        } else if request.current_leader_epoch < self.epoch() {
             ErrorCode::FENCED_LEADER_EPOCH
         } else if request.current_leader_epoch > self.epoch() {
             ErrorCode::UNKNOWN_LEADER_EPOCH
         } else if !matches!(self.state, State::Leader(_)) {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
         } else {
-            match (size, position) {
-                (None, _) => ErrorCode::SNAPSHOT_NOT_FOUND,
-                (Some(size), Some(position)) if position < size => ErrorCode::NONE,
-                _ => ErrorCode::POSITION_OUT_OF_RANGE,
-            }
+            found
         };
-        if error.is_none() {
+        if error.is_none() && !asks_anybody {
             self.on_snapshot_asked_for(now, request);
+        }
+        let is_wanted = error == ErrorCode::SNAPSHOT_NOT_FOUND && request.id.epoch == ANY_EPOCH;
+        if is_wanted && (1..=self.log.end().0).contains(&request.id.offset.0) {
+            self.wanted_snapshot = self.wanted_snapshot.max(Some(request.id.offset));
         }
         let response = FetchSnapshotResponse {
             error,
             leader: self.leader_info(),
-            id: request.id,
+            id: stored
+                .filter(|_| error.is_none())
+                .map_or(request.id, |stored| stored.id),
             size: size.filter(|_| error.is_none()).unwrap_or_default(),
             position: request.position,
             bytes: 0,
@@ -212,6 +269,16 @@ impl Raft {
             },
         };
         self.election.answer(token, output, out);
+    }
+
+    fn find_snapshot(&self, request: &FetchSnapshotRequest) -> Option<StoredSnapshot> {
+        let asked = request.id;
+        let fits = |stored: &&StoredSnapshot| match (asked.epoch, request.position) {
+            (ANY_EPOCH, 0) => stored.id.offset >= asked.offset,
+            (ANY_EPOCH, _) => stored.id.offset == asked.offset,
+            _ => stored.id == asked,
+        };
+        self.snapshots.iter().rfind(fits).copied()
     }
 
     /// Who loads a snapshot has not left its leader. It acknowledges nothing.
@@ -245,7 +312,11 @@ impl Raft {
         }
         let is_beside = self.log.covers(id);
         // One that stands ahead of the log is loaded again: a crash came between the two.
-        let is_needless = is_beside && self.newest_snapshot() == Some(id);
+        let has_it = is_beside && self.newest_snapshot() == Some(id);
+        let start = self.log.start();
+        let is_damaged = self.damaged.is_some_and(|range| range.first < start);
+        // One that ends before the log would leave a gap, or replace committed records.
+        let is_needless = has_it && !is_damaged || id.offset < start;
         if let State::Follower(follower) = &mut self.state {
             follower.looks_for_snapshot = false;
             follower.loading = (!is_needless).then(|| Loading::new(id, is_beside));
@@ -314,7 +385,7 @@ impl Raft {
         answer: &FetchSnapshotResponse,
         out: &mut Outputs,
     ) {
-        let Some(loading) = self.loading().copied() else {
+        let Some(mut loading) = self.loading().copied() else {
             self.requests.succeeded(from);
             return;
         };
@@ -323,6 +394,10 @@ impl Raft {
             ErrorCode::SNAPSHOT_NOT_FOUND => {
                 // There is a newer one by now.
                 self.stop_loading();
+                // An older release names its snapshot only in the response to a Fetch.
+                if loading.id.epoch == ANY_EPOCH {
+                    self.look_for_snapshot();
+                }
                 self.on_leader_contact(now);
                 self.requests.succeeded(from);
                 return;
@@ -335,6 +410,16 @@ impl Raft {
         }
         self.on_leader_contact(now);
         self.on_vouched(now);
+        if loading.id.epoch == ANY_EPOCH {
+            let is_usable = answer.id.epoch > ANY_EPOCH && answer.id.offset >= self.log.start();
+            // The log catches up first. The snapshot is then asked for again.
+            if !is_usable || !self.log.covers(answer.id) {
+                self.stop_loading();
+                self.requests.succeeded(from);
+                return;
+            }
+            loading.id = answer.id;
+        }
         let position = u64::try_from(answer.position).ok();
         let end = loading.position + answer.bytes;
         let is_asked = answer.id == loading.id && position == Some(loading.position);
@@ -349,10 +434,9 @@ impl Raft {
             return;
         }
         self.requests.succeeded(from);
-        if let State::Follower(follower) = &mut self.state
-            && let Some(loading) = &mut follower.loading
-        {
-            loading.is_storing = true;
+        loading.is_storing = true;
+        if let State::Follower(follower) = &mut self.state {
+            follower.loading = Some(loading);
         }
         out.push(Output::StoreSnapshot {
             id: loading.id,

@@ -24,6 +24,7 @@ mod reader;
 mod reads;
 mod reassignments;
 mod refusals;
+mod repair_reads;
 mod unsupported;
 mod voters;
 

@@ -15,8 +15,10 @@ mod loading;
 mod producers;
 mod quota;
 mod repair;
+mod snapshot_repair;
 mod snapshot_tasks;
 mod snapshots;
+mod space;
 mod times;
 mod voters;
 
@@ -39,12 +41,14 @@ use quorate_storage::tail::Tail;
 use quorate_storage::{
     LogEvent, ProducerStates, ReadError, ReadPlan, SegmentIndex, StampedBatch, voters_in,
 };
-pub use quota::{LogSize, QuotaLevel};
+pub use quota::{LogSize, QuotaLevel, segment_bytes_within};
 use repair::Damage;
 pub use repair::RepairState;
+use snapshot_repair::SnapshotCheck;
 pub use snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
 pub use snapshots::LogKeeping;
 use snapshots::Snapshots;
+pub use space::SnapshotFailures;
 use std::collections::HashMap;
 use voters::VoterDetails;
 pub use voters::voters_record;
@@ -96,6 +100,8 @@ enum PendingRead {
     },
     /// To see that the log can be read.
     Look,
+    /// To see that the snapshot can be read.
+    SnapshotCheck,
     /// To make the producer states anew.
     Producers,
 }
@@ -118,6 +124,8 @@ pub struct Replica {
     voter_details: VoterDetails,
     snapshots: Snapshots,
     damage: Damage,
+    snapshot_check: SnapshotCheck,
+    space: space::Space,
     offset_run: group_offsets::OffsetRun,
     times: times::Times,
     /// Of a snapshot: what the response that is handled brings.
@@ -157,6 +165,8 @@ impl Replica {
             voter_details: VoterDetails::default(),
             snapshots: Snapshots::default(),
             damage: Damage::default(),
+            snapshot_check: SnapshotCheck::default(),
+            space: space::Space::default(),
             offset_run: group_offsets::OffsetRun::default(),
             times: times::Times::default(),
             piece: Bytes::new(),
@@ -251,6 +261,7 @@ impl Replica {
             PendingRead::Consumer
             | PendingRead::Compacted { .. }
             | PendingRead::Look
+            | PendingRead::SnapshotCheck
             | PendingRead::Producers => true,
         });
         let reads = &self.reads;
@@ -409,6 +420,10 @@ impl Replica {
             PendingRead::Compacted { below, bytes_max } => {
                 return self.on_compacted_read(id, below, bytes_max, result);
             }
+            PendingRead::Piece { token, response } => {
+                return self.on_piece_read(token, response, result);
+            }
+            PendingRead::SnapshotCheck => return self.on_snapshot_checked(id, result.err()),
             other => other,
         };
         let is_current = generation == self.raft.generation() && self.may_read_disk();
@@ -437,18 +452,11 @@ impl Replica {
             PendingRead::Consumer => self.effects.push(Effect::ConsumerRead { id, records }),
             PendingRead::Look => self.on_looked(records.as_ref().ok(), damaged),
             PendingRead::Producers => self.producers.on_read(id, records.ok()),
-            PendingRead::Piece { token, response } => match records {
-                Ok(bytes) => {
-                    self.catch_up.on_sent(bytes.len());
-                    self.effects.push(Effect::Respond {
-                        token,
-                        response: Response::FetchSnapshot(response),
-                        records: vec![bytes],
-                    });
-                }
-                Err(error) => self.respond_without_piece(token, response, error),
-            },
-            PendingRead::Compacted { .. } => unreachable!("it was handled"),
+            PendingRead::Compacted { .. }
+            | PendingRead::Piece { .. }
+            | PendingRead::SnapshotCheck => {
+                unreachable!("it was handled")
+            }
             PendingRead::Replica {
                 token,
                 response,
@@ -486,6 +494,7 @@ impl Replica {
         self.follow_log(now);
         self.care_for_snapshots(now);
         self.care_for_damage(now);
+        self.remove_abandoned_download();
     }
 
     /// The disk failed: nothing is acknowledged any more, a leader resigns.

@@ -56,7 +56,7 @@ pub use quorum_state_file::{
 pub use record::{Record, Records, records};
 pub(crate) use retained::{KeyedRecord, Retainer};
 pub(crate) use snapshot::{
-    SnapshotFooter, SnapshotHeader, SnapshotPlace, snapshot_footer, snapshot_header,
+    SnapshotFooter, SnapshotHeader, SnapshotPlace, place_sum, snapshot_footer, snapshot_header,
 };
 pub use voter_holders::{decode_voter_holders, encode_voter_holders};
 pub use voters::{LoggedVoter, LoggedVoters, VoterListener, decode_voters, voters_batch};

@@ -18,9 +18,12 @@
 //! |---|---|---|
 //! | 10000 | 8, 8 each | offsets of some batches, ascending, and their positions in the file |
 //! | 10001 | 8, 8 each | offsets, ascending, and the largest timestamp before each |
-//! | 10002 | 4 | size of the footer's batch. It ends one byte before the file does. |
+//! | 10070 | 4 each | sums of [`place_sum`]: header, each part between those batches, footer |
+//! | 10071 | 4 | size of the footer's batch. It ends one byte before the file does. |
+//!
+//! The size is found by its position, so its tag must be the last. In older files it is 10002.
 
-use super::batch::BATCH_HEADER_BYTES;
+use super::batch::{BATCH_HEADER_BYTES, crc32c};
 use super::builder::{BatchBuilder, NewRecord};
 use super::control::first_value;
 use super::policy::CleanupPolicy;
@@ -41,7 +44,8 @@ const POLICY_TAG: u64 = 10_080;
 
 const INDEX_TAG: u64 = 10_000;
 const TIMES_TAG: u64 = 10_001;
-const SIZE_TAG: u64 = 10_002;
+const SUMS_TAG: u64 = 10_070;
+const SIZE_TAG: u64 = 10_071;
 
 /// What a snapshot says of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,6 +76,17 @@ pub(crate) struct SnapshotFooter {
     pub index: Vec<(Offset, u64)>,
     /// Offsets, ascending, and the largest timestamp before each.
     pub times: Vec<(Offset, i64)>,
+    /// For each part of the file, the wrapping sum of [`place_sum`]. Older files have none.
+    pub sums: Vec<u32>,
+}
+
+/// The checksum of a batch's offset and epoch. Both lie outside its CRC, and in a snapshot they do
+/// not follow from the batch before.
+pub(crate) fn place_sum(base: Offset, epoch: Epoch) -> u32 {
+    let mut place = [0; 12];
+    place[..8].copy_from_slice(&base.0.to_be_bytes());
+    place[8..].copy_from_slice(&epoch.0.to_be_bytes());
+    crc32c(&place)
 }
 
 fn put_tag(tags: &mut Vec<u8>, tag: u64, value: &[u8]) {
@@ -180,11 +195,14 @@ pub(crate) fn snapshot_footer(
     let index = footer.index.iter();
     let index = put_pairs(index.map(|(offset, position)| (offset.0, *position)));
     let times = put_times(&footer.times);
+    let sums = footer.sums.iter();
+    let sums: Vec<u8> = sums.flat_map(|sum| sum.to_be_bytes()).collect();
     let build = |size: u32| {
         let mut value = vec![0, 0];
-        put_unsigned(&mut value, 3);
+        put_unsigned(&mut value, 4);
         put_tag(&mut value, INDEX_TAG, &index);
         put_tag(&mut value, TIMES_TAG, &times);
+        put_tag(&mut value, SUMS_TAG, &sums);
         put_tag(&mut value, SIZE_TAG, &size.to_be_bytes());
         let mut builder = BatchBuilder::control(base, epoch);
         push(&mut builder, timestamp, SNAPSHOT_FOOTER, &value);
@@ -258,6 +276,9 @@ impl SnapshotFooter {
                 footer.index = pairs.map(|(offset, at)| (Offset(offset), at)).collect();
             } else if tag == TIMES_TAG {
                 footer.times = take_times(field)?;
+            } else if tag == SUMS_TAG {
+                let (sums, _) = field.as_chunks();
+                footer.sums = sums.iter().copied().map(u32::from_be_bytes).collect();
             }
             Some(())
         })?;
@@ -320,6 +341,7 @@ mod tests {
         let footer = SnapshotFooter {
             times: vec![(Offset(9), -1), (Offset(70), 5)],
             index: vec![(Offset(3), 100), (Offset(400), 70_000)],
+            sums: vec![1, 2, 3, 4],
         };
         let batch = snapshot_footer(&footer, Offset(9), Epoch(4), 77);
         assert_eq!(SnapshotFooter::decode(&batch), Some(footer));

@@ -41,13 +41,28 @@ pub enum Repaired {
 pub type FetchRecords<'a> = &'a mut dyn FnMut(Offset) -> Option<Bytes>;
 
 /// Takes a batch, where it belongs, and whether it came from elsewhere.
-type Emit<'a> = &'a mut dyn FnMut(&[u8], u64, bool) -> Result<(), StorageError>;
+pub(crate) type Emit<'a> = &'a mut dyn FnMut(&[u8], u64, bool) -> Result<(), StorageError>;
+
+/// How far the batches of a segment could be had.
+pub(crate) struct Walked {
+    pub next: Offset,
+    pub position: u64,
+    /// Batches that came from elsewhere.
+    pub fetched: u64,
+}
 
 impl SegmentRepair {
     /// Base offset of the segment.
     #[must_use]
     pub fn base(&self) -> Offset {
         self.plan.base
+    }
+
+    /// Directory of the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dir(&self) -> &Path {
+        &self.plan.dir
     }
 
     /// Where the segment ends (exclusive).
@@ -132,6 +147,22 @@ impl SegmentRepair {
         fetch: FetchRecords<'_>,
         emit: Emit<'_>,
     ) -> Result<Repaired, StorageError> {
+        let walked = self.walk_batches(file, path, fetch, emit)?;
+        let batches = walked.fetched;
+        match walked.next == self.end && walked.position == self.plan.end_position {
+            true => Ok(Repaired::Whole { batches }),
+            false => Ok(Repaired::Lacking(walked.next)),
+        }
+    }
+
+    /// The same for a segment whose length is not known. It stops at a batch that nobody has.
+    pub(crate) fn walk_batches<F: DiskFile>(
+        &self,
+        file: &F,
+        path: &Path,
+        fetch: FetchRecords<'_>,
+        emit: Emit<'_>,
+    ) -> Result<Walked, StorageError> {
         let (mut next, mut position, mut count) = (self.plan.base, 0, 0);
         let (end, mut fetched) = (self.plan.end_position, Bytes::new());
         let scan = |position| Scanner::new(file, position, end).during(Operation::Read, path);
@@ -150,11 +181,11 @@ impl SegmentRepair {
                 fetched = fetch(next).unwrap_or_default();
             }
             let Some(Ok((header, range))) = batches(&fetched).next() else {
-                return Ok(Repaired::Lacking(next));
+                break;
             };
             let size = range.len() as u64;
             if !is_in_place(&header) || position + size > end {
-                return Ok(Repaired::Lacking(next));
+                break;
             }
             emit(&fetched[range.clone()], position, true)?;
             fetched = fetched.slice(range.end..);
@@ -163,10 +194,11 @@ impl SegmentRepair {
             count += 1;
             scanner = scan(position)?;
         }
-        match next == self.end && position == end {
-            true => Ok(Repaired::Whole { batches: count }),
-            false => Ok(Repaired::Lacking(next)),
-        }
+        Ok(Walked {
+            next,
+            position,
+            fetched: count,
+        })
     }
 }
 

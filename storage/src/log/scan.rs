@@ -35,7 +35,6 @@ pub(crate) struct Scanned<'a> {
 #[derive(Debug)]
 pub(crate) struct Scanner<R> {
     file: R,
-    file_bytes: u64,
     /// Batches end here at the latest.
     limit: u64,
     position: u64,
@@ -66,8 +65,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         limit: u64,
         bytes: usize,
     ) -> io::Result<Self> {
-        let file_bytes = file.len()?;
-        let limit = limit.min(file_bytes);
+        let limit = limit.min(file.len()?);
         let there = usize::try_from(limit.saturating_sub(block_floor(position)));
         let wanted = there.unwrap_or(WINDOW_BYTES).min(bytes).min(WINDOW_BYTES);
         if window.len() < wanted {
@@ -75,7 +73,6 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         }
         Ok(Self {
             file,
-            file_bytes,
             limit,
             position,
             window,
@@ -108,6 +105,15 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
     /// Where the next batch begins, or the one that is faulty.
     pub(crate) fn position(&self) -> u64 {
         self.position
+    }
+
+    /// Reads the bytes up to `end` at once, as far as the window holds them.
+    pub(crate) fn read_ahead_to(&mut self, end: u64) -> Result<(), ScanError> {
+        let room = self.window.len().saturating_sub(BLOCK_BYTES) as u64;
+        match end.min(self.limit).saturating_sub(self.position).min(room) {
+            0 => Ok(()),
+            count => self.load(count as usize).map(|_| ()),
+        }
     }
 
     /// The header of the next batch, whose CRC is not checked yet.
@@ -180,7 +186,8 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
             let at = start + self.window_filled as u64;
             let free = &mut self.window[self.window_filled..];
             let step = free.len().min(self.step);
-            let wanted = (self.file_bytes - at).min(step as u64) as usize;
+            // Not up to the end of the file: a segment that is sealed meanwhile ends at the limit.
+            let wanted = (self.limit - at).min(step as u64) as usize;
             read_blocks(&*self.file, &mut free[..step], at, wanted)?;
             self.window_filled += wanted;
         }
@@ -208,4 +215,28 @@ pub(crate) fn read_blocks(
         }
     }
     Err(io::Error::from(io::ErrorKind::UnexpectedEof))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::{Disk, OpenMode};
+    use crate::format::snapshot_header_batch;
+    use crate::sim_disk::SimDisk;
+    use std::path::Path;
+
+    #[test]
+    fn segment_that_is_sealed_during_a_scan_is_read_to_its_end() {
+        let (disk, path) = (SimDisk::new(), Path::new("/log/segment"));
+        disk.create_dir_all(Path::new("/log")).unwrap();
+        let mut content = snapshot_header_batch(1);
+        let end = content.len() as u64;
+        content.resize(4 * BLOCK_BYTES, 0);
+        disk.put(path, &content);
+        let file = disk.open(path, OpenMode::Update).unwrap();
+        let mut scanner = Scanner::new(&file, 0, end).unwrap();
+        file.set_len(end).unwrap();
+        assert!(scanner.next().unwrap().is_some());
+        assert!(scanner.next().unwrap().is_none());
+    }
 }

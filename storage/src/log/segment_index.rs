@@ -11,9 +11,6 @@ use crate::segment::parse_segment_name;
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetRange, epochs_from};
 use std::path::{Path, PathBuf};
 
-/// What Linux says of a sector that cannot be read.
-const EIO: i32 = 5;
-
 /// Bytes of log between two entries, at least. A read scans at most so many in vain.
 pub(crate) const ENTRY_INTERVAL_BYTES: u64 = 4 * 1024;
 
@@ -307,8 +304,14 @@ impl SegmentIndex {
     #[must_use]
     pub fn unreadable(&self, error: &ReadError) -> Option<OffsetRange> {
         let first = match error {
-            ReadError::Corrupt { offset, .. } => *offset,
-            ReadError::Storage(error) if error.source.raw_os_error() == Some(EIO) => {
+            ReadError::Corrupt {
+                segment, offset, ..
+            } => {
+                // A snapshot is repaired in another way.
+                parse_segment_name(segment.file_name()?.to_str()?)?;
+                *offset
+            }
+            ReadError::Storage(error) if error.is_damage() => {
                 let name = error.path.file_name()?.to_str()?;
                 let (base, _) = parse_segment_name(name)?;
                 let segment = self.segments.iter().find(|segment| segment.base == base)?;

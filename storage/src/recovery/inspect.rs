@@ -41,7 +41,7 @@ use crate::recovery::found::Inspection;
 use crate::recovery::found::Progress;
 use crate::recovery::found::Tail;
 use crate::recovery::read_ahead::{CHUNK_BYTES, ReadAhead};
-use crate::recovery::snapshot::{newest_within, sound_snapshots};
+use crate::recovery::snapshot::{is_damaged_snapshot, newest_within, sound_snapshots};
 use crate::recovery::walk::{Place, Proven, Walk};
 use crate::segment::{
     SegmentFile, TEMPORARY_SUFFIX, is_kafkas_producers, is_unfinished_snapshot, parse_segment_name,
@@ -68,6 +68,8 @@ pub(crate) struct Directory {
     pub log_start: OffsetAndEpoch,
     /// Those that end in the log or later, ascending.
     pub snapshots: Vec<SnapshotInfo>,
+    /// The log does not need these.
+    pub damaged_snapshots: Vec<PathBuf>,
     /// Whether the identity says that the log names the voters.
     pub names_voters: bool,
     /// The voters that a snapshot names.
@@ -127,9 +129,12 @@ pub(crate) fn read_directory<D: Disk>(
         offset: log_start,
         epoch: start_epoch,
     };
+    let is_damaged = |name: &String| is_damaged_snapshot(name, &snapshots, log_start.offset);
+    let (damaged, sound): (Vec<_>, Vec<_>) = names.iter().cloned().partition(is_damaged);
     Ok(Directory {
+        damaged_snapshots: damaged.iter().map(|name| what.dir.join(name)).collect(),
         names_voters: log_names_voters(disk, what.dir)? && identity.is_some(),
-        first_voters: voters_of_snapshot(disk, what.dir, &names, log_start.offset)?,
+        first_voters: voters_of_snapshot(disk, what.dir, &sound, log_start.offset)?,
         snapshots,
         names,
         has_partition_metadata,
@@ -180,6 +185,7 @@ fn inspect_with<D: Disk>(
         snapshots,
         names_voters,
         first_voters,
+        ..
     } = directory;
     let (producers, producers_at) = match &proven {
         Some(proven) => (proven.producers.clone(), proven.producers_at),

@@ -3,6 +3,7 @@
 
 use crate::disk::Disk;
 use crate::error::{Context, Operation, RecoveryError};
+use crate::log::clean_shutdown::remove_clean_shutdown;
 use crate::log::config::{LogConfig, SEGMENT_BYTES_MAX};
 use crate::log::log_start::LogStart;
 use crate::log::shorten::remove_log;
@@ -11,6 +12,7 @@ use crate::recovery::found::Inspection;
 use crate::recovery::inspect::{inspect, read_directory, segments_of};
 use crate::recovery::proven::proven;
 use crate::recovery::repair::{OpenedLog, repair};
+use crate::recovery::snapshot::{begin_replacing, replacing_snapshot};
 use crate::recovery::trust::trust;
 use quorate_raft::{EPOCH_LEAP_MAX, Epoch};
 use std::path::Path;
@@ -39,7 +41,11 @@ pub fn open_log<D: Disk>(
     };
     finish_replacing(&disk, &config.dir)?;
     let directory = read_directory(&disk, &inspection)?;
-    let found = match trust(&disk, &inspection, &directory) {
+    let (snapshots, damaged) = (
+        directory.snapshots.clone(),
+        directory.damaged_snapshots.clone(),
+    );
+    let mut found = match trust(&disk, &inspection, &directory) {
         Some(found) => found,
         None => {
             let proven = proven(&disk, &inspection, &directory);
@@ -47,6 +53,14 @@ pub fn open_log<D: Disk>(
         }
     };
     check_epoch_leap(&config.dir, quorum_epoch, found.end_epoch)?;
+    if let Some(identity) = found.identity {
+        let replacing = replacing_snapshot(&snapshots, &found);
+        if let Some(snapshot) = replacing.filter(|one| one.id.epoch <= quorum_epoch) {
+            begin_replacing(&disk, &config.dir, identity, snapshot)?;
+            return open_log(disk, config, quorum_epoch);
+        }
+        found.strays.extend(damaged);
+    }
     repair(disk, config, found)
 }
 
@@ -56,6 +70,7 @@ fn finish_replacing<D: Disk>(disk: &D, dir: &Path) -> Result<(), RecoveryError> 
         return Ok(());
     };
     let names = disk.list(dir).during(Operation::List, dir)?;
+    remove_clean_shutdown(disk, dir)?;
     remove_log(disk, dir, &segments_of(&names))?;
     let start = LogStart {
         is_replacing: false,

@@ -6,6 +6,10 @@
 
 use crate::disk::Disk;
 use crate::error::RecoveryError;
+use crate::format::LogIdentity;
+use crate::log::log_start::LogStart;
+use crate::log::state_file::{log_names_voters, write_log_names_voters};
+use crate::recovery::found::Found;
 use crate::segment::{is_first_snapshot, parse_snapshot_id};
 use crate::snapshot::check::check_snapshot;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot};
@@ -29,7 +33,7 @@ pub(crate) fn sound_snapshots<D: Disk>(
     for name in names.iter().filter(is_later) {
         match open_checked(disk, &dir.join(name)) {
             Ok(snapshot) => sound.push(snapshot),
-            Err(error @ RecoveryError::Storage(_)) => return Err(error),
+            Err(RecoveryError::Storage(error)) if !error.is_damage() => return Err(error.into()),
             Err(error) => fault = Some(error),
         }
     }
@@ -49,6 +53,50 @@ pub(crate) fn sound_snapshots<D: Disk>(
 pub(crate) fn newest_within(snapshots: &[SnapshotInfo], log_end: Offset) -> Option<SnapshotInfo> {
     let within = |snapshot: &&SnapshotInfo| snapshot.id.offset <= log_end;
     snapshots.iter().rfind(within).cloned()
+}
+
+/// Whether this is a snapshot of the log that is not among the `sound` ones.
+pub(crate) fn is_damaged_snapshot(name: &str, sound: &[SnapshotInfo], log_start: Offset) -> bool {
+    let id = parse_snapshot_id(name).filter(|_| !is_first_snapshot(name));
+    id.is_some_and(|id| id.offset >= log_start && sound.iter().all(|sound| sound.id != id))
+}
+
+/// The snapshot that must replace the log: the log needs one, and is the continuation of none. A
+/// repair has loaded it then. The log is shorter or has diverged, so it has nothing more that can
+/// be committed.
+pub(crate) fn replacing_snapshot<'a>(
+    snapshots: &'a [SnapshotInfo],
+    found: &Found,
+) -> Option<&'a SnapshotInfo> {
+    let start = found.log_start.offset;
+    let is_continued = |snapshot: &SnapshotInfo| {
+        let id = snapshot.id;
+        let last = found
+            .epochs
+            .iter()
+            .rfind(|one| one.start_offset < id.offset);
+        let has_epoch = last.is_some_and(|last| last.epoch == id.epoch);
+        id.offset == start || id.offset <= found.log_end && has_epoch
+    };
+    let is_needed = start > Offset(0) && !snapshots.iter().any(is_continued);
+    snapshots.last().filter(|_| is_needed)
+}
+
+/// Says durably that the snapshot replaces the whole log. The start then removes the segments.
+pub(crate) fn begin_replacing<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    identity: LogIdentity,
+    snapshot: &SnapshotInfo,
+) -> Result<(), RecoveryError> {
+    if snapshot.voters.is_some() && !log_names_voters(disk, dir)? {
+        write_log_names_voters(disk, dir, identity)?;
+    }
+    let start = LogStart {
+        at: snapshot.id,
+        is_replacing: true,
+    };
+    Ok(start.write(disk, dir)?)
 }
 
 fn open_checked<D: Disk>(disk: &D, path: &Path) -> Result<SnapshotInfo, RecoveryError> {

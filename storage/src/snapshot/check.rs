@@ -3,7 +3,7 @@
 
 use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::format::{BatchError, BatchHeader, SnapshotFooter, SnapshotHeader};
+use crate::format::{BatchError, BatchHeader, SnapshotFooter, SnapshotHeader, place_sum};
 use crate::log::scan::{ScanError, Scanner};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::Path;
@@ -31,6 +31,8 @@ pub(crate) struct BatchOrder {
     has_gaps: bool,
     id: Option<OffsetAndEpoch>,
     has_footer: bool,
+    /// Of the offsets and epochs so far.
+    sum: u32,
 }
 
 impl BatchOrder {
@@ -39,6 +41,7 @@ impl BatchOrder {
         if self.has_footer {
             return Err(fault("the end of the file", "a batch behind the footer"));
         }
+        self.sum = self.sum.wrapping_add(place_sum(base, header.epoch));
         let Some(next) = self.next else {
             let Some(first) = SnapshotHeader::decode(batch) else {
                 return Err(fault("the header of a snapshot", "another batch"));
@@ -52,7 +55,14 @@ impl BatchOrder {
             });
             return Ok(());
         };
-        self.has_footer = header.is_control() && SnapshotFooter::decode(batch).is_some();
+        let footer = header.is_control().then(|| SnapshotFooter::decode(batch));
+        let footer = footer.flatten();
+        self.has_footer = footer.is_some();
+        let stored = footer.and_then(|footer| footer.sums.into_iter().reduce(u32::wrapping_add));
+        if stored.is_some_and(|stored| stored != self.sum) {
+            let expected = "batches with the offsets and epochs that the footer names";
+            return Err(fault(expected, "another offset or epoch before the footer"));
+        }
         if self.has_footer && self.has_gaps {
             return Ok(());
         }

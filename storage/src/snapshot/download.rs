@@ -1,18 +1,21 @@
 //! Stores a snapshot that another node sends, piece by piece. Each batch is checked as it comes, so
 //! that the end of a large snapshot costs no more than any other piece. The file gets its name when
-//! all of it is there, sound and durable.
+//! all of it is there, sound and durable. There is one download at a time.
 
-use crate::disk::{Disk, DiskFile, OpenMode, write_all};
+use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::segment::PART_SUFFIX;
 use crate::snapshot::check::{SnapshotFault, StreamCheck};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, path_of};
+use crate::snapshot::room::create_in_room;
 use bytes::Bytes;
 use quorate_raft::OffsetAndEpoch;
 use std::path::{Path, PathBuf};
 
 /// Bytes after which what was stored is flushed.
 const FLUSH_BYTES: u64 = 8 * 1024 * 1024;
+
+/// End of the name of an unfinished download. The node may be making the same snapshot itself.
+const LOADING_SUFFIX: &str = "-loading.checkpoint.part";
 
 /// A snapshot that is being received.
 #[derive(Clone, Debug)]
@@ -69,6 +72,20 @@ impl Download {
         self.stored
     }
 
+    /// Removes what unfinished downloads have left in `dir`.
+    ///
+    /// # Errors
+    /// What the file system says.
+    #[doc(hidden)]
+    pub fn remove_unfinished<D: Disk>(disk: &D, dir: &Path) -> Result<(), StorageError> {
+        let names = disk.list(dir).during(Operation::List, dir)?;
+        for name in names.iter().filter(|name| name.ends_with(LOADING_SUFFIX)) {
+            let path = dir.join(name);
+            found(disk.remove(&path)).during(Operation::Remove, &path)?;
+        }
+        Ok(())
+    }
+
     fn damaged(&self, fault: SnapshotFault) -> DownloadError {
         DownloadError::Damaged(format!(
             "expected {} around byte {}, found {}",
@@ -87,16 +104,19 @@ impl Download {
         size: u64,
     ) -> Result<Option<SnapshotInfo>, DownloadError> {
         let path = path_of(&self.dir, self.id);
-        let mut part = path.clone().into_os_string();
-        part.push(PART_SUFFIX);
+        let mut part = path.with_extension("").into_os_string();
+        part.push(LOADING_SUFFIX);
         let part = PathBuf::from(part);
         let checked = self.check.see(bytes);
         checked.map_err(|fault| self.damaged(fault))?;
-        let mode = match self.stored {
-            0 => OpenMode::Create,
-            _ => OpenMode::Update,
+        let file = match self.stored {
+            0 => {
+                Self::remove_unfinished(disk, &self.dir)?;
+                create_in_room(disk, &part)
+            }
+            _ => disk.open(&part, OpenMode::Update),
         };
-        let file = disk.open(&part, mode).during(Operation::Open, &part)?;
+        let file = file.during(Operation::Open, &part)?;
         write_all(&file, bytes, self.stored).during(Operation::Write, &part)?;
         self.stored += bytes.len() as u64;
         if self.stored < size {
@@ -107,6 +127,7 @@ impl Download {
             return Ok(None);
         }
         self.check.end().map_err(|fault| self.damaged(fault))?;
+        file.set_len(self.stored).during(Operation::SetLen, &part)?;
         file.sync_all().during(Operation::Flush, &part)?;
         disk.rename(&part, &path).during(Operation::Rename, &path)?;
         let synced = disk.sync_dir(&self.dir);

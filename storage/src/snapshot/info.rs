@@ -32,6 +32,8 @@ pub struct SnapshotInfo {
     pub(crate) index: Arc<Vec<(Offset, u64)>>,
     /// Offsets, ascending, and the largest timestamp before each.
     pub(crate) times: Arc<Vec<(Offset, i64)>>,
+    /// Checksums of the offsets and epochs in each part of the file (`scan.rs`).
+    pub(crate) sums: Arc<Vec<u32>>,
     /// Where the records begin and end.
     pub(crate) data: (u64, u64),
 }
@@ -74,6 +76,7 @@ impl SnapshotInfo {
             earlier: header.earlier,
             index: Arc::new(footer.index),
             times: Arc::new(footer.times),
+            sums: Arc::new(footer.sums),
             data,
         }
     }

@@ -26,6 +26,7 @@ use crate::snapshot::info::{SnapshotInfo, open_snapshot, path_of};
 use crate::snapshot::key_map::{KEYS_MAX, KeyMap};
 use crate::snapshot::latest::Latest;
 use crate::snapshot::mutant::SnapshotMutant;
+use crate::snapshot::scan::SnapshotScanner;
 use crate::snapshot::write::SnapshotWriter;
 use quorate_raft::{Instant, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
@@ -501,9 +502,8 @@ fn read_batches<D: Disk>(
 ) -> Result<(), SnapshotError> {
     let file = disk.open(path, OpenMode::Read);
     let file = file.during(Operation::Open, path)?;
-    let (start, end) = snapshot.data;
-    let mut scanner = Scanner::new(&file, start, end).during(Operation::Read, path)?;
-    let mut paced = start;
+    let mut scanner = SnapshotScanner::of_records(&file, snapshot).during(Operation::Read, path)?;
+    let mut paced = scanner.position();
     loop {
         let position = scanner.position();
         if position - paced >= READ_BYTES as u64 {
@@ -555,7 +555,10 @@ pub fn snapshot_producers<D: Disk>(
         Err(ScanError::Io(source)) => {
             return Err(StorageError::new(Operation::Read, &path, 0, source));
         }
-        Err(ScanError::Fault(_)) => None,
+        Err(ScanError::Fault(fault)) => {
+            let source = std::io::Error::new(std::io::ErrorKind::InvalidData, fault);
+            return Err(StorageError::new(Operation::Read, &path, 0, source));
+        }
     };
     let stored = header.and_then(|header| header.producers);
     let known = stored.and_then(|stored| ProducerStates::restore(limits, end, &stored));

@@ -1,12 +1,14 @@
 //! Reads snapshots: records for consumers, and bytes as they stand in the file for replicas that
-//! load it.
+//! load it. Both are checked on their way out.
 
 use crate::disk::{Disk, OpenMode, read_full};
 use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
-use crate::log::scan::{ScanError, Scanner};
+use crate::log::scan::ScanError;
 use crate::snapshot::info::{SnapshotInfo, path_of};
+use crate::snapshot::scan::{Parts, SnapshotScanner};
 use bytes::Bytes;
 use quorate_raft::Offset;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 /// A read of a snapshot.
@@ -42,6 +44,17 @@ impl SnapshotRead {
         )))
     }
 
+    /// Only checks the bytes in `range`, as they are on the disk. The read gives nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn check(dir: &Path, snapshot: &SnapshotInfo, range: Range<u64>) -> Self {
+        let mut plan = PartPlan::new(dir, snapshot, 0, 0);
+        let start = plan.parts.start_of(range.start);
+        plan.checked = plan.parts.beginning_in(start..range.end);
+        plan.mode = OpenMode::ReadDirect;
+        Self(Plan::Part(plan))
+    }
+
     /// Carries the read out. Blocks.
     ///
     /// # Errors
@@ -58,6 +71,7 @@ impl SnapshotRead {
 #[derive(Clone, Debug)]
 struct RecordsPlan {
     path: PathBuf,
+    parts: Parts,
     start: u64,
     end: u64,
     from: Offset,
@@ -69,8 +83,12 @@ struct RecordsPlan {
 #[derive(Clone, Debug)]
 struct PartPlan {
     path: PathBuf,
+    parts: Parts,
+    mode: OpenMode,
     position: u64,
     bytes: usize,
+    /// A batch is checked before its first byte is given out.
+    checked: Range<u64>,
 }
 
 impl RecordsPlan {
@@ -88,6 +106,7 @@ impl RecordsPlan {
         let entry = before.checked_sub(1).map(|at| snapshot.index[at].1);
         Self {
             path: path_of(dir, snapshot.id),
+            parts: Parts::of(snapshot),
             start: entry.unwrap_or(snapshot.data.0),
             end: snapshot.data.1,
             from,
@@ -103,7 +122,8 @@ impl RecordsPlan {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Err(self.gone()),
             file => file.during(Operation::Open, &self.path)?,
         };
-        let scanner = Scanner::of_some(&file, self.start, self.end, self.bytes_max + 16 * 1024);
+        let (range, bytes) = (self.start..self.end, self.bytes_max + 16 * 1024);
+        let scanner = SnapshotScanner::new(&file, self.parts.clone(), range, bytes);
         let mut scanner = scanner.during(Operation::Read, &self.path)?;
         let mut out = Vec::new();
         loop {
@@ -120,18 +140,7 @@ impl RecordsPlan {
                 Ok(None) => break,
                 // What is before the fault is sound; the next read begins at the fault.
                 Err(_) if !out.is_empty() => break,
-                Err(ScanError::Io(source)) => {
-                    let error = StorageError::new(Operation::Read, &self.path, position, source);
-                    return Err(error.into());
-                }
-                Err(ScanError::Fault(fault)) => {
-                    return Err(ReadError::Corrupt {
-                        segment: self.path.clone(),
-                        position,
-                        offset: self.from,
-                        fault: ReadFault::Batch(fault),
-                    });
-                }
+                Err(error) => return Err(fault(error, &self.path, position, self.from)),
             }
         }
         Ok(out.into())
@@ -148,15 +157,20 @@ impl RecordsPlan {
 impl PartPlan {
     fn new(dir: &Path, snapshot: &SnapshotInfo, position: u64, bytes_max: usize) -> Self {
         let left = snapshot.bytes.saturating_sub(position);
+        let bytes = usize::try_from(left).unwrap_or(usize::MAX).min(bytes_max);
+        let parts = Parts::of(snapshot);
         Self {
             path: path_of(dir, snapshot.id),
+            mode: OpenMode::Read,
             position,
-            bytes: usize::try_from(left).unwrap_or(usize::MAX).min(bytes_max),
+            bytes,
+            checked: parts.beginning_in(position..position + bytes as u64),
+            parts,
         }
     }
 
     fn run<D: Disk>(&self, disk: &D) -> Result<Bytes, ReadError> {
-        let file = match disk.open(&self.path, OpenMode::Read) {
+        let file = match disk.open(&self.path, self.mode) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 return Err(ReadError::Gone {
                     segment: self.path.clone(),
@@ -165,10 +179,34 @@ impl PartPlan {
             }
             file => file.during(Operation::Open, &self.path)?,
         };
+        let (parts, range) = (self.parts.clone(), self.checked.clone());
+        let scanner = SnapshotScanner::new(&file, parts, range, usize::MAX);
+        let mut scanner = scanner.during(Operation::Read, &self.path)?;
+        let mut offset = Offset(0);
+        loop {
+            let position = scanner.position();
+            match scanner.next() {
+                Ok(Some(batch)) => offset = batch.header.end_offset(),
+                Ok(None) => break,
+                Err(error) => return Err(fault(error, &self.path, position, offset)),
+            }
+        }
         let mut bytes = vec![0; self.bytes];
         let read = read_full(&file, &mut bytes, self.position);
         let count = read.during(Operation::Read, &self.path)?;
         bytes.truncate(count);
         Ok(bytes.into())
+    }
+}
+
+fn fault(error: ScanError, path: &Path, position: u64, offset: Offset) -> ReadError {
+    match error {
+        ScanError::Io(source) => StorageError::new(Operation::Read, path, position, source).into(),
+        ScanError::Fault(fault) => ReadError::Corrupt {
+            segment: path.to_path_buf(),
+            position,
+            offset,
+            fault: ReadFault::Batch(fault),
+        },
     }
 }

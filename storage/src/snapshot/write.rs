@@ -1,12 +1,13 @@
 //! Writes a snapshot file. It has another name until all of it is durable.
 
-use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
+use crate::disk::{Disk, DiskFile, found, write_all};
 use crate::error::{Context, Operation, StorageError};
 use crate::format::{
-    BatchHeader, SnapshotFooter, SnapshotHeader, snapshot_footer, snapshot_header,
+    BatchHeader, SnapshotFooter, SnapshotHeader, place_sum, snapshot_footer, snapshot_header,
 };
 use crate::segment::{PART_SUFFIX, is_first_snapshot, parse_snapshot_name, snapshot_name};
 use crate::snapshot::info::SnapshotInfo;
+use crate::snapshot::room::create_in_room;
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::mem;
 use std::path::{Path, PathBuf};
@@ -24,6 +25,14 @@ const ENTRIES_MAX: usize = 128 * 1024;
 /// Bytes between two entries in a small snapshot.
 const ENTRY_INTERVAL_BYTES: u64 = 16 * 1024;
 
+/// A batch that the index names, and what is known of the batches before it.
+struct Entry {
+    offset: Offset,
+    position: u64,
+    max_timestamp: i64,
+    sum: u32,
+}
+
 /// A snapshot that is being written.
 pub(crate) struct SnapshotWriter<'a, D: Disk> {
     disk: &'a D,
@@ -38,9 +47,10 @@ pub(crate) struct SnapshotWriter<'a, D: Disk> {
     /// Bytes of the file that are written, and that are flushed.
     written: u64,
     flushed: u64,
-    /// Offset and position of some batches, and the largest timestamp before each.
-    index: Vec<(Offset, u64, i64)>,
+    index: Vec<Entry>,
     max_timestamp: i64,
+    /// Of the offsets and epochs of all batches that were added.
+    sum: u32,
     entry_interval: u64,
     next_entry: u64,
     /// Where the footer is to stand.
@@ -64,8 +74,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         let mut part = path.clone().into_os_string();
         part.push(PART_SUFFIX);
         let part = PathBuf::from(part);
-        let file = disk.open(&part, OpenMode::Create);
-        let file = file.during(Operation::Open, &part)?;
+        let file = create_in_room(disk, &part).during(Operation::Open, &part)?;
         let first = snapshot_header(&header, place.id.epoch);
         let count = BatchHeader::parse(&first).expect("a whole batch").count;
         Ok(Self {
@@ -82,6 +91,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
             flushed: 0,
             index: Vec::new(),
             max_timestamp: -1,
+            sum: 0,
             entry_interval: ENTRY_INTERVAL_BYTES,
             next_entry: 0,
             end: Offset(count.into()),
@@ -119,8 +129,12 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
             self.id
         );
         if position >= self.next_entry {
-            self.index
-                .push((header.base_offset, position, self.max_timestamp));
+            self.index.push(Entry {
+                offset: header.base_offset,
+                position,
+                max_timestamp: self.max_timestamp,
+                sum: self.sum,
+            });
             if self.index.len() > ENTRIES_MAX {
                 let mut number = 0;
                 self.index.retain(|_| {
@@ -132,6 +146,8 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
             self.next_entry = position + self.entry_interval;
         }
         self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
+        let sum = place_sum(header.base_offset, header.epoch);
+        self.sum = self.sum.wrapping_add(sum);
         self.last = Some(header.last_offset());
         self.end = Offset(header.base_offset.0 + i64::from(header.count));
         self.buffer.extend_from_slice(batch);
@@ -172,24 +188,37 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         write_all(&self.file, &first, 0).during(Operation::Write, &self.part)
     }
 
-    /// Ends the file, makes it durable and gives it its name.
-    pub(crate) fn finish(mut self) -> Result<SnapshotInfo, StorageError> {
-        let data_end = self.position();
-        let times = self.index.iter().map(|(offset, _, ms)| (*offset, *ms));
-        let footer = SnapshotFooter {
-            index: self
-                .index
-                .iter()
-                .map(|(offset, at, _)| (*offset, *at))
-                .collect(),
+    fn footer(&self) -> SnapshotFooter {
+        let entries = || self.index.iter();
+        let times = entries().map(|entry| (entry.offset, entry.max_timestamp));
+        let ends = entries().skip(1).map(|next| next.sum).chain([self.sum]);
+        let parts = entries().zip(ends);
+        let mut sums = vec![place_sum(Offset(0), self.id.epoch)];
+        sums.extend(parts.map(|(entry, end)| end.wrapping_sub(entry.sum)));
+        sums.push(place_sum(self.end, self.id.epoch));
+        SnapshotFooter {
+            index: entries().map(|one| (one.offset, one.position)).collect(),
             times: times
                 .chain([(self.id.offset, self.max_timestamp)])
                 .collect(),
-        };
+            sums,
+        }
+    }
+
+    /// Ends the file, makes it durable and gives it its name.
+    pub(crate) fn finish(mut self) -> Result<SnapshotInfo, StorageError> {
+        self.end_file().inspect_err(|_| self.give_up())
+    }
+
+    fn end_file(&mut self) -> Result<SnapshotInfo, StorageError> {
+        let data_end = self.position();
+        let footer = self.footer();
         let timestamp = self.header.last_timestamp;
         let last = snapshot_footer(&footer, self.end, self.id.epoch, timestamp);
         self.buffer.extend_from_slice(&last);
         self.write()?;
+        let cut = self.file.set_len(self.written);
+        cut.during(Operation::SetLen, &self.part)?;
         if !self.is_unflushed {
             self.file.sync_all().during(Operation::Flush, &self.part)?;
         }
@@ -209,7 +238,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
     }
 
     /// Removes what was written.
-    pub(crate) fn give_up(self) {
+    pub(crate) fn give_up(&self) {
         // What stays is removed by the next start.
         let _ = self.disk.remove(&self.part);
     }
@@ -232,5 +261,16 @@ pub fn remove_older_snapshots<D: Disk>(
         let path = dir.join(name);
         found(disk.remove(&path)).during(Operation::Remove, &path)?;
     }
+    disk.sync_dir(dir).during(Operation::FlushDir, dir)
+}
+
+/// Removes the snapshot at `path`, durably.
+///
+/// # Errors
+/// What the file system says.
+#[doc(hidden)]
+pub fn remove_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<(), StorageError> {
+    found(disk.remove(path)).during(Operation::Remove, path)?;
+    let dir = path.parent().unwrap_or(path);
     disk.sync_dir(dir).during(Operation::FlushDir, dir)
 }

@@ -300,6 +300,41 @@ fn log_that_a_snapshot_replaces_goes_on_behind_it() {
     assert_eq!(read(&own, &again, again.id.offset), state);
 }
 
+#[test]
+fn every_changed_byte_of_a_snapshot_is_found_before_it_is_used() {
+    let disk = SimDisk::new();
+    let mut driver = open(&disk, config(16 * 1024)).unwrap();
+    update(&mut driver, &mut State::new(), 1, 12, &mut Rng(9));
+    let snapshot = make(&driver, None, compact(), 10);
+    update(&mut driver, &mut State::new(), 1, 1, &mut Rng(10));
+    let (path, end) = (snapshot.path(&dir()), snapshot.id.offset);
+    let check = SnapshotRead::check(&dir(), &snapshot, 0..snapshot.bytes);
+    let records = SnapshotRead::records(&dir(), &snapshot, Offset(0), end, 1 << 20);
+    let sound = records.run(&disk).unwrap();
+    let content = disk.content(&path).unwrap();
+    let first = BatchHeader::parse(&content).unwrap().size;
+    assert!(check.run(&disk).is_ok());
+    for at in 0..content.len() {
+        disk.flip(&path, at, 0x10);
+        assert!(check.run(&disk).is_err(), "byte {at}");
+        let mut pieces = (0..=at as u64).step_by(500);
+        let is_refused = |position| {
+            let piece = SnapshotRead::part(&dir(), &snapshot, position, 500);
+            piece.run(&disk).is_err()
+        };
+        assert!(pieces.any(is_refused), "byte {at} is sent");
+        assert!(sound.starts_with(&records.run(&disk).unwrap_or_default()));
+        // The offset and the epoch of the header mean nothing.
+        if (16..first + sound.len()).contains(&at) {
+            let next = plan(&driver, Some(&snapshot), compact(), 10);
+            assert!(next.run(&disk, &mut |_| true).is_err(), "byte {at}");
+        }
+        disk.flip(&path, at, 0x10);
+    }
+    disk.edit(&path, |content| content.truncate(first));
+    assert!(records.run(&disk).is_err(), "a file without its records");
+}
+
 /// Conformance 298.
 #[test]
 fn damaged_snapshot_is_not_taken() {
@@ -321,10 +356,8 @@ fn damaged_snapshot_is_not_taken() {
         let mut damaged = whole.to_vec();
         damaged[at] ^= 4;
         let outcome = store(damaged);
-        // The epoch of a batch is outside its checksum, and its offset may still fit in.
-        let is_outside = |outcome: &Result<_, _>| matches!(outcome, Ok(Some(_)));
         assert!(
-            matches!(outcome, Err(DownloadError::Damaged(_))) || is_outside(&outcome),
+            matches!(outcome, Err(DownloadError::Damaged(_))),
             "byte {at}: {outcome:?}"
         );
         assert!(matches!(

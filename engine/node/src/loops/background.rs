@@ -7,7 +7,8 @@
 //! | reads | reads records that are no longer in memory, for followers and consumers |
 //! | scans | does the large reads of consumers, while a CPU is idle |
 //! | checks | decompresses and checks batches of clients |
-//! | snapshots | makes snapshots, and repairs damaged segments |
+//! | snapshots | makes snapshots |
+//! | repairs | repairs damaged segments |
 //! | downloads | stores snapshots that the leader sends, removes old ones, and searches by time |
 //! | names | starts a thread for each name look-up and each question to the leader |
 //! | watch | checks every few seconds the log directory and the free space of its disk |
@@ -198,6 +199,7 @@ pub struct Background {
     reads: SyncSender<Assignment>,
     scans: Scans,
     snapshots: SyncSender<Assignment>,
+    repairs: SyncSender<Assignment>,
     downloads: SyncSender<Assignment>,
     checks: SyncSender<Assignment>,
     names: SyncSender<Assignment>,
@@ -286,6 +288,7 @@ impl Background {
             scans: Scans::start(Arc::clone(&counts), reads.clone())?,
             reads,
             snapshots: start("snapshots", true)?,
+            repairs: start("repairs", true)?,
             downloads: start("downloads", true)?,
             checks: start("checks", true)?,
             names: start("names", false)?,
@@ -325,7 +328,7 @@ impl Background {
             Task::Read { .. } | Task::ReadSnapshot { .. } => &self.reads,
             Task::Snapshot(SnapshotTask::Make { .. }) => &self.snapshots,
             Task::Snapshot(_) => &self.downloads,
-            Task::Repair(_) => &self.snapshots,
+            Task::Repair(_) => &self.repairs,
             Task::Check(_) => &self.checks,
             Task::Resolve { .. } | Task::AskLeader(_) | Task::Forward(_) => &self.names,
         };

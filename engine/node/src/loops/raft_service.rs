@@ -4,9 +4,10 @@ use bytes::Bytes;
 use foldhash::{HashMap, HashMapExt};
 use quorate_net::connection_set::{ConnectionId, ConnectionSet, Origin};
 use quorate_net::raft_wire::{self, FromWire, Identity};
+use quorate_net::wire::fetch::FetchResponse;
 use quorate_net::{ApiRequest, ApiResponse};
 use quorate_observe::metrics::ReplicationStages;
-use quorate_raft::{Instant, Introduction, Request, RequestToken, Response, Stamp};
+use quorate_raft::{ErrorCode, Instant, Introduction, Request, RequestToken, Response, Stamp};
 use std::sync::Arc;
 
 /// Raft requests that are not answered yet, by the token the core knows them by.
@@ -89,6 +90,15 @@ impl RaftService {
                 Routed::Raft(token, request)
             }
             FromWire::Refused(refusal) => Routed::Refused(refusal),
+            // The core never sees a repair. Batches of another history must not be mixed in.
+            FromWire::Other(ApiRequest::Fetch(_))
+                if (self.own_stamp.zip(stamp)).is_some_and(|(own, its)| own.contradicts(&its)) =>
+            {
+                Routed::Refused(ApiResponse::Fetch(FetchResponse {
+                    error_code: ErrorCode::INCONSISTENT_VOTER_SET,
+                    ..FetchResponse::default()
+                }))
+            }
             FromWire::Other(other) => {
                 if let ApiRequest::ApiVersions(request) = &other
                     && let Some(process) = raft_wire::process_from_wire(&request.process)

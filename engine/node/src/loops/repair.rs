@@ -1,11 +1,17 @@
-//! Repairs a segment of the log with the records of other voters.
+//! Repairs the log with the records and snapshots of other voters.
 
-use quorate_net::ApiResponse;
 use quorate_net::client::blocking_client::BlockingClient;
-use quorate_net::raft_wire::{Identity, repair_request};
+use quorate_net::raft_wire::{
+    Identity, repair_request, request_to_wire, response_from_wire, stamp_request,
+};
 use quorate_net::security::ClientSecurity;
-use quorate_raft::{Endpoint, Offset};
-use quorate_storage::{FileDisk, Repaired, SegmentRepair, StorageError};
+use quorate_net::{ApiRequest, ApiResponse};
+use quorate_raft::{
+    ANY_EPOCH, Endpoint, ErrorCode, FetchSnapshotRequest, LOG_VERSION_MAX, Offset, OffsetAndEpoch,
+    Peer, ReplicaKey, Request, Response, Stamp,
+};
+use quorate_storage::{FileDisk, OtherCopies, Repaired, SegmentRepair, StorageError, read_history};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +19,9 @@ use bytes::Bytes;
 
 /// How long a voter may take for each answer.
 const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Bytes of a snapshot that are asked for at once.
+const PIECE_BYTES: i32 = 1024 * 1024;
 
 /// A segment to repair.
 #[derive(Debug)]
@@ -42,33 +51,137 @@ impl RepairTask {
 
     /// The same over connections that are encrypted, or log in, as `security` says.
     pub fn run_secured(self, security: &ClientSecurity) -> RepairDone {
-        let result = self
-            .repair
-            .run(&FileDisk, &mut |from| self.fetch(from, security));
+        let mut others =
+            OtherVoters::new(self.repair.dir(), &self.others, &self.identity, security);
+        let result = self.repair.run(&FileDisk, &mut |from| others.records(from));
         let repair = self.repair;
         RepairDone { repair, result }
     }
+}
 
-    /// The records at an offset, from the first voter that has them.
-    fn fetch(&self, from: Offset, security: &ClientSecurity) -> Option<Bytes> {
-        let mut others = self.others.iter();
-        others.find_map(|other| fetch_from(other, &self.identity, from, security))
+/// Asks other voters for their copies, one after the other.
+pub(crate) struct OtherVoters<'a> {
+    endpoints: &'a [Endpoint],
+    identity: &'a Identity,
+    security: &'a ClientSecurity,
+    /// Names the history of the log, so that nodes of another history refuse. Nobody is asked if
+    /// the history cannot be read.
+    stamp: Option<Stamp>,
+    /// The voter that is asked first, and the connection to it.
+    current: usize,
+    client: Option<BlockingClient>,
+    has_responded: bool,
+    has_removed: bool,
+}
+
+impl<'a> OtherVoters<'a> {
+    /// For the log in `dir`.
+    pub(crate) fn new(
+        dir: &Path,
+        endpoints: &'a [Endpoint],
+        identity: &'a Identity,
+        security: &'a ClientSecurity,
+    ) -> Self {
+        let stamp = read_history(&FileDisk, dir).ok().map(|stored| Stamp {
+            history: stored.history,
+            readable_version: LOG_VERSION_MAX,
+            ..Stamp::default()
+        });
+        Self {
+            stamp,
+            endpoints,
+            identity,
+            security,
+            current: 0,
+            client: None,
+            has_responded: false,
+            has_removed: false,
+        }
+    }
+
+    /// Whether any of them has ever responded.
+    pub(crate) fn has_responded(&self) -> bool {
+        self.has_responded
+    }
+
+    fn ask(&mut self, mut request: ApiRequest) -> Option<ApiResponse> {
+        stamp_request(&mut request, Some(self.stamp?));
+        let Endpoint { host, port } = self.endpoints.get(self.current)?;
+        let name = "quorate-repair";
+        let open = || BlockingClient::open_secured(host, *port, name, PATIENCE, self.security);
+        let mut client = self.client.take().or_else(|| open().ok())?;
+        let response = client.ask(&request).ok()?;
+        self.client = Some(client);
+        self.has_responded = true;
+        Some(response)
+    }
+
+    fn turn_to_next(&mut self) {
+        self.current = (self.current + 1) % self.endpoints.len().max(1);
+        self.client = None;
+    }
+
+    /// The first result that `ask` gets from a voter.
+    fn ask_each<T>(&mut self, ask: impl Fn(&mut Self) -> Option<T>) -> Option<T> {
+        for _ in 0..self.endpoints.len() {
+            match ask(self) {
+                None => self.turn_to_next(),
+                found => return found,
+            }
+        }
+        None
+    }
+
+    fn fetch_records(&mut self, from: Offset) -> Option<Bytes> {
+        let request = repair_request(self.identity, from);
+        let ApiResponse::Fetch(response) = self.ask(request)? else {
+            return None;
+        };
+        let partition = response.responses.first()?.partitions.first()?;
+        self.has_removed |= partition.error_code == ErrorCode::OFFSET_OUT_OF_RANGE;
+        let records = partition.records.concat();
+        (partition.error_code.is_none() && !records.is_empty()).then(|| records.into())
+    }
+
+    fn fetch_piece(&mut self, end: Offset, position: u64) -> Option<(OffsetAndEpoch, u64, Bytes)> {
+        let request = Request::FetchSnapshot(FetchSnapshotRequest {
+            replica: ReplicaKey::of(-1),
+            current_leader_epoch: ANY_EPOCH,
+            id: OffsetAndEpoch {
+                offset: end,
+                epoch: ANY_EPOCH,
+            },
+            position: i64::try_from(position).ok()?,
+            max_bytes: PIECE_BYTES,
+            connection: 0,
+        });
+        let endpoint = self.endpoints.get(self.current)?.clone();
+        let request = request_to_wire(self.identity, &Peer { id: -1, endpoint }, &request);
+        let (Response::FetchSnapshot(piece), bytes) = response_from_wire(self.ask(request)?)?
+        else {
+            return None;
+        };
+        let is_asked = piece.error.is_none() && u64::try_from(piece.position) == Ok(position);
+        is_asked.then_some((piece.id, piece.size, bytes))
     }
 }
 
-fn fetch_from(
-    voter: &Endpoint,
-    identity: &Identity,
-    from: Offset,
-    security: &ClientSecurity,
-) -> Option<Bytes> {
-    let (host, port, name) = (&voter.host, voter.port, "quorate-repair");
-    let client = BlockingClient::open_secured(host, port, name, PATIENCE, security);
-    let answer = client.ok()?.ask(&repair_request(identity, from)).ok()?;
-    let ApiResponse::Fetch(mut answer) = answer else {
-        return None;
-    };
-    let partition = answer.responses.first_mut()?.partitions.first_mut()?;
-    let records = partition.records.concat();
-    (partition.error_code.is_none() && !records.is_empty()).then(|| records.into())
+impl OtherCopies for OtherVoters<'_> {
+    fn records(&mut self, from: Offset) -> Option<Bytes> {
+        self.has_removed = false;
+        self.ask_each(|others| others.fetch_records(from))
+    }
+
+    fn has_removed(&self) -> bool {
+        self.has_removed
+    }
+
+    fn snapshot(&mut self, end: Offset, position: u64) -> Option<(OffsetAndEpoch, u64, Bytes)> {
+        if position > 0 {
+            return self.fetch_piece(end, position);
+        }
+        // The snapshot of the voter before may be damaged.
+        self.turn_to_next();
+        self.ask_each(|others| others.fetch_piece(end, 0))
+    }
 }

@@ -4,6 +4,7 @@
 //! checked before the log is opened, so that a node that cannot run leaves everything as it was.
 
 pub use crate::start::error::ServerError;
+use crate::start::mending::open_and_mend;
 use crate::start::opened::Opened;
 use crate::start::placement::{Placement, spawn};
 use crate::start::ports::{Ports, listen_for_admin};
@@ -39,7 +40,7 @@ use quorate_raft::{
 };
 use quorate_replica::client_service::{ClientService, NodeDescription, ProducerIds, random_u64};
 use quorate_replica::directory::Directory;
-use quorate_replica::replica::{Replica, WholeSnapshot, voters_record};
+use quorate_replica::replica::{Replica, WholeSnapshot, segment_bytes_within, voters_record};
 use quorate_ring::{Engine, Ring, Waker};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{
@@ -154,7 +155,7 @@ fn log_config(config: &ServerConfig) -> LogConfig {
     LogConfig {
         dir: config.topic_dir(),
         topic_id: config.topic_id,
-        segment_bytes: config.segment_bytes,
+        segment_bytes: segment_bytes_within(config.log_bytes_max, config.segment_bytes),
         group_bytes_max: config.group_bytes_max,
         index_interval_bytes: 4096,
         producers: config.producers,
@@ -219,12 +220,9 @@ impl Node {
             self.start_admin(admin_listener, inquirer)?;
         }
         let own = DirectoryId(self.meta.directory_id);
-        let opened = Opened::read(
-            log_config(&self.config),
-            self.config.node_id,
-            own,
-            &self.voter_ids(),
-        )?;
+        let (config, voters) = (&self.config, self.voter_ids());
+        let open = || Opened::read(log_config(config), config.node_id, own, &voters);
+        let opened = open_and_mend(config, &self.identity(), &self.guard.peers(), open)?;
         self.controller_listeners.listen("controller")?;
         self.client_listeners.listen("client")?;
         let stop = signals.take_over().map_err(os)?;

@@ -10,6 +10,7 @@ mod common;
 
 mod dev_file_systems;
 mod full_disk;
+mod full_snapshots;
 mod hosts;
 mod hosts_deploy;
 mod hosts_limits;
@@ -47,6 +48,7 @@ fn main() -> ExitCode {
         full_disk::a_device_of_an_ext4_that_fails_stops_the_node,
         full_disk::a_device_of_an_xfs_that_fails_stops_the_node,
         full_disk::a_leader_whose_disk_stands_still_hands_over,
+        full_snapshots::compacted_log_keeps_room_for_its_snapshot_and_goes_on_after_a_full_disk,
         full_disk::a_follower_whose_disk_stands_still_is_not_ready,
         full_disk::a_leader_with_a_full_disk_hands_over_votes_and_catches_up,
         hosts::asked_for_uring_a_node_refuses_at_once_and_touches_nothing,

@@ -7,6 +7,8 @@
 mod common;
 
 mod compacted;
+mod damaged_snapshots;
+mod damaged_starts;
 mod damaged_voters;
 mod discovery;
 mod durability;
@@ -35,6 +37,7 @@ mod restoring;
 mod secured;
 mod short_timeouts;
 mod signals;
+mod snapshot_space;
 mod soak;
 mod stale_readers;
 mod thin_links;

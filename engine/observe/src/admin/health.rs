@@ -5,7 +5,7 @@
 
 use super::inquiry::{NodeStatus, Silence};
 use quorate_raft::{Instant, Role};
-use quorate_replica::replica::{LogSize, QuotaLevel, RepairState};
+use quorate_replica::replica::{LogSize, QuotaLevel, RepairState, SnapshotFailures};
 use serde::Serialize;
 
 /// A raft loop that has not turned for longer than this is stuck.
@@ -98,6 +98,13 @@ fn damage(status: &NodeStatus) -> Option<Check> {
             Some(Check::new("log", false, says))
         }
     }
+}
+
+/// Says nothing unless the last snapshot has failed. The log only grows then.
+pub(super) fn snapshots(failures: &SnapshotFailures) -> Option<Check> {
+    let reason = failures.reason.as_ref()?;
+    let says = format!("FAILING: the node cannot make a snapshot, so its log only grows: {reason}");
+    Some(Check::new("snapshots", false, says))
 }
 
 /// Says nothing as long as there is nothing wrong.

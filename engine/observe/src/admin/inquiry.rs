@@ -7,7 +7,7 @@
 use quorate_raft::{
     Epoch, Instant, Lag, LeaderInfo, NodeId, Offset, QuorumDescription, Role, VoterSet,
 };
-use quorate_replica::replica::{LogKeeping, LogSize};
+use quorate_replica::replica::{LogKeeping, LogSize, SnapshotFailures};
 use quorate_ring::Waker;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
@@ -82,11 +82,14 @@ pub struct Change {
     pub reason: &'static str,
 }
 
+/// The number of the question, and what the raft loop says.
+type Answer = (u64, NodeStatus, SnapshotFailures);
+
 /// The raft loop's end.
 pub struct Respondent {
     asked: Arc<AtomicU64>,
     seen: u64,
-    answers: SyncSender<(u64, NodeStatus)>,
+    answers: SyncSender<Answer>,
 }
 
 impl Respondent {
@@ -98,8 +101,12 @@ impl Respondent {
 
     /// Answers. Never blocks.
     pub fn answer(&mut self, status: NodeStatus) {
+        self.answer_with(status, SnapshotFailures::default());
+    }
+
+    pub(crate) fn answer_with(&mut self, status: NodeStatus, failures: SnapshotFailures) {
         self.seen = self.asked.load(Ordering::Acquire);
-        match self.answers.try_send((self.seen, status)) {
+        match self.answers.try_send((self.seen, status, failures)) {
             // Nobody took the last one, or nobody is there any more.
             Ok(()) | Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {}
         }
@@ -111,10 +118,11 @@ pub struct Inquirer {
     asked: Arc<AtomicU64>,
     number: u64,
     waker: Arc<OnceLock<Waker>>,
-    answers: Receiver<(u64, NodeStatus)>,
+    answers: Receiver<Answer>,
     /// When the oldest question was asked that is not answered yet.
     waiting_since: Option<Instant>,
     last: Option<NodeStatus>,
+    failures: SnapshotFailures,
 }
 
 /// Both ends. `waker` is set when the raft loop is there.
@@ -129,6 +137,7 @@ pub fn inquiry(waker: Arc<OnceLock<Waker>>) -> (Inquirer, Respondent) {
         answers,
         waiting_since: None,
         last: None,
+        failures: SnapshotFailures::default(),
     };
     let respondent = Respondent {
         asked,
@@ -177,13 +186,19 @@ impl Inquirer {
         self.last.as_ref()
     }
 
+    /// The failed snapshots, as of the last answer.
+    pub(super) fn snapshot_failures(&self) -> &SnapshotFailures {
+        &self.failures
+    }
+
     fn take_answers(&mut self) {
         while let Ok(answer) = self.answers.try_recv() {
             self.take(answer);
         }
     }
 
-    fn take(&mut self, (number, status): (u64, NodeStatus)) {
+    fn take(&mut self, (number, status, failures): Answer) {
+        self.failures = failures;
         self.last = Some(status);
         if number >= self.number {
             self.waiting_since = None;

@@ -4,11 +4,13 @@ use super::exposition::{BYTES, Exposition, Kind, NUMBERS, SECONDS};
 use super::inquiry::NodeStatus;
 use super::process::LogFiles;
 use crate::metrics::LogMetrics;
-use quorate_replica::replica::{LogSize, QuotaLevel};
+use quorate_replica::replica::{QuotaLevel, SnapshotFailures};
 
-pub(super) fn write_log_size(page: &mut Exposition, size: LogSize) {
+pub(super) fn write_log_size(page: &mut Exposition, status: &NodeStatus) {
+    let size = status.log_size;
     let help = "Bytes of all batches in the log.";
-    page.one("quorate_log_batch_bytes", Kind::Gauge, help, size.bytes);
+    let bytes = size.bytes.saturating_sub(status.keeping.snapshot_bytes);
+    page.one("quorate_log_batch_bytes", Kind::Gauge, help, bytes);
     let help = "Used share of log.max.bytes, in percent; 0 without a limit.";
     let percent = size.percent();
     page.one("quorate_log_quota_percent", Kind::Gauge, help, percent);
@@ -50,6 +52,15 @@ pub(super) fn write_snapshot(page: &mut Exposition, status: &NodeStatus) {
         let help = "Bytes that are here of the snapshot that is loaded from the leader.";
         page.one("quorate_snapshot_loaded_bytes", Kind::Gauge, help, bytes);
     }
+}
+
+pub(super) fn write_snapshot_failures(page: &mut Exposition, failures: &SnapshotFailures) {
+    let help = "Snapshots that this node could not make.";
+    let name = "quorate_snapshot_failures_total";
+    page.one(name, Kind::Counter, help, failures.count);
+    let help = "1 if the last snapshot has failed, so that the log only grows.";
+    let is_failing = u8::from(failures.reason.is_some());
+    page.one("quorate_snapshot_failing", Kind::Gauge, help, is_failing);
 }
 
 pub(super) fn write_log(page: &mut Exposition, log: &LogMetrics) {

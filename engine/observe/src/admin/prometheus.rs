@@ -7,7 +7,9 @@
 use super::exposition::{Exposition, Kind, SECONDS};
 use super::health;
 use super::inquiry::{NodeStatus, Silence};
-use super::log_metrics::{write_log, write_log_files, write_log_size, write_snapshot};
+use super::log_metrics::{
+    write_log, write_log_files, write_log_size, write_snapshot, write_snapshot_failures,
+};
 use super::process::{LogFiles, Process};
 use super::{Facts, Shared};
 use crate::metrics::{
@@ -15,6 +17,7 @@ use crate::metrics::{
 };
 use quorate_net::peers::Traffic;
 use quorate_raft::{Instant, ReplicaDescription, Role};
+use quorate_replica::replica::SnapshotFailures;
 use std::sync::atomic::Ordering;
 
 /// What a scrape is made of.
@@ -29,6 +32,7 @@ pub(super) struct Scrape<'a> {
     pub status: Result<&'a NodeStatus, Silence>,
     /// The last state that is known.
     pub last: Option<&'a NodeStatus>,
+    pub snapshot_failures: &'a SnapshotFailures,
     /// What the log takes on disk, if that is known.
     pub files: Option<LogFiles>,
 }
@@ -50,6 +54,7 @@ impl Scrape<'_> {
         self.write_certificates(&mut page);
         if let Some(status) = self.last {
             write_state(&mut page, status);
+            write_snapshot_failures(&mut page, self.snapshot_failures);
             write_replicas(&mut page, status);
         }
         write_kafka_sensors(&mut page, self.now, self.metrics);
@@ -129,7 +134,8 @@ impl Scrape<'_> {
 
     fn write_health(&self, page: &mut Exposition) {
         let live = health::liveness(self.now, self.status.err());
-        let checks = health::readiness(self.now, self.status);
+        let mut checks = health::readiness(self.now, self.status);
+        checks.extend(health::snapshots(self.snapshot_failures));
         let help = "1 if /livez answers 200.";
         page.one("quorate_live", Kind::Gauge, help, u8::from(live.ok));
         let help = "1 if /readyz answers 200.";
@@ -368,9 +374,9 @@ fn write_state(page: &mut Exposition, status: &NodeStatus) {
     ] {
         page.one(name, Kind::Gauge, help, value);
     }
-    write_log_size(page, status.log_size);
+    write_log_size(page, status);
     write_snapshot(page, status);
-    let help = "1 if the disk has no space for the next segment or a small file.";
+    let help = "1 if the disk has no space for the next segment, snapshot or small file.";
     let is_full = u8::from(status.is_disk_full);
     page.one("quorate_disk_full", Kind::Gauge, help, is_full);
     if let Some(offset) = status.leader_high_watermark {

@@ -108,7 +108,7 @@ impl Log {
         let keeping = &status.keeping;
         Self {
             cleanup_policy: keeping.policy.cleanup.to_string(),
-            bytes: status.log_size.bytes,
+            bytes: status.log_size.bytes.saturating_sub(keeping.snapshot_bytes),
             snapshot_bytes: keeping.snapshot_bytes,
             snapshot_end_offset: keeping.snapshot_end.map_or(-1, |end| end.0),
             snapshot_made_ms: keeping.snapshot_made_ms.unwrap_or(-1),

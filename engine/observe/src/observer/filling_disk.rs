@@ -28,10 +28,9 @@ impl FillingDisk {
             return;
         }
         self.next_look = now.plus_ms(REPORT_EVERY_MS);
-        let (log, snapshot) = (
-            replica.log_size().bytes,
-            replica.log_keeping().snapshot_bytes,
-        );
+        let snapshot = replica.log_keeping().snapshot_bytes;
+        let log = replica.log_size().bytes - snapshot;
+        let free = free.map(|free| free + replica.snapshot_room());
         if free.is_none_or(|free| free >= room_needed(log, snapshot)) {
             return;
         }

@@ -223,7 +223,7 @@ impl ClientService {
                 .iter()
                 .any(|one| one.topic == *name && one.partitions.contains(&0))
         });
-        let bytes = replica.log_size().bytes + replica.log_keeping().snapshot_bytes;
+        let bytes = replica.log_size().bytes;
         let partition = LogDirPartition {
             partition_size: bytes.cast_signed(),
             ..Default::default()

@@ -24,6 +24,8 @@ pub(super) struct Reader {
     pub lacking: usize,
     pub bytes_max: usize,
     pub hides_control: bool,
+    /// Another node repairs its log, and needs the batches as they stand in the segments.
+    pub is_repair: bool,
     pub deadline: Instant,
 }
 

@@ -5,7 +5,7 @@
 
 use super::known_errors::known_error;
 use super::reader::{Reader, shows_control_records};
-use super::{Answer, Asker, ClientService, positive_ms};
+use super::{Answer, Asker, ClientService, Lane, positive_ms};
 use crate::now::Now;
 use crate::replica::{CommittedRead, ReadId, Replica};
 use bytes::Bytes;
@@ -42,6 +42,10 @@ impl ClientService {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let fault = self.fetch_fault(replica, asker, topic, partition, found.is_some());
+                let cluster_id = request.cluster_id.as_deref();
+                let is_stranger = partition.is_repair && self.identity.refuses_cluster(cluster_id);
+                let refusal = is_stranger.then_some(ErrorCode::INCONSISTENT_CLUSTER_ID);
+                let fault = refusal.or(fault);
                 faulty |= fault.is_some();
                 if fault.is_none() {
                     found = Some((topic_index, index, partition));
@@ -82,6 +86,7 @@ impl ClientService {
                 .min(bytes_max),
             bytes_max,
             hides_control: shows_control_records(asker, request),
+            is_repair: asked.is_repair && asker.lane == Lane::Controllers,
             deadline: now.instant.plus_ms(wait_ms),
         };
         self.read(now, replica, reader, answers);
@@ -119,6 +124,9 @@ impl ClientService {
     ) {
         if self.room.last == 0 {
             return answers.push(self.ended_wait(replica, reader));
+        }
+        if reader.is_repair {
+            return self.read_for_repair(replica, reader, answers);
         }
         let may_wait = reader.deadline > now.instant;
         if !may_wait {
@@ -204,6 +212,7 @@ impl ClientService {
             return self.ahead.on_read(id, records.ok());
         };
         match records {
+            _ if reader.is_repair => answers.push(self.repair_response(reader, records)),
             // A compacted log may have nothing more from there on.
             Ok(records) if records.is_empty() && reader.deadline > now.instant => {
                 self.park_reader(reader);

@@ -89,7 +89,7 @@ impl Replica {
         }
     }
 
-    fn has_room_for_consumer(&self) -> bool {
+    pub(super) fn has_room_for_consumer(&self) -> bool {
         let reads = self.reads.values();
         let is_consumers = |read: &PendingRead| {
             matches!(read, PendingRead::Consumer | PendingRead::Compacted { .. })
@@ -137,13 +137,7 @@ impl Replica {
                     },
                 }
             }
-            // A newer snapshot has taken its place.
-            Err(ReadError::Gone { .. }) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
-            Err(error) => {
-                let code = super::told_of(&error);
-                self.effects.push(Effect::ReadFault(error));
-                Err(code)
-            }
+            Err(error) => Err(self.on_snapshot_unreadable(error)),
         };
         self.effects.push(Effect::ConsumerRead { id, records });
     }

@@ -28,6 +28,16 @@ impl Replica {
     }
 
     pub(super) fn on_disk_room(&mut self, now: Now, has_room: bool) {
+        self.space.is_log_full = !has_room;
+        self.tell_core_of_room(now);
+    }
+
+    /// The disk is also full if it has no room for the next snapshot (`space.rs`).
+    pub(super) fn tell_core_of_room(&mut self, now: Now) {
+        let has_room = !self.space.is_full();
+        if has_room != self.raft.is_disk_full() {
+            return;
+        }
         self.raft
             .on_disk_room(now.instant, has_room, &mut self.outputs);
         self.carry_out(now);

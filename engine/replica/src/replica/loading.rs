@@ -2,16 +2,27 @@
 //! stores.
 
 use super::catch_up::DiskRead;
-use super::snapshot_tasks::{Piece, SnapshotTask, WholeSnapshot};
+use super::snapshot_tasks::{FileWork, Piece, SnapshotTask, Store, WholeSnapshot};
 use super::snapshots::{LOADED_MS, PRESENT_MS};
 use super::{Effect, PendingRead, READS_MAX, Replica, voters_record};
 use crate::now::Now;
+use bytes::Bytes;
 use quorate_raft::{
     ErrorCode, FetchSnapshotResponse, Generation, OffsetAndEpoch, RequestToken, Response,
 };
-use quorate_storage::{Download, DownloadError, SnapshotRead};
+use quorate_storage::{Download, DownloadError, ReadError, SnapshotRead};
 
 impl Replica {
+    /// Removes the file of a download that the core has given up.
+    pub(super) fn remove_abandoned_download(&mut self) {
+        if self.space.has_download && self.raft.loading_snapshot().is_none() {
+            self.space.has_download = false;
+            self.snapshots.download = None;
+            let dir = self.index.dir().to_path_buf();
+            self.work_on_files(FileWork::RemoveDownload(dir));
+        }
+    }
+
     /// Reads a piece for a replica that loads a snapshot.
     pub(super) fn respond_snapshot(
         &mut self,
@@ -37,7 +48,29 @@ impl Replica {
         self.read_in_turn(now.instant, id, DiskRead::Snapshot(read));
     }
 
-    pub(super) fn respond_without_piece(
+    pub(super) fn on_piece_read(
+        &mut self,
+        token: RequestToken,
+        response: FetchSnapshotResponse,
+        result: Result<Bytes, ReadError>,
+    ) {
+        match result {
+            Ok(bytes) => {
+                self.catch_up.on_sent(bytes.len());
+                self.effects.push(Effect::Respond {
+                    token,
+                    response: Response::FetchSnapshot(response),
+                    records: vec![bytes],
+                });
+            }
+            Err(error) => {
+                let error = self.on_snapshot_unreadable(error);
+                self.respond_without_piece(token, response, error);
+            }
+        }
+    }
+
+    fn respond_without_piece(
         &mut self,
         token: RequestToken,
         mut response: FetchSnapshotResponse,
@@ -68,7 +101,9 @@ impl Replica {
             );
         }
         snapshots.downloads += 1;
-        let piece = Piece {
+        self.space.has_download = true;
+        self.space.on_room_taken();
+        let store = Store {
             number: snapshots.downloads,
             download,
             bytes: std::mem::take(&mut self.piece),
@@ -76,6 +111,7 @@ impl Replica {
             dir: self.index.dir().to_path_buf(),
             limits: snapshots.limits,
         };
+        let piece = Piece(FileWork::Store(Box::new(store)));
         self.effects
             .push(Effect::Snapshot(SnapshotTask::Store(piece)));
     }
@@ -135,6 +171,9 @@ impl Replica {
             return self.raft.on_snapshot_refused(now.instant, id, out);
         }
         tracing::info!(end_offset = %id.offset, "loaded the snapshot of the leader");
+        self.space.has_download = false;
+        self.forget_snapshot_failures(now);
+        self.before_loaded_snapshot(now, id);
         self.snapshots.loaded = Some(whole.clone());
         self.adopt_snapshot(whole);
         let out = &mut self.outputs;

@@ -300,10 +300,10 @@ impl Replica {
         batch: &[u8],
         info: &BatchInfo,
     ) -> Result<Produced, ProduceError> {
-        if self.is_disk_full() {
+        if self.is_disk_full() && !self.frees_space(batch) {
             return Err(ProduceError::DiskFull);
         }
-        if let Some(max) = self.used_up_quota() {
+        if let Some(max) = self.used_up_quota().filter(|_| !self.frees_space(batch)) {
             return Err(ProduceError::QuotaUsedUp { max });
         }
         let placed = self.append_as_leader(now, batch, info.count.unsigned_abs());

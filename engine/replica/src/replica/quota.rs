@@ -1,13 +1,33 @@
-//! How much log there may be (`log.max.bytes`): until snapshots can trim it, the log only grows,
-//! and an operator wants to hear of that before the disk is full.
+//! How much log there may be (`log.max.bytes`): the batches and the newest snapshot count.
+//! Space that is only allocated does not.
 //!
 //! Only what clients append is refused, and only by the leader. Records that a leader itself must
 //! write, and all that it sends to others, pass: a quota never stands between replicas.
+//! Tombstones pass too, because only they can make a compacted log smaller.
 
 use super::Replica;
+use quorate_storage::format::{Cleanup, Decompressor};
+
+/// Tombstones are refused from here on, in percent of the quota.
+const TOMBSTONES_PERCENT: u64 = 110;
+
+/// On a full disk, tombstones are refused while so many bytes wait for the disk.
+const TOMBSTONES_UNFLUSHED_BYTES: usize = 64 * 1024;
 
 /// From here on there is an alarm, in percent of the quota.
 const ALARM_PERCENT: u64 = 90;
+
+/// The size of segments under the quota `max`. Only whole segments are removed, and never the
+/// active one. So one segment must not hold much of the quota.
+#[doc(hidden)]
+#[must_use]
+pub fn segment_bytes_within(max: Option<u64>, configured: u64) -> u64 {
+    const SEGMENT_BYTES_MIN: u64 = 64 * 1024;
+    match max {
+        None | Some(0) => configured,
+        Some(max) => configured.min((max / 8).max(SEGMENT_BYTES_MIN)),
+    }
+}
 
 /// How the size of the log stands to its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,8 +43,8 @@ pub enum QuotaLevel {
 /// The size of the log and its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogSize {
-    /// Bytes of all batches, durable or not. Where the log was cut since the start it may say more
-    /// than there is, by what was cut off.
+    /// Bytes of all batches, durable or not, and of the newest snapshot. Where the log was cut
+    /// since the start it may say more than there is, by what was cut off.
     pub bytes: u64,
     /// `log.max.bytes`, if there is a quota.
     pub max: Option<u64>,
@@ -60,9 +80,18 @@ impl Replica {
     #[must_use]
     pub fn log_size(&self) -> LogSize {
         LogSize {
-            bytes: self.index.bytes() + self.tail.unflushed_bytes() as u64,
+            bytes: self.index.bytes() + self.tail.unflushed_bytes() as u64 + self.snapshot_bytes(),
             max: self.log_bytes_max,
         }
+    }
+
+    fn snapshot_bytes(&self) -> u64 {
+        self.snapshot().map_or(0, |newest| newest.bytes)
+    }
+
+    /// The part of the quota that the snapshot leaves.
+    pub(super) fn quota_for_batches(&self) -> Option<u64> {
+        Some(self.log_bytes_max?.saturating_sub(self.snapshot_bytes()))
     }
 
     /// The quota, if it is used up. It is looked at before a batch, not behind it: the log may be
@@ -71,6 +100,21 @@ impl Replica {
         let size = self.log_size();
         size.max.filter(|_| size.level() == QuotaLevel::UsedUp)
     }
+
+    /// Whether a client's batch is taken although the disk is full or the quota is used up.
+    pub(super) fn frees_space(&self, batch: &[u8]) -> bool {
+        let is_stuck = self.is_disk_full() && self.unflushed_bytes() >= TOMBSTONES_UNFLUSHED_BYTES;
+        self.cleanup_policy().cleanup == Cleanup::Compact
+            && self.log_size().percent() < TOMBSTONES_PERCENT
+            && !is_stuck
+            && has_only_tombstones(batch)
+    }
+}
+
+fn has_only_tombstones(batch: &[u8]) -> bool {
+    let mut decompressor = Decompressor::new();
+    let records = decompressor.records(batch);
+    records.is_ok_and(|mut records| records.all(|one| one.is_ok_and(|one| one.value.is_none())))
 }
 
 #[cfg(test)]

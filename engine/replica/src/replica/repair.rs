@@ -1,19 +1,20 @@
 //! Damaged records: found by whoever reads them, or by a slow look at the whole log in the
-//! background, and taken from another voter while this replica goes on.
+//! background, and taken from another voter while this replica goes on. `snapshot_repair.rs`
+//! does the same for snapshots.
 
-use super::{Effect, PendingRead, Replica, end_of_batches};
+use super::{Effect, PendingRead, ReadId, Replica, end_of_batches};
 use crate::now::Now;
 use bytes::Bytes;
-use quorate_raft::{Endpoint, Instant, Offset, OffsetRange};
+use quorate_raft::{Endpoint, ErrorCode, Instant, Offset, OffsetRange};
 use quorate_storage::{ReadPlan, Repaired, SegmentRepair, StorageError};
 use std::collections::BTreeMap;
 
 /// The log is looked at in pieces of this size, with a pause after each.
-const LOOK_BYTES: usize = 1024 * 1024;
-const LOOK_PAUSE_MS: u64 = 250;
+pub(super) const LOOK_BYTES: usize = 1024 * 1024;
+pub(super) const LOOK_PAUSE_MS: u64 = 250;
 
 /// After a look at the whole log comes a longer one.
-const LOOK_AGAIN_MS: u64 = 24 * 3600 * 1000;
+pub(super) const LOOK_AGAIN_MS: u64 = 24 * 3600 * 1000;
 
 /// Before a repair is tried again for which nobody had the records: twice as long each time, up to
 /// the longest.
@@ -23,15 +24,39 @@ const RETRY_MAX_MS: u64 = 10_000;
 /// So many tries may meet nothing but an election.
 const TRIES_UNTOLD: u32 = 4;
 
+/// The tries of a repair.
+#[derive(Debug, Default)]
+pub(super) struct Tries {
+    /// Tries for which nobody who answered had the records.
+    failed: u32,
+    pub(super) next_at: Instant,
+}
+
+impl Tries {
+    /// A try begins.
+    pub(super) fn begin(&mut self, now: Instant) {
+        let pause_ms = RETRY_MS << self.failed.min(10);
+        self.next_at = now.plus_ms(pause_ms.min(RETRY_MAX_MS));
+    }
+
+    /// Counts a try in vain. Whether it is the one after which the operator is told.
+    pub(super) fn fail(&mut self) -> bool {
+        self.failed = self.failed.saturating_add(1);
+        self.failed == TRIES_UNTOLD + 1
+    }
+
+    pub(super) fn are_many(&self) -> bool {
+        self.failed > TRIES_UNTOLD
+    }
+}
+
 /// What is known of damaged records, and of the look for them.
 #[derive(Debug, Default)]
 pub(super) struct Damage {
     /// The damaged records of each segment, by its base offset.
     known: BTreeMap<Offset, OffsetRange>,
     is_repairing: bool,
-    repair_at: Instant,
-    /// Tries for which nobody who answered had the records.
-    tries: u32,
+    tries: Tries,
     /// The next offset to be looked at.
     look_next: Offset,
     look_at: Instant,
@@ -53,13 +78,13 @@ impl Replica {
     /// How the repair of damaged records goes on.
     #[must_use]
     pub fn repair_state(&self) -> RepairState {
-        match (
-            self.damage.known.is_empty(),
-            self.damage.tries > TRIES_UNTOLD,
-        ) {
-            (true, _) => RepairState::Sound,
-            (false, false) => RepairState::Repairing,
-            (false, true) => RepairState::Lacking,
+        let snapshot = self.snapshot_repair_state();
+        if self.damage.known.is_empty() || snapshot == RepairState::Lacking {
+            return snapshot;
+        }
+        match self.damage.tries.are_many() {
+            false => RepairState::Repairing,
+            true => RepairState::Lacking,
         }
     }
 
@@ -72,6 +97,20 @@ impl Replica {
         is_here.then(|| self.index.plan(from, bytes_max, committed))?
     }
 
+    /// Starts a read of the segments for a voter that repairs its log. [`Effect::ConsumerRead`]
+    /// follows.
+    pub(crate) fn read_for_repair(
+        &mut self,
+        from: Offset,
+        bytes_max: usize,
+    ) -> Result<ReadId, ErrorCode> {
+        let bytes_max = bytes_max.min(LOOK_BYTES);
+        let plan = self.index.plan(from, bytes_max, self.index.flushed_end());
+        let plan = plan.filter(|_| self.may_read_disk() && self.has_room_for_consumer());
+        let plan = plan.ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
+        Ok(self.start_read(plan, PendingRead::Consumer))
+    }
+
     pub(super) fn damage_deadline(&self) -> Option<Instant> {
         // Once the log is cut, the next turn comes by itself.
         if !self.may_read_disk() {
@@ -80,14 +119,15 @@ impl Replica {
         let damage = &self.damage;
         let repair = !damage.known.is_empty() && !damage.is_repairing;
         let look = (!damage.is_looking).then_some(damage.look_at);
-        Instant::earliest([repair.then_some(damage.repair_at), look])
+        let repair = repair.then_some(damage.tries.next_at);
+        Instant::earliest([repair, look, self.snapshot_check_deadline()])
     }
 
     /// Records could not be read.
     pub(super) fn note_damage(&mut self, now: Now, range: OffsetRange) {
         let base = self.index.segment_of(range.first).unwrap_or(range.first);
         if self.damage.known.insert(base, range).is_none() {
-            self.damage.repair_at = now.instant;
+            self.damage.tries.next_at = now.instant;
         }
     }
 
@@ -96,6 +136,7 @@ impl Replica {
         if !self.may_read_disk() {
             return;
         }
+        self.care_for_snapshot_damage(now);
         let start = self.index.log_start();
         if self
             .damage
@@ -108,12 +149,11 @@ impl Replica {
             self.tell_core_of_repair(now);
         }
         self.look_on(now);
-        let is_due = !self.damage.is_repairing && self.damage.repair_at <= now.instant;
+        let is_due = !self.damage.is_repairing && self.damage.tries.next_at <= now.instant;
         let Some((&base, _)) = self.damage.known.first_key_value().filter(|_| is_due) else {
             return;
         };
-        let pause_ms = RETRY_MS << self.damage.tries.min(10);
-        self.damage.repair_at = now.instant.plus_ms(pause_ms.min(RETRY_MAX_MS));
+        self.damage.tries.begin(now.instant);
         let committed = self.raft.high_watermark().unwrap_or_default();
         if let Some(repair) = self.index.repair(base, committed) {
             let own = self.raft.node_id();
@@ -170,13 +210,11 @@ impl Replica {
                     "repaired the log: its damaged records came from another voter"
                 );
                 self.damage.known.remove(&repair.base());
-                self.damage.tries = 0;
-                self.damage.repair_at = now.instant;
+                self.damage.tries = Tries::default();
                 self.tell_core_of_repair(now);
             }
             Ok(Repaired::Lacking(offset)) => {
-                self.damage.tries += 1;
-                if self.damage.tries == TRIES_UNTOLD + 1 {
+                if self.damage.tries.fail() {
                     tracing::error!(
                         %offset,
                         "no other voter that responds has the damaged record at this offset. The \
@@ -192,8 +230,9 @@ impl Replica {
         }
     }
 
-    fn tell_core_of_repair(&mut self, now: Now) {
-        let rest = self.damage.known.values().next().copied();
+    pub(super) fn tell_core_of_repair(&mut self, now: Now) {
+        let in_log = self.damage.known.values().next().copied();
+        let rest = self.records_of_damaged_snapshot().or(in_log);
         self.raft
             .on_log_repaired(now.instant, rest, &mut self.outputs);
         self.carry_out(now);

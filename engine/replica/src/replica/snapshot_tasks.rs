@@ -4,12 +4,13 @@ use bytes::Bytes;
 use quorate_raft::Offset;
 use quorate_storage::{
     Disk, Download, DownloadError, Pace, ProducerLimits, ProducerStates, ReadError, SnapshotError,
-    SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord, remove_older_snapshots,
-    snapshot_producers,
+    SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord, keep_snapshot_room,
+    remove_older_snapshots, remove_snapshot, snapshot_producers,
 };
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// Something to do with snapshots, in the order given.
 #[derive(Debug)]
@@ -25,7 +26,7 @@ pub enum SnapshotTask {
         /// Counts the bytes that were read so far.
         progress: Arc<AtomicU64>,
     },
-    /// Store a piece of one that the leader sends.
+    /// Store a piece of one that the leader sends, or do another short step with a file.
     Store(Piece),
     /// Search the newest one and the log after it for a timestamp.
     Search(Box<TimeSearch>, TimeIndex),
@@ -38,9 +39,30 @@ pub enum SnapshotTask {
     },
 }
 
+/// A short step with the file of a snapshot.
+#[derive(Debug)]
+pub struct Piece(pub(super) FileWork);
+
+#[derive(Debug)]
+pub(super) enum FileWork {
+    Store(Box<Store>),
+    /// Remove the unfinished download in this directory.
+    RemoveDownload(PathBuf),
+    /// Remove this damaged snapshot.
+    Discard(PathBuf),
+    /// Keep room for the next snapshot.
+    KeepRoom {
+        dir: PathBuf,
+        held: u64,
+        wanted: RangeInclusive<u64>,
+        /// Gets the bytes that are kept. It stays empty if the disk fails.
+        kept: Arc<OnceLock<u64>>,
+    },
+}
+
 /// A piece of a snapshot, and what is stored before it.
 #[derive(Debug)]
-pub struct Piece {
+pub(super) struct Store {
     /// Which download.
     pub(super) number: u64,
     pub(super) download: Download,
@@ -76,7 +98,7 @@ pub enum SnapshotDone {
     },
     /// A search is over.
     Searched(Result<Option<TimedRecord>, ReadError>, TimeIndex),
-    /// Old snapshots are removed, as far as that was possible.
+    /// Files are removed or room is kept, as far as that was possible.
     Removed,
 }
 
@@ -110,7 +132,7 @@ impl SnapshotTask {
                 });
                 SnapshotDone::Made(made)
             }
-            Self::Store(piece) => piece.store(disk),
+            Self::Store(Piece(work)) => work.run(disk),
             Self::Search(search, mut known) => {
                 SnapshotDone::Searched(search.run(disk, &mut known), known)
             }
@@ -127,7 +149,29 @@ impl SnapshotTask {
     }
 }
 
-impl Piece {
+impl FileWork {
+    fn run<D: Disk>(self, disk: &D) -> SnapshotDone {
+        let done = match self {
+            Self::Store(store) => return store.store(disk),
+            Self::RemoveDownload(dir) => Download::remove_unfinished(disk, &dir),
+            Self::Discard(path) => remove_snapshot(disk, &path),
+            Self::KeepRoom {
+                dir,
+                held,
+                wanted,
+                kept,
+            } => keep_snapshot_room(disk, &dir, held, wanted).map(|bytes| {
+                kept.get_or_init(|| bytes);
+            }),
+        };
+        if let Err(error) = done {
+            tracing::warn!(%error, "cannot free or reserve disk space for snapshots");
+        }
+        SnapshotDone::Removed
+    }
+}
+
+impl Store {
     fn store<D: Disk>(self, disk: &D) -> SnapshotDone {
         let mut download = self.download;
         let stored = download.store(disk, &self.bytes, self.size);

@@ -25,9 +25,6 @@ const LOOK_MS: u64 = 250;
 /// The same for a policy that removes records by their age or by the size of the log.
 const DELETE_LOOK_MS: u64 = 10_000;
 
-/// After a failure.
-const RETRY_MS: u64 = 60_000;
-
 /// A follower asks so often for a newer snapshot of a leader that has shortened its log.
 const LEADER_LOOK_MS: u64 = 60_000;
 
@@ -71,11 +68,11 @@ pub(super) struct Snapshots {
     wanted: Option<CleanupPolicy>,
     pub(super) limits: ProducerLimits,
     interval_bytes: u64,
-    look_at: Instant,
+    pub(super) look_at: Instant,
     ask_leader_at: Instant,
     /// Bytes that were read for the snapshot that is being made, and about how many there are.
-    making: Option<(Arc<AtomicU64>, u64)>,
-    is_trimming: bool,
+    pub(super) making: Option<(Arc<AtomicU64>, u64)>,
+    pub(super) is_trimming: bool,
     /// The segment in which it was last noted what need not be read.
     proven: Offset,
     /// The newest snapshot that was sent, and until when it and the log behind it stay.
@@ -119,6 +116,12 @@ impl Snapshots {
     fn interval(&self) -> u64 {
         let state = self.newest().map_or(0, |newest| newest.bytes);
         self.interval_bytes.max(state / 2)
+    }
+
+    /// Whether a policy of the log has ever removed records, as far as this replica knows.
+    pub(super) fn has_lost_records(&self) -> bool {
+        let mut policies = self.policies.iter();
+        !self.stored.is_empty() || policies.any(|(_, policy)| policy.cleanup != Cleanup::Keep)
     }
 
     pub(super) fn newest(&self) -> Option<&SnapshotInfo> {
@@ -264,6 +267,7 @@ impl Replica {
         }
         self.prove_log();
         self.shorten_log(now);
+        self.care_for_space(now);
         self.make_snapshot(now);
         if self.has_longer_log() && self.snapshots.ask_leader_at <= now.instant {
             self.snapshots.ask_leader_at = now.instant.plus_ms(LEADER_LOOK_MS);
@@ -299,9 +303,10 @@ impl Replica {
                 start < committed && bytes >= self.snapshots.interval()
             }
         };
-        if !is_due || self.snapshots.making.is_some() {
+        let order = self.order_snapshot(now, (committed, policy), is_due);
+        let Some((committed, policy)) = order.filter(|_| self.snapshots.making.is_none()) else {
             return;
-        }
+        };
         let (cluster_id, limits) = (self.cluster_id(), self.snapshots.limits);
         let index = &self.index;
         let plan = SnapshotPlan::new(
@@ -334,7 +339,7 @@ impl Replica {
                 result,
             } => self.on_piece_stored(now, number, download, result),
             SnapshotDone::Searched(found, known) => self.on_searched(found, known),
-            SnapshotDone::Removed => {}
+            SnapshotDone::Removed => self.on_files_done(now),
         }
     }
 
@@ -344,6 +349,7 @@ impl Replica {
         made: Result<Option<Box<WholeSnapshot>>, SnapshotError>,
     ) {
         self.snapshots.making = None;
+        self.note_snapshot(now, made.as_ref().map(Option::is_some));
         match made {
             Ok(Some(whole)) => {
                 let info = &whole.info;
@@ -355,20 +361,11 @@ impl Replica {
                 self.adopt_snapshot(*whole);
                 self.snapshots.look_at = now.instant;
             }
-            Ok(None) => {}
-            Err(SnapshotError::Stopped) => {}
             Err(SnapshotError::Read(error)) if self.index.unreadable(&error).is_some() => {
                 self.unreadable = self.unreadable.or(self.index.unreadable(&error));
                 self.effects.push(Effect::ReadFault(error));
             }
-            Err(error) => {
-                tracing::error!(
-                    %error,
-                    "cannot make a snapshot, so the log keeps all records for now. The node tries \
-                     again in a minute"
-                );
-                self.snapshots.look_at = now.instant.plus_ms(RETRY_MS);
-            }
+            Ok(None) | Err(_) => {}
         }
     }
 
@@ -386,7 +383,7 @@ impl Replica {
     }
 
     /// The snapshot that replicas load now.
-    fn loaded_snapshot(&self, now: Now) -> Option<OffsetAndEpoch> {
+    pub(super) fn loaded_snapshot(&self, now: Now) -> Option<OffsetAndEpoch> {
         let served = self.snapshots.served.as_ref();
         let (id, _) = served.filter(|(_, until)| now.instant < *until)?;
         Some(*id)
@@ -402,9 +399,12 @@ impl Replica {
         if self.snapshots.is_trimming || keeps && newest.readable_from.is_some() {
             return;
         }
+        if self.is_snapshot_damaged() {
+            return;
+        }
         let (start, end) = (self.index.log_start(), newest.id.offset);
         let held_bytes = HELD_MAX * self.snapshots.interval();
-        let limit = match self.index.bytes() > held_bytes {
+        let limit = match self.index.bytes() > held_bytes || self.is_space_scarce() {
             true => end,
             false => end.min(self.read_from(now, start)),
         };
@@ -442,15 +442,6 @@ impl Replica {
     pub(super) fn on_trimmed(&mut self, now: Now, start: OffsetAndEpoch) {
         self.snapshots.is_trimming = false;
         self.raft.on_log_trimmed(start);
-        let newest = self.snapshots.newest().map(|newest| newest.id.offset);
-        let loaded = self.loaded_snapshot(now).map(|id| id.offset);
-        let below = loaded.into_iter().chain(newest).min();
-        let below = below.unwrap_or_default();
-        self.snapshots.stored.retain(|info| info.id.offset >= below);
-        self.tell_core_of_snapshots();
-        self.effects.push(Effect::Snapshot(SnapshotTask::Remove {
-            dir: self.index.dir().to_path_buf(),
-            below,
-        }));
+        self.remove_old_snapshots(now);
     }
 }

@@ -39,6 +39,7 @@ impl Replica {
         known: TimeIndex,
     ) {
         let found = found.map_err(|error| {
+            self.suspect_snapshot(&error);
             if !matches!(error, ReadError::Gone { .. }) {
                 self.unreadable = self.unreadable.or(self.index.unreadable(&error));
                 self.effects.push(Effect::ReadFault(error));

@@ -1,0 +1,60 @@
+//! A compacted log on a real file system that others fill.
+
+#![allow(clippy::disallowed_methods)] // deadlines of the harness
+
+use crate::common::{
+    Kind, LoopDisk, RawClient, TestResult, get, run, s, scrape, scratch_dir, skip, voter, wait_for,
+};
+use quorate_storage::format::{BatchBuilder, NewRecord};
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+
+const KEYS: usize = 30;
+static VALUE: [u8; 100_000] = [b'x'; 100_000];
+
+fn update(client: &mut RawClient, number: usize) -> bool {
+    let mut builder = BatchBuilder::produced();
+    builder.push(NewRecord {
+        timestamp: 1,
+        key: Some((number % KEYS).to_string().as_bytes()),
+        value: Some(&VALUE),
+        headers: &[],
+    });
+    client.produce(&builder.build()).expect("a response").error == 0
+}
+
+pub fn compacted_log_keeps_room_for_its_snapshot_and_goes_on_after_a_full_disk() -> TestResult {
+    let dir = scratch_dir();
+    let disk = match LoopDisk::new(dir.path(), "disk", Kind::Ext4) {
+        Ok(disk) => disk,
+        Err(reason) => return skip(&format!("no ext4 can be made here ({reason})")),
+    };
+    let node = voter()
+        .setting("internal.metadata.log.segment.bytes=1048576")
+        .data_dir(1, &disk.data_dir())
+        .start()?;
+    let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
+    for arguments in [&["quorum", "upgrade"][..], &policy] {
+        run(node.client(arguments), "", s(30)).expect_success();
+    }
+    let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
+    (0..3 * KEYS).for_each(|number| assert!(update(&mut client, number)));
+    wait_for("room for the live records", s(20), || {
+        let room = fs::metadata(node.log_dir(1).join("snapshot.reserve.tmp")).ok()?;
+        (room.blocks() * 512 > (KEYS * VALUE.len()) as u64).then_some(())
+    });
+
+    // No snapshot is due by its interval, and the free space is too little for one.
+    disk.fill(512 * 1024);
+    for number in 0..3 * KEYS {
+        wait_for("an append", s(30), || {
+            update(&mut client, number).then_some(())
+        });
+    }
+    assert!(scrape(&admin)["quorate_snapshot_bytes"] > 0.0);
+    disk.make_room();
+    wait_for("the node to be ready", s(30), || {
+        (get(&admin, "/readyz").ok()?.status == 200).then_some(())
+    });
+    Ok(())
+}

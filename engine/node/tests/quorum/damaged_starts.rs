@@ -1,0 +1,80 @@
+//! Damage that a start finds is repaired from the other voters, where that is safe.
+
+#![allow(clippy::disallowed_methods)] // deadlines of the harness
+
+use crate::common::{TestResult, s, stop_and_compare, voters, wait_for};
+use crate::damaged_snapshots::{compacted_quorum, expect_all_keys_at, files, flip, put};
+use quorate_testbed::Voters;
+use std::fs;
+
+fn start_repaired(voters: &mut Voters, id: i32) -> TestResult {
+    let count = |voters: &Voters| voters.log(id).matches("repaired the log with").count();
+    let before = count(voters);
+    voters.start(id)?;
+    wait_for("the repair", s(60), || {
+        (count(voters) > before).then_some(())
+    });
+    Ok(())
+}
+
+#[test]
+fn damaged_and_missing_segments_come_back_and_a_lost_end_does_not() -> TestResult {
+    let mut voters = voters(3)
+        .setting("internal.metadata.log.segment.bytes=131072")
+        .start()?;
+    put(&voters, 0..200);
+    voters.wait_until_caught_up(1)?;
+    voters.kill_all(&[1, 2, 3])?;
+    let segments = files(&voters, 1, "log");
+    flip(segments.last().expect("a segment"), 100);
+    flip(&segments[0], 5_000);
+    fs::remove_file(&segments[1])?;
+    // One sound voter is enough, although it has no leader.
+    voters.start(2)?;
+    start_repaired(&mut voters, 1)?;
+    expect_all_keys_at(&voters, 1);
+    voters.start(3)?;
+    stop_and_compare(&mut voters)?;
+
+    // Nothing says how far the log of a killed node went.
+    voters.start_all()?;
+    put(&voters, 0..10);
+    voters.kill(1)?;
+    fs::remove_file(files(&voters, 1, "log").last().expect("a segment"))?;
+    voters.start(1)?;
+    assert_eq!(voters.wait_for_end(1)?.code(), Some(1));
+    assert!(
+        voters
+            .log(1)
+            .contains("The newest records of this node are lost")
+    );
+    Ok(())
+}
+
+#[test]
+fn snapshot_with_a_damaged_header_and_a_missing_one_are_loaded_again() -> TestResult {
+    let mut voters = compacted_quorum()?;
+    voters.kill(1)?;
+    for snapshot in files(&voters, 1, "checkpoint") {
+        flip(&snapshot, 70);
+    }
+    start_repaired(&mut voters, 1)?;
+    expect_all_keys_at(&voters, 1);
+
+    // The others go on, in a later epoch. Their snapshots end after this log.
+    voters.stop(1)?;
+    let left = files(&voters, 1, "log").pop().expect("a segment");
+    put(&voters, std::iter::repeat_n(0, 300));
+    for id in [2, 3] {
+        wait_for("the log to begin later", s(60), || {
+            let first = files(&voters, id, "log").into_iter().next()?;
+            (first.file_name() > left.file_name()).then_some(())
+        });
+    }
+    files(&voters, 1, "checkpoint")
+        .iter()
+        .try_for_each(fs::remove_file)?;
+    start_repaired(&mut voters, 1)?;
+    expect_all_keys_at(&voters, 1);
+    Ok(())
+}

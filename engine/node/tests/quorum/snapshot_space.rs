@@ -1,0 +1,121 @@
+//! Snapshots and the space that they need or free.
+
+#![allow(clippy::disallowed_methods)] // deadlines of the harness
+
+use crate::common::{RawClient, TestResult, get, run, s, scrape, voter, wait_for};
+use crate::damaged_snapshots::{compacted_quorum, files, flip, put};
+use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_testbed::Voters;
+use std::fs;
+
+const POLICY_VIOLATION: i16 = 44;
+static VALUE: [u8; 50_000] = [b'x'; 50_000];
+
+fn compacted_node(settings: &str) -> TestResult<Voters> {
+    let node = voter().setting(settings).start()?;
+    let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
+    for arguments in [&["quorum", "upgrade"][..], &policy] {
+        run(node.client(arguments), "", s(30)).expect_success();
+    }
+    Ok(node)
+}
+
+/// Returns the error code.
+fn write(client: &mut RawClient, key: usize, value: Option<&[u8]>) -> i16 {
+    let mut builder = BatchBuilder::produced();
+    builder.push(NewRecord {
+        timestamp: 1,
+        key: Some(key.to_string().as_bytes()),
+        value,
+        headers: &[],
+    });
+    client.produce(&builder.build()).expect("a response").error
+}
+
+#[test]
+fn compacted_log_stays_below_its_size_limit_and_takes_tombstones_at_it() -> TestResult {
+    // The configured segment is larger than the limit, and no snapshot is due by its interval.
+    let node = compacted_node("log.max.bytes=2000000")?;
+    let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
+    let mut write_soon = |key, value| {
+        wait_for("an append", s(30), || {
+            (write(&mut client, key, value) == 0).then_some(())
+        });
+    };
+    (0..100).for_each(|_| write_soon(0, Some(&VALUE[..])));
+    let mut keys = 0;
+    wait_for("the live records to fill the limit", s(60), || {
+        let error = write(&mut client, keys, Some(&VALUE));
+        keys += usize::from(error == 0);
+        let is_live = || scrape(&admin)["quorate_snapshot_bytes"] > 1.75e6;
+        (error == POLICY_VIOLATION && is_live()).then_some(())
+    });
+    assert!(keys <= 41, "the snapshot counts: {keys} keys");
+    for key in 0..30 {
+        assert_eq!(write(&mut client, key, None), 0, "tombstone {key}");
+    }
+    wait_for("an append", s(30), || {
+        (write(&mut client, 40, Some(&VALUE)) == 0).then_some(())
+    });
+    Ok(())
+}
+
+#[test]
+fn failing_snapshots_are_reported_until_one_succeeds() -> TestResult {
+    let node = compacted_node("metadata.log.max.record.bytes.between.snapshots=65536")?;
+    let admin = node.admin_address(1);
+    put(&node, 0..10);
+    // A snapshot cannot be written into a directory.
+    let end = node.leader()?.high_watermark.0;
+    let epoch = node.leader()?.leader_epoch.0;
+    let name = |end: i64| format!("{end:020}-{epoch:010}.checkpoint.part");
+    let blocked: Vec<_> = (end..end + 60)
+        .map(|end| node.log_dir(1).join(name(end)))
+        .collect();
+    blocked.iter().try_for_each(fs::create_dir)?;
+    put(&node, 0..40);
+    let said = wait_for("the failure to be reported", s(30), || {
+        let ready = get(&admin, "/readyz?verbose").ok()?;
+        (ready.status != 200).then_some(ready.body)
+    });
+    assert!(said.contains("[-]snapshots: FAILING"), "{said}");
+    let samples = scrape(&admin);
+    assert_eq!(samples["quorate_snapshot_failing"], 1.0);
+    assert!(samples["quorate_snapshot_failures_total"] >= 1.0);
+    blocked.iter().try_for_each(fs::remove_dir)?;
+    wait_for("a snapshot", s(30), || {
+        let ready = get(&admin, "/readyz").ok()?;
+        (ready.status == 200 && !files(&node, 1, "checkpoint").is_empty()).then_some(())
+    });
+    Ok(())
+}
+
+#[test]
+fn download_that_its_leader_cannot_finish_is_removed() -> TestResult {
+    let mut voters = compacted_quorum()?;
+    voters.kill(1)?;
+    let left = files(&voters, 1, "log").pop().expect("a segment");
+    put(&voters, std::iter::repeat_n(0, 300));
+    wait_for("the log to begin later", s(60), || {
+        let first = files(&voters, 2, "log").into_iter().next()?;
+        (first.file_name() > left.file_name()).then_some(())
+    });
+    voters.kill_all(&[2, 3])?;
+    // Voter 1 gets the first pieces of a snapshot whose end is damaged.
+    voters.set(1, "controller.quorum.fetch.max.bytes=65536")?;
+    for snapshot in files(&voters, 2, "checkpoint") {
+        flip(&snapshot, 300_000);
+    }
+    voters.start(1)?;
+    voters.start(2)?;
+    wait_for("a download", s(60), || {
+        voters.log(1).contains("loading a snapshot").then_some(())
+    });
+    voters.kill(2)?;
+    wait_for("no unfinished download", s(30), || {
+        let is_alone = get(&voters.admin_address(1), "/readyz?verbose").ok()?;
+        let is_alone = is_alone.body.contains("[-]leader");
+        (is_alone && files(&voters, 1, "part").is_empty()).then_some(())
+    });
+    Ok(())
+}

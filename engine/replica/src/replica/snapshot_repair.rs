@@ -1,0 +1,239 @@
+//! A damaged snapshot: found by whoever reads it, or by a slow check in the background.
+//!
+//! Snapshots of two nodes differ in their bytes, so a damaged one is replaced as a whole. If the
+//! log or an older snapshot still has its records, the replica drops it. Otherwise a leader hands
+//! over, and a follower loads a snapshot of the leader beside its log.
+//!
+//! Only the check declares a snapshot damaged. Another read may have failed because the file was
+//! replaced meanwhile, so such a failure only moves the check to that position.
+
+use super::repair::{LOOK_AGAIN_MS, LOOK_BYTES, LOOK_PAUSE_MS, Tries};
+use super::snapshot_tasks::FileWork;
+use super::{Effect, PendingRead, ReadId, RepairState, Replica};
+use crate::now::Now;
+use quorate_raft::{ErrorCode, Instant, Offset, OffsetAndEpoch, OffsetRange};
+use quorate_storage::{ReadError, SnapshotError, SnapshotRead};
+use std::path::Path;
+
+/// The pause after a check of the whole snapshot, in times as long as the check takes.
+const CHECK_AGAIN_TIMES: u64 = 100;
+
+/// What is known of the newest snapshot.
+#[derive(Debug, Default)]
+pub(super) struct SnapshotCheck {
+    id: Option<OffsetAndEpoch>,
+    /// The next byte to check, and when.
+    next: u64,
+    check_at: Instant,
+    reading: Option<ReadId>,
+    /// A byte at which another read has failed. It is checked first.
+    suspect: Option<u64>,
+    /// The check has failed. The core is told at the end of the turn.
+    has_failed: bool,
+    /// The repair, if the snapshot is damaged.
+    repair: Option<Tries>,
+}
+
+impl Replica {
+    /// Whether the newest snapshot is damaged. Nothing may be built on it then.
+    pub(super) fn is_snapshot_damaged(&self) -> bool {
+        self.snapshot_check.has_failed || self.snapshot_check.repair.is_some()
+    }
+
+    pub(super) fn snapshot_repair_state(&self) -> RepairState {
+        let is_loading = (self.raft.loading_snapshot()).is_some_and(|(_, bytes)| bytes > 0);
+        match &self.snapshot_check.repair {
+            None => RepairState::Sound,
+            Some(tries) if tries.are_many() && !is_loading => RepairState::Lacking,
+            Some(_) => RepairState::Repairing,
+        }
+    }
+
+    /// The records that only the damaged snapshot has.
+    pub(super) fn records_of_damaged_snapshot(&self) -> Option<OffsetRange> {
+        let end = self.index.log_start();
+        let first = self.earliest_offset().min(Offset(end.0 - 1));
+        let is_damaged = self.snapshot_check.repair.is_some() && end > Offset(0);
+        is_damaged.then_some(OffsetRange { first, end })
+    }
+
+    pub(super) fn snapshot_check_deadline(&self) -> Option<Instant> {
+        let check = &self.snapshot_check;
+        match &check.repair {
+            Some(tries) => Some(tries.next_at),
+            None => (check.id.is_some() && check.reading.is_none()).then_some(check.check_at),
+        }
+    }
+
+    /// A read has failed at this byte of a file. Whether the file is the newest snapshot.
+    fn suspect(&mut self, path: &Path, position: u64) -> bool {
+        let newest = self.snapshots.newest();
+        let is_newest = newest.is_some_and(|newest| newest.path(self.index.dir()) == path);
+        if is_newest {
+            self.snapshot_check.suspect = Some(position);
+        }
+        is_newest
+    }
+
+    /// A read has failed, perhaps in the newest snapshot. Whether it has.
+    pub(super) fn suspect_snapshot(&mut self, error: &ReadError) -> bool {
+        match error {
+            ReadError::Storage(error) => self.suspect(&error.path, error.position),
+            ReadError::Corrupt {
+                segment, position, ..
+            } => self.suspect(segment, *position),
+            ReadError::Gone { segment, .. } => self.suspect(segment, 0),
+        }
+    }
+
+    /// The same for a snapshot that could not be made from the one before.
+    pub(super) fn suspect_previous_snapshot(&mut self, error: &SnapshotError) {
+        match error {
+            SnapshotError::Storage(error) => self.suspect(&error.path, error.position),
+            SnapshotError::Corrupt { path, position, .. } => self.suspect(path, *position),
+            SnapshotError::Read(_) | SnapshotError::Stopped => false,
+        };
+    }
+
+    /// A read of a snapshot has failed. Returns what the asker is told.
+    pub(super) fn on_snapshot_unreadable(&mut self, error: ReadError) -> ErrorCode {
+        let is_newest = self.suspect_snapshot(&error);
+        if !is_newest || matches!(error, ReadError::Gone { .. }) {
+            // The asker asks again, and gets the newest one.
+            return ErrorCode::KAFKA_STORAGE_ERROR;
+        }
+        // A sound voter is about to lead: whoever asked looks for it and asks again.
+        let code = match self.raft.has_sounder_voter() {
+            true => ErrorCode::KAFKA_STORAGE_ERROR,
+            false => super::told_of(&error),
+        };
+        self.effects.push(Effect::ReadFault(error));
+        code
+    }
+
+    /// A piece of the snapshot was checked.
+    pub(super) fn on_snapshot_checked(&mut self, id: ReadId, fault: Option<ReadError>) {
+        let check = &mut self.snapshot_check;
+        if check.reading.take_if(|reading| *reading == id).is_none() {
+            return;
+        }
+        let is_newest = check.id == self.snapshots.newest().map(|newest| newest.id);
+        let Some(fault) = fault.filter(|_| is_newest) else {
+            return;
+        };
+        check.has_failed = !matches!(&fault, ReadError::Storage(error) if !error.is_damage());
+        self.effects.push(Effect::ReadFault(fault));
+    }
+
+    /// Checks the newest snapshot, and has it replaced if it is damaged.
+    pub(super) fn care_for_snapshot_damage(&mut self, now: Now) {
+        if !self.raft.repairs_snapshots() {
+            return;
+        }
+        let newest = self.snapshots.newest().map(|newest| newest.id);
+        if newest != self.snapshot_check.id {
+            self.on_other_snapshot(now, newest);
+        }
+        let has_failed = std::mem::take(&mut self.snapshot_check.has_failed);
+        if has_failed {
+            self.snapshot_check.repair = Some(Tries::default());
+        }
+        if self.snapshot_check.repair.is_none() {
+            return self.check_snapshot(now);
+        }
+        let older = self.snapshots.stored.iter().rev().nth(1);
+        let older = older.map(|older| older.id);
+        let covered = older.map_or(Offset(0), |older| older.offset);
+        if !self.snapshots.is_trimming && covered >= self.index.log_start() {
+            return self.on_other_snapshot(now, older);
+        }
+        if let Some(range) = self.records_of_damaged_snapshot()
+            && self
+                .raft
+                .damaged_records()
+                .is_none_or(|told| told.first > range.first)
+        {
+            self.raft
+                .on_log_damaged(now.instant, range, &mut self.outputs);
+            self.carry_out(now);
+        }
+        self.ask_for_snapshot(now);
+    }
+
+    /// Reads the next piece, only to see that it can be read.
+    fn check_snapshot(&mut self, now: Now) {
+        let check = &mut self.snapshot_check;
+        let is_due = check.suspect.is_some() || check.check_at <= now.instant;
+        let newest = self.snapshots.newest();
+        let Some(newest) = newest.filter(|_| is_due && check.reading.is_none()) else {
+            return;
+        };
+        let piece = LOOK_BYTES as u64;
+        let start = check.suspect.take().unwrap_or_else(|| {
+            let start = check.next;
+            let is_last = start + piece >= newest.bytes;
+            let pause_ms = match is_last {
+                true => newest.bytes.div_ceil(piece) * LOOK_PAUSE_MS * CHECK_AGAIN_TIMES,
+                false => LOOK_PAUSE_MS,
+            };
+            check.next = if is_last { 0 } else { start + piece };
+            check.check_at = now.instant.plus_ms(pause_ms.min(LOOK_AGAIN_MS));
+            start
+        });
+        let read = SnapshotRead::check(self.index.dir(), newest, start..start + piece);
+        let id = self.note_read(PendingRead::SnapshotCheck);
+        self.snapshot_check.reading = Some(id);
+        self.effects.push(Effect::ReadSnapshot { id, read });
+    }
+
+    fn ask_for_snapshot(&mut self, now: Now) {
+        let repair = self.snapshot_check.repair.as_mut();
+        let Some(tries) = repair.filter(|tries| tries.next_at <= now.instant) else {
+            return;
+        };
+        tries.begin(now.instant);
+        let is_loading = (self.raft.loading_snapshot()).is_some_and(|(_, bytes)| bytes > 0);
+        if !is_loading && tries.fail() {
+            tracing::error!(
+                "no leader has a snapshot that can replace the damaged one. The node tries again \
+                 every 10 seconds. Start the other voters, or restore the file and restart the node"
+            );
+        }
+        self.raft.replace_snapshot(now.instant, &mut self.outputs);
+        self.carry_out(now);
+    }
+
+    /// The file of the snapshot `id` has just come from the leader.
+    pub(super) fn before_loaded_snapshot(&mut self, now: Now, id: OffsetAndEpoch) {
+        let replaces = self.is_snapshot_damaged() && id.offset >= self.index.log_start();
+        if replaces || self.snapshot_check.id == Some(id) {
+            self.on_other_snapshot(now, Some(id));
+        }
+    }
+
+    /// The snapshot `next` takes the place of the one that was checked. A damaged one is removed.
+    fn on_other_snapshot(&mut self, now: Now, next: Option<OffsetAndEpoch>) {
+        let was_damaged = self.is_snapshot_damaged();
+        let check = SnapshotCheck {
+            id: next,
+            check_at: now.instant.plus_ms(LOOK_PAUSE_MS),
+            ..SnapshotCheck::default()
+        };
+        let before = std::mem::replace(&mut self.snapshot_check, check).id;
+        let Some(damaged) = before.filter(|_| was_damaged) else {
+            return;
+        };
+        tracing::info!(
+            end_offset = %damaged.offset,
+            "repaired the log: its damaged snapshot is replaced, or the log has its records"
+        );
+        let stored = &mut self.snapshots.stored;
+        let at = stored.iter().position(|info| info.id == damaged);
+        let info = at.map(|at| stored.remove(at));
+        if let Some(info) = info.filter(|_| next != before) {
+            self.work_on_files(FileWork::Discard(info.path(self.index.dir())));
+        }
+        self.tell_core_of_snapshots();
+        self.tell_core_of_repair(now);
+    }
+}

@@ -1,0 +1,404 @@
+//! Repairs the damage that stops a start, with the copies of other voters. The log is opened only
+//! afterwards, so the node neither votes nor acknowledges with less than it had.
+//!
+//! - A batch is taken from another voter if it has the offset and the epoch that this log has
+//!   there. Within one history, these two name one batch.
+//! - A snapshot is replaced by any snapshot that reaches the log.
+//! - A segment whose records the others have removed is replaced by a snapshot that covers it.
+//!
+//! A repair is safe only if the end of the damaged part is known: from the next segment, from the
+//! marks, or from the clean-shutdown marker. All other damage stays, and the node does not start.
+
+use crate::disk::{Disk, DiskFile, OpenMode, found, read_full, write_all};
+use crate::error::{Context, Operation, RecoveryError, StorageError};
+use crate::format::{LogIdentity, Mark};
+use crate::log::clean_shutdown::read_clean_shutdown;
+use crate::log::log_start::LogStart;
+use crate::log::proof::Proof;
+use crate::log::scan::Scanner;
+use crate::log::segment_index::{IndexedSegment, SegmentIndex};
+use crate::log::state_file::{
+    QUORUM_STATE_NAME, log_names_voters, read_epoch_checkpoint, read_log_identity,
+    read_quorum_state, write_quorum_state, write_quorum_state_without_voters,
+};
+use crate::log::voter_sets::{LoggedSet, VoterSets, read_voter_sets, voters_in};
+use crate::recovery::inspect::segments_of;
+use crate::recovery::marks::{Marks, any_byte, read_marks};
+use crate::recovery::snapshot::begin_replacing;
+use crate::segment::{
+    Layout, SegmentFile, TEMPORARY_SUFFIX, is_first_snapshot, is_kafkas_producers,
+    parse_segment_name, parse_snapshot_id, segment_path,
+};
+use crate::snapshot::check::check_snapshot;
+use crate::snapshot::download::{Download, DownloadError};
+use crate::snapshot::info::{SnapshotInfo, open_snapshot};
+use bytes::Bytes;
+use quorate_raft::{ElectionState, Epoch, EpochStart, Offset, OffsetAndEpoch};
+use std::path::{Path, PathBuf};
+
+/// No segment is larger.
+const SEGMENT_BYTES_LIMIT: u64 = i32::MAX as u64;
+
+/// The other voters, as far as a repair needs them.
+#[doc(hidden)]
+pub trait OtherCopies {
+    /// Whole batches from the one at `from` on.
+    fn records(&mut self, from: Offset) -> Option<Bytes>;
+
+    /// Whether a voter has just said that its log lacks these records.
+    fn has_removed(&self) -> bool;
+
+    /// The id, the size and a piece of a snapshot. At position 0 it is any snapshot that ends at
+    /// `end` or later. Later pieces are of the same file, which ends at `end`.
+    fn snapshot(&mut self, end: Offset, position: u64) -> Option<(OffsetAndEpoch, u64, Bytes)>;
+}
+
+/// What came of a repair.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mended {
+    /// This damage is gone. The log may have more.
+    Done,
+    /// No voter has given what is missing. Another try may succeed.
+    Lacking,
+    /// No repair is known to bring back all that the node has acknowledged.
+    Unsafe,
+}
+
+/// Repairs the damage in `dir` for which `open_log` has returned `damage`. Afterwards the vote must
+/// be read again.
+///
+/// # Errors
+/// If a small file of the log is damaged too, or the disk fails.
+#[doc(hidden)]
+pub fn mend_log<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    damage: &RecoveryError,
+    others: &mut dyn OtherCopies,
+) -> Result<Mended, RecoveryError> {
+    let Some(place) = place_of(damage) else {
+        return Ok(Mended::Unsafe);
+    };
+    let names = disk.list(dir).during(Operation::List, dir)?;
+    let (identity, epochs) = (
+        read_log_identity(disk, dir)?,
+        read_epoch_checkpoint(disk, dir)?,
+    );
+    // Nothing says what a log of Kafka had.
+    let is_ours = !names.iter().any(|name| is_kafkas_producers(name));
+    let (Some(identity), Some(epochs), true) = (identity, epochs, is_ours) else {
+        return Ok(Mended::Unsafe);
+    };
+    let log = Damaged {
+        disk,
+        dir,
+        identity,
+        epochs,
+        segments: segments_of(&names),
+        names,
+    };
+    match place {
+        Place::Segment { base, position } => log.mend_segment(base, position, others),
+        Place::Snapshot => {
+            let start = LogStart::read(disk, dir)?.map(|start| start.at.offset);
+            let start = start.or(log.segments.first().copied()).unwrap_or_default();
+            let loaded = log.load_snapshot(start, others)?;
+            Ok(loaded.map_or(Mended::Lacking, |_| Mended::Done))
+        }
+    }
+}
+
+/// The voters that the readable parts of a damaged log name, in no order.
+#[doc(hidden)]
+pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
+    let names = disk.list(dir).unwrap_or_default();
+    let proof = Proof::read(disk, dir);
+    let proven = proof.as_ref().map_or(0, |proof| proof.segments.len());
+    let stored = [read_voter_sets(disk, dir).ok(), proof.map(|one| one.voters)];
+    let stored = stored.into_iter().flatten();
+    let stored = stored.filter_map(|content| VoterSets::decode(&content));
+    let mut sets: Vec<LoggedSet> = stored.flat_map(|sets| sets.sets()).collect();
+    let segments = segments_of(&names);
+    let newest = segments
+        .iter()
+        .skip(proven.min(segments.len().saturating_sub(2)));
+    let segments = newest.map(|base| (segment_path(dir, *base, SegmentFile::Log), usize::MAX));
+    let snapshots = names
+        .iter()
+        .filter(|name| parse_snapshot_id(name).is_some());
+    // Kafka's snapshots name the voters after their header.
+    for (path, count) in snapshots.map(|name| (dir.join(name), 3)).chain(segments) {
+        let Ok(file) = disk.open(&path, OpenMode::Read) else {
+            continue;
+        };
+        let Ok(mut scanner) = Scanner::new(&file, 0, u64::MAX) else {
+            continue;
+        };
+        for _ in 0..count {
+            match scanner.next() {
+                Ok(Some(batch)) => sets.extend(voters_in(batch.bytes)),
+                _ => break,
+            }
+        }
+    }
+    sets
+}
+
+/// Where a start has found damage.
+enum Place {
+    /// The segment may be missing.
+    Segment {
+        base: Offset,
+        position: u64,
+    },
+    Snapshot,
+}
+
+fn place_of(damage: &RecoveryError) -> Option<Place> {
+    let in_file = |path: &Path, position| {
+        let name = path.file_name()?.to_str()?;
+        match parse_segment_name(name) {
+            Some((base, SegmentFile::Log)) => Some(Place::Segment { base, position }),
+            _ => parse_snapshot_id(name)
+                .filter(|_| !is_first_snapshot(name))
+                .map(|_| Place::Snapshot),
+        }
+    };
+    let missing = |base: Offset| Some(Place::Segment { base, position: 0 });
+    match damage {
+        RecoveryError::Corrupt {
+            segment, position, ..
+        } => in_file(segment, *position),
+        RecoveryError::Storage(error) if error.is_damage() => in_file(&error.path, error.position),
+        RecoveryError::MissingSnapshot { .. } => Some(Place::Snapshot),
+        RecoveryError::MissingSegment { from, .. } => missing(*from),
+        RecoveryError::EndMismatch {
+            closed_end,
+            found_end,
+            ..
+        } if found_end < closed_end => missing(*found_end),
+        _ => None,
+    }
+}
+
+/// A log of this program that cannot be opened.
+struct Damaged<'a, D> {
+    disk: &'a D,
+    dir: &'a Path,
+    identity: LogIdentity,
+    epochs: Vec<EpochStart>,
+    names: Vec<String>,
+    segments: Vec<Offset>,
+}
+
+impl<D: Disk> Damaged<'_, D> {
+    fn mend_segment(
+        &self,
+        base: Offset,
+        position: u64,
+        others: &mut dyn OtherCopies,
+    ) -> Result<Mended, RecoveryError> {
+        let path = segment_path(self.dir, base, SegmentFile::Log);
+        let file = found(self.disk.open(&path, OpenMode::Read)).during(Operation::Open, &path)?;
+        let marks = self
+            .marks(file.as_ref(), base)
+            .during(Operation::Read, &path)?;
+        let next = self.segments.iter().find(|next| **next > base).copied();
+        let closed = read_clean_shutdown(self.disk, self.dir)?.map(|clean| clean.log_end_offset);
+        let end = match (next.or(closed), &marks) {
+            (Some(end), _) => end,
+            // The newest groups may be torn, and then nobody has them. The next start judges them.
+            (None, Some((mark, _))) if position < mark.durable_position => mark.durable_offset,
+            (None, Some((mark, _))) => mark.end_offset,
+            (None, None) => return Ok(Mended::Unsafe),
+        };
+        let data_bytes = marks.as_ref().map(|(_, data_bytes)| *data_bytes);
+        let mended = self.rewrite(file.as_ref(), base..end, data_bytes, others)?;
+        if mended != Mended::Lacking {
+            return Ok(mended);
+        }
+        let end = match (next, &marks, &file) {
+            (None, Some((mark, data_bytes)), Some(file)) => {
+                let more = any_byte(file, mark.end_position, *data_bytes);
+                // Perhaps only the mark of these batches is lost.
+                if more.during(Operation::Read, &path)? {
+                    return Ok(Mended::Lacking);
+                }
+                mark.end_offset
+            }
+            _ => end,
+        };
+        self.replace_by_snapshot(end, next.is_none(), others)
+    }
+
+    /// The newest mark of a segment that has marks, and its room for batches.
+    fn marks(&self, file: Option<&D::File>, base: Offset) -> std::io::Result<Option<(Mark, u64)>> {
+        let Some(file) = file else {
+            return Ok(None);
+        };
+        let Some(layout) = Layout::of_file(file.len()?) else {
+            return Ok(None);
+        };
+        Ok(match read_marks(file, layout, Some(self.identity), base)? {
+            Marks::Of(mark, _) => {
+                let data_bytes = layout.data_bytes_before(mark.slots());
+                Some((*mark, data_bytes))
+            }
+            Marks::None | Marks::OfAnotherLog => None,
+        })
+    }
+
+    /// Writes the segment with these offsets again beside the old one, which it replaces when it is
+    /// whole. `data_bytes`: it has marks after so many bytes, so all after its batches stays.
+    fn rewrite(
+        &self,
+        old: Option<&D::File>,
+        offsets: std::ops::Range<Offset>,
+        data_bytes: Option<u64>,
+        others: &mut dyn OtherCopies,
+    ) -> Result<Mended, StorageError> {
+        let (base, end) = (offsets.start, offsets.end);
+        let segment = IndexedSegment::sealed(base, data_bytes.unwrap_or(SEGMENT_BYTES_LIMIT));
+        let dir = self.dir.to_path_buf();
+        let index = SegmentIndex::new(dir, base, end, vec![segment], self.epochs.clone());
+        let knows_epochs = (self.epochs.first()).is_some_and(|first| first.start_offset <= base);
+        let Some(repair) = index.repair(base, end).filter(|_| knows_epochs) else {
+            return Ok(Mended::Unsafe);
+        };
+        let path = segment_path(self.dir, base, SegmentFile::Log);
+        let mut part = path.clone().into_os_string();
+        part.push(TEMPORARY_SUFFIX);
+        let part = PathBuf::from(part);
+        let new = self.disk.open(&part, OpenMode::Create);
+        let new = new.during(Operation::Open, &part)?;
+        let mut write = || {
+            let old = old.unwrap_or(&new);
+            let walked = repair.walk_batches(
+                old,
+                &path,
+                &mut |from| others.records(from),
+                &mut |batch, at, _| write_all(&new, batch, at).during(Operation::Write, &part),
+            )?;
+            let old_bytes = old.len().during(Operation::Read, &path)?;
+            let has_surplus = data_bytes.is_none() && old_bytes > walked.position;
+            if walked.next != end {
+                return Ok(Mended::Lacking);
+            } else if walked.fetched == 0 && !has_surplus {
+                return Ok(Mended::Unsafe);
+            }
+            if data_bytes.is_some() {
+                copy_rest(old, &new, walked.position).during(Operation::Write, &part)?;
+            }
+            new.sync_all().during(Operation::Flush, &part)?;
+            let renamed = self.disk.rename(&part, &path);
+            renamed.during(Operation::Rename, &path)?;
+            let synced = self.disk.sync_dir(self.dir);
+            synced.during(Operation::FlushDir, self.dir)?;
+            Ok(Mended::Done)
+        };
+        let mended = write();
+        if !matches!(mended, Ok(Mended::Done)) {
+            // What stays is removed by the next start.
+            let _ = self.disk.remove(&part);
+        }
+        mended
+    }
+
+    /// Gives up the log before `end`, if a snapshot holds all of it.
+    fn replace_by_snapshot(
+        &self,
+        end: Offset,
+        is_log_end: bool,
+        others: &mut dyn OtherCopies,
+    ) -> Result<Mended, RecoveryError> {
+        let reaches = |name: &&String| parse_snapshot_id(name).is_some_and(|id| id.offset >= end);
+        let own = self.names.iter().rev().filter(reaches).find_map(|name| {
+            let path = self.dir.join(name);
+            check_snapshot(self.disk, &path).ok()?;
+            open_snapshot(self.disk, &path).ok()
+        });
+        let snapshot = match own {
+            None if others.has_removed() => self.load_snapshot(end, others)?,
+            own => own,
+        };
+        let Some(snapshot) = snapshot else {
+            return Ok(Mended::Lacking);
+        };
+        let last = self.epochs.iter().rfind(|entry| entry.start_offset < end);
+        match last.filter(|_| !is_log_end) {
+            Some(last) => {
+                let (offset, epoch) = (end, last.epoch);
+                let start = LogStart {
+                    at: OffsetAndEpoch { offset, epoch },
+                    is_replacing: false,
+                };
+                start.write(self.disk, self.dir)?;
+            }
+            None => begin_replacing(self.disk, self.dir, self.identity, &snapshot)?,
+        }
+        Ok(Mended::Done)
+    }
+
+    /// Stores a snapshot of another voter that ends at `end` or later.
+    fn load_snapshot(
+        &self,
+        end: Offset,
+        others: &mut dyn OtherCopies,
+    ) -> Result<Option<SnapshotInfo>, RecoveryError> {
+        let first = others.snapshot(end, 0);
+        let Some((id, size, mut piece)) = first.filter(|(id, ..)| id.offset >= end) else {
+            return Ok(None);
+        };
+        self.know_epoch(id.epoch)?;
+        let mut download = Download::new(self.dir, id);
+        let loaded = loop {
+            match download.store(self.disk, &piece, size) {
+                Ok(Some(snapshot)) => return Ok(Some(snapshot)),
+                Ok(None) => {}
+                Err(DownloadError::Damaged(_)) => break Ok(None),
+                Err(DownloadError::Storage(error)) => break Err(error.into()),
+            }
+            match others.snapshot(id.offset, download.stored()) {
+                Some(next) if (next.0, next.1) == (id, size) && !next.2.is_empty() => {
+                    piece = next.2
+                }
+                _ => break Ok(None),
+            }
+        };
+        Download::remove_unfinished(self.disk, self.dir)?;
+        loaded
+    }
+
+    /// Raises the stored epoch, as every message of a later epoch does. No log may be ahead of it.
+    fn know_epoch(&self, epoch: Epoch) -> Result<(), RecoveryError> {
+        let (disk, dir) = (self.disk, self.dir);
+        if read_quorum_state(disk, dir)?.is_none_or(|stored| stored.epoch >= epoch) {
+            return Ok(());
+        }
+        let election = ElectionState {
+            epoch,
+            ..ElectionState::default()
+        };
+        let written = match log_names_voters(disk, dir)? {
+            true => write_quorum_state_without_voters(disk, dir, &election),
+            false => write_quorum_state(disk, dir, &election, &[]),
+        };
+        Ok(written.during(Operation::WriteStateFile, &dir.join(QUORUM_STATE_NAME))?)
+    }
+}
+
+/// Copies the bytes from `position` on.
+fn copy_rest<F: DiskFile>(from: &F, to: &F, mut position: u64) -> std::io::Result<()> {
+    let mut piece = vec![0; 1024 * 1024];
+    loop {
+        match read_full(from, &mut piece, position)? {
+            0 => return Ok(()),
+            count => {
+                write_all(to, &piece[..count], position)?;
+                position += count as u64;
+            }
+        }
+    }
+}

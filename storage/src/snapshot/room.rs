@@ -1,0 +1,90 @@
+//! Room that is kept for the next snapshot. A log becomes shorter only after a snapshot, so a disk
+//! without room for one would stay full for good.
+//!
+//! The room is an empty file with allocated blocks. The next snapshot that is made or loaded takes
+//! this file and is written into it. A start removes the file, like every other `.tmp` file.
+
+use crate::disk::reserve::{self, is_no_room};
+use crate::disk::{Disk, DiskFile, OpenMode, found};
+use crate::error::{Context, Operation, StorageError};
+use std::io;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+const ROOM_NAME: &str = "snapshot.reserve.tmp";
+
+/// Keeps as many of the `wanted` bytes as there is room for, and returns how many. Without room for
+/// the least of them it keeps the `held` bytes. For 0 bytes the file is removed.
+///
+/// # Errors
+/// What the file system says, unless it has no room.
+#[doc(hidden)]
+pub fn keep_snapshot_room<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    held: u64,
+    wanted: RangeInclusive<u64>,
+) -> Result<u64, StorageError> {
+    let path = dir.join(ROOM_NAME);
+    let (least, most) = wanted.into_inner();
+    let _alone = reserve::lock();
+    if most == 0 {
+        found(disk.remove(&path)).during(Operation::Remove, &path)?;
+        return Ok(0);
+    }
+    let file = match found(disk.open(&path, OpenMode::Update)) {
+        Ok(None) => disk.open(&path, OpenMode::Create).map(Some),
+        opened => opened,
+    };
+    let file = match file {
+        Ok(Some(file)) => file,
+        Err(error) if !is_no_room(&error) => return Err(error).during(Operation::Open, &path),
+        _ => return Ok(0),
+    };
+    let sizes = (0..4).map(|halved| least + ((most - least) >> halved));
+    let sizes = sizes.chain([least]).filter(|bytes| *bytes > held);
+    for bytes in sizes.chain([held]).filter(|bytes| *bytes > 0) {
+        match file.reserve_room(bytes) {
+            Ok(()) => return Ok(bytes),
+            // A failed allocation can keep all the blocks that it found.
+            Err(error) if is_no_room(&error) => file.set_len(0).during(Operation::SetLen, &path)?,
+            Err(error) => return Err(error).during(Operation::Allocate, &path),
+        }
+    }
+    Ok(0)
+}
+
+/// Creates the file `part` for a snapshot, with the room that was kept. Whoever has written it sets
+/// its length, which frees the rest of the room.
+pub(crate) fn create_in_room<D: Disk>(disk: &D, part: &Path) -> io::Result<D::File> {
+    let _alone = reserve::lock();
+    match found(disk.rename(&part.with_file_name(ROOM_NAME), part))? {
+        Some(()) => disk.open(part, OpenMode::Update),
+        None => disk.open(part, OpenMode::Create),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim_disk::SimDisk;
+
+    #[test]
+    fn as_much_room_is_kept_as_there_is() {
+        let (disk, dir) = (SimDisk::new(), Path::new("/log"));
+        disk.create_dir_all(dir).unwrap();
+        let keep = |free: u64, held, wanted| {
+            disk.limit_room(Some(free << 20));
+            keep_snapshot_room(&disk, dir, held, wanted).unwrap() >> 20
+        };
+        let wanted = || (10 << 20)..=(26 << 20);
+        assert_eq!(keep(30, 0, wanted()), 26);
+        assert_eq!(keep(15, 0, wanted()), 14);
+        assert_eq!(keep(11, 0, wanted()), 10);
+        assert_eq!(keep(9, 5 << 20, wanted()), 5);
+        assert_eq!(keep(9, 0, wanted()), 0);
+        assert_eq!(disk.list(dir).unwrap(), [ROOM_NAME]);
+        create_in_room(&disk, &dir.join("part")).unwrap();
+        assert_eq!(disk.list(dir).unwrap(), ["part"]);
+    }
+}

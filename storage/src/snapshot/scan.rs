@@ -1,0 +1,153 @@
+//! Reads a snapshot batch by batch, and checks all of it.
+//!
+//! The index divides the file into parts: the header, the batches from each entry to the next, and
+//! the footer. A batch's CRC does not cover its offset and epoch. So these are checked for a whole
+//! part before its first batch is returned. Kafka's snapshots have no index and are one part.
+
+use crate::disk::DiskFile;
+use crate::format::{BatchError, place_sum};
+use crate::log::scan::{ScanError, Scanned, Scanner};
+use crate::snapshot::info::SnapshotInfo;
+use quorate_raft::Offset;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The parts of one snapshot. They are numbered from 0, the header.
+#[derive(Clone, Debug)]
+pub(crate) struct Parts {
+    index: Arc<Vec<(Offset, u64)>>,
+    sums: Arc<Vec<u32>>,
+    end: Offset,
+    footer_at: u64,
+    bytes: u64,
+}
+
+impl Parts {
+    pub(crate) fn of(snapshot: &SnapshotInfo) -> Self {
+        Self {
+            index: Arc::clone(&snapshot.index),
+            sums: Arc::clone(&snapshot.sums),
+            end: snapshot.id.offset,
+            footer_at: snapshot.data.1,
+            bytes: snapshot.bytes,
+        }
+    }
+
+    /// The position of a part. Behind the last part it is the size of the file.
+    fn start(&self, part: usize) -> u64 {
+        match part.checked_sub(1) {
+            None => 0,
+            Some(entry) if entry < self.index.len() => self.index[entry].1,
+            Some(entry) if entry == self.index.len() => self.footer_at,
+            Some(_) => self.bytes,
+        }
+    }
+
+    /// The number of parts that begin before `position`.
+    fn count_before(&self, position: u64) -> usize {
+        let entries = self.index.partition_point(|(_, at)| *at < position);
+        usize::from(position > 0) + entries + usize::from(position > self.footer_at)
+    }
+
+    /// The bytes of the parts that begin in `range`.
+    pub(crate) fn beginning_in(&self, range: Range<u64>) -> Range<u64> {
+        self.start(self.count_before(range.start))..self.start(self.count_before(range.end))
+    }
+
+    /// The position of the part that holds the byte at `position`.
+    pub(crate) fn start_of(&self, position: u64) -> u64 {
+        self.start(self.count_before(position.saturating_add(1)) - 1)
+    }
+
+    /// The offsets that the batches of a part may have. `None`: it holds no records.
+    fn offsets(&self, part: usize) -> Option<Range<Offset>> {
+        let (first, _) = self.index.get(part.checked_sub(1)?)?;
+        Some(*first..self.index.get(part).map_or(self.end, |(next, _)| *next))
+    }
+}
+
+/// See the module.
+pub(crate) struct SnapshotScanner<'a, F> {
+    scanner: Scanner<&'a F>,
+    parts: Parts,
+    /// The first part that is not checked yet.
+    part: usize,
+    limit: u64,
+}
+
+impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
+    /// A scanner of the whole parts in `range`, for a reader who wants about `bytes` of them.
+    ///
+    /// # Errors
+    /// `InvalidData` if the file has another size than the snapshot.
+    pub(crate) fn new(
+        file: &'a F,
+        parts: Parts,
+        range: Range<u64>,
+        bytes: usize,
+    ) -> io::Result<Self> {
+        let found = file.len()?;
+        if found != parts.bytes {
+            let fault = format!("the file has {found} bytes instead of {}", parts.bytes);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, fault));
+        }
+        Ok(Self {
+            scanner: Scanner::of_some(file, range.start, range.end, bytes)?,
+            part: parts.count_before(range.start),
+            parts,
+            limit: range.end,
+        })
+    }
+
+    /// A scanner of all batches with records.
+    pub(crate) fn of_records(file: &'a F, snapshot: &SnapshotInfo) -> io::Result<Self> {
+        let (start, end) = snapshot.data;
+        Self::new(file, Parts::of(snapshot), start..end, usize::MAX)
+    }
+
+    /// Where the next batch begins, or the one that is faulty.
+    pub(crate) fn position(&self) -> u64 {
+        self.scanner.position()
+    }
+
+    /// The next batch; `None` at the end of the range.
+    pub(crate) fn next(&mut self) -> Result<Option<Scanned<'_>>, ScanError> {
+        let position = self.position();
+        if position < self.limit && position == self.parts.start(self.part) {
+            let checked = self.check_places();
+            self.scanner.seek(position);
+            checked?;
+            self.part += 1;
+        }
+        self.scanner.next()
+    }
+
+    /// Reads the headers of the next part.
+    fn check_places(&mut self) -> Result<(), ScanError> {
+        let end = self.parts.start(self.part + 1);
+        self.scanner.read_ahead_to(end)?;
+        let offsets = self.parts.offsets(self.part);
+        let first = offsets.as_ref().map_or(Offset(0), |offsets| offsets.start);
+        let (mut next, mut sum, mut is_ordered) = (first, 0_u32, true);
+        while self.position() < end
+            && let Some(header) = self.scanner.peek()?
+        {
+            sum = sum.wrapping_add(place_sum(header.base_offset, header.epoch));
+            is_ordered &= header.base_offset >= next;
+            next = header.end_offset();
+            self.scanner.seek(self.position() + header.size as u64);
+        }
+        let is_right = match self.parts.sums.get(self.part) {
+            Some(stored) => *stored == sum,
+            None => offsets.is_none_or(|offsets| is_ordered && next <= offsets.end),
+        };
+        match is_right && self.position() == end {
+            true => Ok(()),
+            false => Err(ScanError::Fault(BatchError::Field {
+                field: "offset, epoch or length, at or after offset",
+                value: first.0,
+            })),
+        }
+    }
+}
