@@ -6,7 +6,9 @@
 //! nothing is sent twice here. What keeps a peer from being reached is `reach`'s to report.
 
 mod announcement;
+mod connect;
 pub mod directory;
+mod discovery;
 mod event;
 mod link;
 mod reach;
@@ -24,7 +26,7 @@ use crate::wire::api_versions::PeerProcess;
 use crate::wire::describe_cluster::DescribeClusterRequest;
 use crate::{ApiRequest, ApiResponse, Outbound, QUORATE_PEER_FEATURE};
 use announcement::Announcement;
-use link::{Link, LinkState, new_socket, understood_by};
+use link::{Link, LinkState, understood_by};
 use quorate_raft::{
     Endpoint, Instant, Introduction, NodeId, Peer, Request, RequestFailure, RequestId, Stamp,
 };
@@ -86,6 +88,10 @@ pub struct Peers {
     /// The stamp for this node's requests, and that of each peer's last response.
     stamp: Option<Stamp>,
     stamps: BTreeMap<NodeId, Option<Stamp>>,
+    /// Where peers said lately that the voters are.
+    hints: Vec<(NodeId, Endpoint)>,
+    /// The cluster ids of peers, while this node has none.
+    clusters: BTreeMap<NodeId, String>,
 }
 
 impl Peers {
@@ -114,6 +120,8 @@ impl Peers {
             introductions: Vec::new(),
             stamp: None,
             stamps: BTreeMap::new(),
+            hints: Vec::new(),
+            clusters: BTreeMap::new(),
         }
     }
 
@@ -288,6 +296,7 @@ impl Peers {
             requests: VecDeque::from([(id, request)]),
             on_the_wire: VecDeque::new(),
             directory_request: None,
+            hints_request: None,
             directory_asked: Instant(0),
             opened_at: now,
             next_correlation: 1,
@@ -313,70 +322,6 @@ impl Peers {
                 self.events.push(PeerEvent::Resolve { endpoint });
             }
         }
-    }
-
-    /// A name look-up ended. Links that were opened meanwhile and wait for the same name take it.
-    pub fn on_resolved(
-        &mut self,
-        ring: &mut Ring,
-        endpoint: &Endpoint,
-        result: io::Result<Vec<SocketAddr>>,
-    ) {
-        self.look_ups.retain(|name| name != endpoint);
-        for index in 0..self.links.len() {
-            let waits = |link: &Link| {
-                link.state == LinkState::Resolving
-                    && !link.closing
-                    && link.peer.endpoint == *endpoint
-            };
-            if !self.links[index].as_ref().is_some_and(waits) {
-                continue;
-            }
-            match &result {
-                Ok(addresses) => self.connect(ring, index, addresses.clone()),
-                Err(error) => {
-                    if let Some(link) = &self.links[index] {
-                        let why = format!("cannot resolve its host name: {error}");
-                        self.reach.on_unreachable(self.now, &link.peer, why);
-                    }
-                    self.fail(index, RequestFailure::Disconnected);
-                }
-            }
-        }
-    }
-
-    fn connect(&mut self, ring: &mut Ring, index: usize, mut addresses: Vec<SocketAddr>) {
-        let link = self.links[index].as_mut().expect("it is being opened");
-        if !addresses.is_empty() {
-            let silent = self.silent_addresses.get(&link.peer.id).unwrap_or(&0);
-            let first = silent % addresses.len();
-            addresses.rotate_left(first);
-        }
-        addresses.reverse();
-        link.addresses = addresses;
-        self.connect_next(ring, index);
-    }
-
-    /// Tries the next address of the peer; fails the request when there is none left.
-    fn connect_next(&mut self, ring: &mut Ring, index: usize) {
-        let user = self.tag | CONNECT << OP_SHIFT | index as u64;
-        let link = self.links[index].as_mut().expect("it is being connected");
-        while let Some(address) = link.addresses.pop() {
-            match new_socket(address) {
-                Ok(socket) => {
-                    let socket = Arc::new(socket);
-                    ring.connect(&socket, address, user);
-                    link.socket = Some(socket);
-                    link.state = LinkState::Connecting;
-                    link.busy += 1;
-                    return;
-                }
-                // A host without IPv6, for one, has no sockets of that family.
-                Err(error) => tracing::warn!(%address, %error, "cannot create a socket"),
-            }
-        }
-        let failure = link.failure.unwrap_or(RequestFailure::Disconnected);
-        self.fail(index, failure);
     }
 
     /// Takes a completion that carries this tag.
@@ -490,6 +435,9 @@ impl Peers {
         correlation: i32,
         response: ApiResponse,
     ) -> bool {
+        if self.is_hint(index, correlation, &response) {
+            return true;
+        }
         let link = self.links[index].as_mut().expect("checked by the caller");
         if link.directory_request == Some(correlation) {
             link.directory_request = None;
@@ -505,6 +453,7 @@ impl Peers {
                     }
                 }
                 link.has_told_endpoints = true;
+                self.note_cluster(from, response.cluster_id);
                 self.events
                     .push(PeerEvent::ClientEndpoints { from, endpoints });
             }
@@ -615,9 +564,13 @@ impl Peers {
                 continue;
             }
             self.enqueue(now, index);
-            self.start_io(ring, index);
+            if self.links[index].as_ref().is_some_and(|link| !link.closing) {
+                self.start_io(ring, index);
+            }
         }
-        self.dirty = dirty;
+        if self.dirty.is_empty() {
+            self.dirty = dirty;
+        }
     }
 
     /// Encodes what waits, once versions are negotiated.
@@ -643,6 +596,9 @@ impl Peers {
             let process = versions.and_then(|peer| raft_wire::process_from_wire(&peer.process));
             self.introductions
                 .extend(process.map(|process| (id, process)));
+            if !self.greet(now, index) {
+                return;
+            }
             self.events.push(PeerEvent::Met { id, is_quorate });
         }
         if !is_quorate {
@@ -673,12 +629,13 @@ impl Peers {
             }
         }
         let link = self.links[index].as_mut().expect("still there");
-        let pause_ms = match self.directory_complete && link.has_told_endpoints {
+        let is_complete = self.directory_complete && self.identity.known_cluster_id().is_some();
+        let pause_ms = match is_complete && link.has_told_endpoints {
             true => DIRECTORY_REFRESH_MS,
             false => DIRECTORY_RETRY_MS,
         };
         let is_due = now.ms_since(link.directory_asked) >= pause_ms;
-        if is_due && link.directory_request.is_none() && is_quorate {
+        if is_due && link.directory_request.is_none() && is_quorate && link.peer.id >= 0 {
             let correlation = link.next_correlation();
             let wire = ApiRequest::DescribeCluster(DescribeClusterRequest {
                 endpoint_type: raft_wire::ENDPOINT_TYPE_BROKER,

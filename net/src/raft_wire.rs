@@ -22,7 +22,7 @@ use crate::wire::describe_cluster::DescribeClusterResponse;
 use quorate_raft::{DirectoryId, Endpoint, ErrorCode, Introduction, NodeId, ReplicaKey, VoterSet};
 
 /// The cluster id of a node that takes it from its quorum. It works with the nodes of any cluster
-/// until its next start.
+/// until it has one.
 pub const CLUSTER_FROM_QUORUM: &str = "from-quorum";
 
 /// Who this node is and which log its quorum keeps.

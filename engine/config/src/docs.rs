@@ -18,11 +18,11 @@ the file with their lines. For a file of Kafka, it lists the keys to remove, suc
 - A path may begin with `~/` for `$HOME`.
 - A relative path begins in the working directory, as in Kafka. The node warns of it.
 
-The smallest file for voter 1 of three:
+The smallest file for node 1 of three:
 
     node.id=1
     process.roles=controller
-    controller.quorum.voters=1@one.example:9093,2@two.example:9093,3@three.example:9093
+    controller.quorum.bootstrap.servers=one.example:9093,two.example:9093,three.example:9093
     listeners=CLIENT://:9092,CONTROLLER://:9093
     controller.listener.names=CONTROLLER
     log.dirs=/var/lib/quorate

@@ -177,12 +177,16 @@ pub fn parse_remotes(text: &str) -> Result<Vec<Endpoint>, ValueFault> {
     items(text)?.into_iter().map(parse_remote).collect()
 }
 
-/// `id@host:port,...`, without directory ids.
+/// `id@host:port,...`, without directory ids. A voter that is an id alone has no known address.
 ///
 /// # Errors
 /// The first item that is none, an id or an address that is listed twice.
 pub(super) fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
     let voter = |item: &str| -> Result<Voter, ValueFault> {
+        if let Some(id) = item.parse::<NodeId>().ok().filter(|id| *id >= 0) {
+            let (key, endpoint) = (ReplicaKey::of(id), Endpoint::unknown());
+            return Ok(Voter { key, endpoint });
+        }
         let (id, address) = split_prefix(item, "@", "a node id and '@'")?;
         let id = id.parse::<NodeId>().ok().filter(|id| *id >= 0);
         let id = id.ok_or_else(|| ValueFault::NoPrefix {
@@ -198,7 +202,8 @@ pub(super) fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
         .map(voter)
         .collect::<Result<Vec<_>, _>>()?;
     refuse_twice(voters.iter().map(|v| v.key.id), |id| format!("voter {id}"))?;
-    refuse_twice(voters.iter().map(|v| v.endpoint.to_string()), String::clone)?;
+    let located = voters.iter().filter(|voter| voter.endpoint.is_known());
+    refuse_twice(located.map(|v| v.endpoint.to_string()), String::clone)?;
     Ok(VoterSet::new(voters))
 }
 
@@ -214,6 +219,7 @@ pub fn parse_first_voters(text: &str) -> Result<VoterSet, ValueFault> {
         let (Some((address, _)), Some(directory)) = (parts, directory) else {
             return Err(ValueFault::NoDirectory { text: item.into() });
         };
+        split_prefix(address, "@", "a node id and '@'")?;
         addresses.push(address);
         directories.push(DirectoryId(directory));
     }

@@ -232,19 +232,20 @@ keys! {
         Derived("as `log.dirs`"),
         "The data directory. This key overrides `log.dirs`.";
     VOTERS = "controller.quorum.voters" also "quorum.voters",
-        Kind::Text("id@host:port, separated by commas"),
+        Kind::Text("id@host:port or id, separated by commas"),
         Derived("must be given unless controller.quorum.bootstrap.servers is"),
-        "All voters, with the same ids on every node. The ids cannot change after the first \
-         election; addresses can. A node whose id is not in the list is an observer: it \
-         replicates the log and does not vote. After `quorate quorum upgrade` the log names the \
+        "Fixed voters, with the same ids on every node. The ids cannot change after the first \
+         election; addresses can. Nodes find a voter without an address through \
+         `controller.quorum.bootstrap.servers`. A node whose id is not in the list is an observer: \
+         it replicates the log and does not vote. After `quorate quorum upgrade` the log names the \
          voters, and this key has no effect.";
     BOOTSTRAP_SERVERS = "controller.quorum.bootstrap.servers" also "bootstrap.servers",
         Kind::Text("host:port, separated by commas"),
         Derived("the voters"),
-        "The addresses that a node asks for the current leader. Without `controller.quorum.voters` \
-         they are all that a node needs. They may belong to observers or to a load balancer. If \
-         none of them knows the leader, the node asks the voters in `controller.quorum.voters`, if \
-         that key is set.";
+        "The controller listeners that a node asks for the leader and for the addresses of the \
+         voters. Without `controller.quorum.voters` they are all that a node needs. They may \
+         belong to observers or to a load balancer. If none of them knows the leader, the node \
+         also asks the voters that it knows.";
     ELECTION_TIMEOUT = "controller.quorum.election.timeout.ms" also "quorum.election.timeout.ms",
         ms(1),
         Value("1000"),

@@ -31,7 +31,7 @@ use listeners::WildcardHosts;
 use quorate_net::ListenerKind;
 use quorate_net::security::{NodeSettings, text_of, with_home};
 use quorate_net::wire::describe_configs::DescribedConfig;
-use quorate_raft::{Endpoint, HandOver, NodeId, SlowDisk, VoterSet};
+use quorate_raft::{Endpoint, HandOver, NodeId, SlowDisk, Voter, VoterSet};
 use quorate_replica::client_service::BatchRules;
 use quorate_ring::Facility;
 use quorate_storage::ProducerLimits;
@@ -55,7 +55,8 @@ pub struct ServerConfig {
     /// The data directory: `metadata.log.dir`, else `log.dirs`. It holds meta.properties.
     pub log_dir: PathBuf,
     /// `controller.quorum.voters`, directory ids undefined. May be empty if there are bootstrap
-    /// servers. This node is an observer if it is not among them.
+    /// servers. This node is an observer if it is not among them. A voter that is listed by its id
+    /// alone has an empty host and port 0.
     pub voters: VoterSet,
     /// `controller.quorum.bootstrap.servers`; empty: the voters.
     pub bootstrap_servers: Vec<Endpoint>,
@@ -222,11 +223,22 @@ impl ServerConfig {
         }
         faults.note(check_roles(&values));
         let node_id = faults.take(values.set_int(&keys::NODE_ID));
-        let voters = faults.take(read_voters(&values));
+        let voters: VoterSet = faults.take(read_voters(&values));
         let bootstrap_servers = faults.take(read_bootstrap_servers(&values));
         let (key, or) = (&keys::VOTERS, &keys::BOOTSTRAP_SERVERS);
         if values.entry(key).is_none() && values.entry(or).is_none() {
             faults.add(missing_either(&values, key, or));
+        }
+        let is_lost = |voter: &Voter| voter.key.id != node_id && !voter.endpoint.is_known();
+        if values.entry(or).is_none() && voters.voters().iter().any(is_lost) {
+            faults.add(ConfigError::MissingKey {
+                path: path.to_owned(),
+                key: or.name,
+                allowed: keys::Kind::Text(
+                    "host:port, separated by commas. Nodes find each other there, since \
+                     controller.quorum.voters has ids without addresses",
+                ),
+            });
         }
         let hosts = WildcardHosts::new(node_id, &voters, host_name);
         let (controller_listeners, client_listeners) =

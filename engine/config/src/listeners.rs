@@ -63,7 +63,8 @@ impl WildcardHosts {
         } else {
             host_name
         };
-        let raft = voters.get(node_id).map_or(other, |own| &own.endpoint.host);
+        let own = voters.get(node_id).filter(|own| own.endpoint.is_known());
+        let raft = own.map_or(other, |own| &own.endpoint.host);
         Self {
             raft: raft.into(),
             other: other.into(),

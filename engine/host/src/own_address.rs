@@ -8,7 +8,8 @@ use std::thread;
 
 /// Compares the two. The look-up of names may take long, so it has a thread of its own.
 pub fn warn_of_own_address(config: &ServerConfig) {
-    let Some(voter) = config.voters.get(config.node_id) else {
+    let own = config.voters.get(config.node_id);
+    let Some(voter) = own.filter(|voter| voter.endpoint.is_known()) else {
         return;
     };
     let (id, listed) = (config.node_id, voter.endpoint.clone());

@@ -190,6 +190,9 @@ impl Eyes {
     }
 
     fn answer(&mut self, request: &Request) -> Response {
+        if let Some(id) = self.admin.inquirer.cluster_id.get() {
+            self.admin.facts.cluster_id.clone_from(id);
+        }
         match &*request.path {
             "/" => Response::new(200, HTML, PAGE),
             "/livez" => {

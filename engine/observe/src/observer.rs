@@ -289,6 +289,12 @@ impl Observer {
         }
     }
 
+    /// The node has taken the cluster id of its quorum.
+    #[doc(hidden)]
+    pub fn on_cluster_id(&self, id: &str) {
+        self.respondent.tell_cluster_id(id);
+    }
+
     /// Reports to `problems` the records that cannot be read, and a disk that fills.
     pub fn report_to(&mut self, problems: Problems) {
         self.filling_disk = FillingDisk::new(problems.clone());
@@ -356,7 +362,7 @@ impl Observer {
             has_majority: raft.leads_for_sure(now.instant),
             disk_stalled_since: self.unflushed_since,
             is_stopping,
-            voters: raft.voters().clone(),
+            voters: raft.located_voters(),
             targets: targets.map(|key| key.id).collect(),
             quorum: raft.describe(now.instant),
             changed: self.changed,

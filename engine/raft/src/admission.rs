@@ -206,7 +206,6 @@ impl Raft {
         if !identities.refused.is_empty() {
             identities.accept(replica, sender.start);
         }
-        self.note_address(sender);
         None
     }
 

@@ -126,7 +126,7 @@ impl Raft {
             return Ok(());
         }
         let is_followed = known.is_some() && !matches!(self.state, State::Unattached(_));
-        match endpoint.or_else(|| self.voter_endpoint(leader_id)) {
+        match self.address_of_leader(leader_id, endpoint) {
             Some(endpoint) if is_followed => self.on_leader_endpoint(endpoint),
             Some(endpoint) => {
                 let reason = "the leader made itself known";
@@ -139,7 +139,7 @@ impl Raft {
     }
 
     /// The leader may have moved. What becomes of a Fetch to its old address says nothing then.
-    fn on_leader_endpoint(&mut self, endpoint: Endpoint) {
+    pub(crate) fn on_leader_endpoint(&mut self, endpoint: Endpoint) {
         let endpoint = Some(endpoint);
         if self.leader_endpoint != endpoint {
             self.leader_endpoint = endpoint;

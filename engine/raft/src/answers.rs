@@ -50,6 +50,9 @@ impl Raft {
             (RequestKind::Fetch, Response::Fetch(answer)) => {
                 self.on_fetch_response(now, from, answer, batches, out);
             }
+            (RequestKind::Probe, Response::Fetch(answer)) => {
+                self.on_probe_response(now, from, answer.error, &answer.leader, out);
+            }
             (RequestKind::FetchSnapshot, Response::FetchSnapshot(answer)) => {
                 if self.is_of_this_epoch(now, from, &answer.leader, out) {
                     self.on_snapshot_answer(now, from, answer, out);
@@ -93,6 +96,9 @@ impl Raft {
         let Some(kind) = kind.or_else(of_session) else {
             return;
         };
+        if kind == RequestKind::Probe {
+            return self.on_probe_failed(now, from);
+        }
         let is_leader = self.leader_id() == Some(from);
         if is_leader && failure == RequestFailure::Disconnected {
             // Whether it is still there is known soonest by trying.
@@ -178,7 +184,7 @@ impl Raft {
 
     /// Takes note of what the sender of an answer knows. False: that decided everything, or the
     /// answer is of no use.
-    fn is_of_this_epoch(
+    pub(crate) fn is_of_this_epoch(
         &mut self,
         now: Instant,
         from: NodeId,
@@ -231,7 +237,7 @@ impl Raft {
             return false;
         };
         let endpoint = info.endpoint.clone();
-        let Some(endpoint) = endpoint.or_else(|| self.voter_endpoint(leader_id)) else {
+        let Some(endpoint) = self.address_of_leader(leader_id, endpoint) else {
             return false;
         };
         let reason = "an answer named the leader";
@@ -256,8 +262,7 @@ impl Raft {
             );
             leader_id = None;
         }
-        let endpoint =
-            leader_id.and_then(|id| info.endpoint.clone().or_else(|| self.voter_endpoint(id)));
+        let endpoint = leader_id.and_then(|id| self.address_of_leader(id, info.endpoint.clone()));
         let reason = "an answer came from a newer epoch";
         match (leader_id, endpoint) {
             (Some(leader_id), Some(endpoint)) => {

@@ -22,7 +22,7 @@ const BATCH_RECORDS_MAX: i64 = i32::MAX as i64;
 /// What only a follower has.
 #[derive(Clone, Debug)]
 pub(crate) struct Follower {
-    /// When a voter stands for election.
+    /// When the leader counts as lost: a voter stands for election, an observer grants pre-votes.
     pub(crate) fetch_deadline: Instant,
     /// A Fetch has succeeded since this leader is followed: no pre-votes against it any more.
     pub(crate) has_fetched: bool,
@@ -109,6 +109,7 @@ impl Raft {
         if let State::Follower(follower) = &mut self.state
             && !follower.leader_resigned
         {
+            self.discovery.leader_heard_at = now;
             follower.fetch_deadline = now.plus_ms(fetch_timeout_ms);
             follower.has_put_off = false;
             follower.early = Early::default();

@@ -315,6 +315,7 @@ impl Raft {
             latest: now,
             refused: Vec::new(),
         });
+        self.start_discovery(now);
     }
 
     /// What this replica says of itself, if [`Raft::identify`] was called.
@@ -343,9 +344,13 @@ impl Raft {
             identities.asking = sender.map_or(0, |sender| sender.start);
             identities.latest = now;
         }
+        if let Some(sender) = sender {
+            self.note_address(now, sender);
+        }
         self.on_request(now, token, request, out);
         if let (Some(sender), Request::Fetch(fetch)) = (sender, request)
             && sender.replica == fetch.replica
+            && self.check_fetch(fetch).is_none()
         {
             self.on_fetched_by(now, sender, out);
         }
@@ -361,37 +366,13 @@ impl Raft {
         if !has_other_voters {
             self.check_voter(now, peer, introduction, false);
         }
-        self.note_address(introduction);
+        self.on_probe_introduced(peer, introduction);
         if let Some(identities) = &mut self.identities {
             let known = identities.answering.get(&peer);
             if known.is_none_or(|(known, _)| known != introduction) {
                 let answering = (introduction.clone(), has_other_voters);
                 identities.answering.insert(peer, answering);
             }
-        }
-    }
-
-    /// A process may be a voter that has moved. A copy of a voter's directory does not move it.
-    pub(crate) fn note_address(&mut self, process: &Introduction) {
-        let id = process.replica.id;
-        let identities = self.identities.as_ref();
-        let held = identities.and_then(|identities| identities.held.get(&id));
-        if held.is_none_or(|held| held.holder.start != process.start) {
-            return;
-        }
-        let listed = self
-            .voters()
-            .get(id)
-            .filter(|voter| voter.key == process.replica);
-        let listed = listed.filter(|_| self.has_voters_in_log());
-        let Some(has_moved) = listed.map(|voter| voter.endpoint != process.endpoint) else {
-            return;
-        };
-        if has_moved {
-            let moved = (process.replica, process.endpoint.clone());
-            self.moved.insert(id, moved);
-        } else if !self.moved.is_empty() {
-            self.moved.remove(&id);
         }
     }
 

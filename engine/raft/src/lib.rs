@@ -7,6 +7,7 @@
 //!   `transitions` says which may follow which.
 //! - `turn` is what follows every input; `vote`, `announcement` and `leader` handle requests,
 //!   `answers` responses, `sends` makes the replica's own requests.
+//! - `discovery` is how a replica finds the others, `addresses` says where the voters are reached.
 //! - `early` is how followers notice a dead leader before its fetch timeout.
 //! - `handover` is how a leader gives its office to a voter of its choice.
 //! - `full_disk` is what a replica without room for its log does differently; `trouble` is how it
@@ -25,6 +26,7 @@
 
 extern crate alloc;
 
+mod addresses;
 mod admission;
 mod announcement;
 mod answers;
@@ -33,6 +35,7 @@ mod candidate;
 mod config;
 mod confirm;
 mod describe;
+mod discovery;
 mod early;
 mod error_code;
 mod follower;
@@ -75,6 +78,7 @@ pub use arrival::RESPONSE_RATE_MIN;
 pub use config::*;
 #[doc(hidden)]
 pub use confirm::Round;
+pub use discovery::is_probe;
 pub use error_code::*;
 pub use formats::LOG_VERSION_MAX;
 pub use handover::HandOver;

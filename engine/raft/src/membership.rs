@@ -124,6 +124,11 @@ impl Raft {
                 with(&without(current, voter.key), voter.clone())
             }
         };
+        if let VoterChange::Add(voter) | VoterChange::Update(voter) = change
+            && !self.check_address(now, voter)
+        {
+            return Err(VoterChangeError::NotCaughtUp);
+        }
         if !self.has_live_majority(now, &next) {
             return Err(VoterChangeError::NoMajority);
         }
@@ -232,7 +237,7 @@ impl Raft {
         if !unsupported.is_empty() && !self.is_mutant(Mutant::UpgradeWithoutDirectory) {
             return Err(VoterChangeError::Unsupported(unsupported));
         }
-        self.move_voters_to_log(now, VoterSet::new(voters), out)
+        self.move_voters_to_log(now, self.located(voters), out)
     }
 
     /// The same for `voters`, which name the data directory of each.
@@ -640,24 +645,16 @@ impl Raft {
         }
     }
 
-    /// This leader is reached elsewhere than the log says.
+    /// This leader, or a voter that fetches from it, is reached elsewhere than the log says.
     pub(crate) fn maybe_correct_address(&mut self, now: Instant, out: &mut Outputs) {
-        let own = self.config.local;
-        let has_moved = |voter: &Voter| voter.endpoint != self.config.local_endpoint;
-        if !matches!(self.state, State::Leader(_))
-            || !self.has_voters_in_log()
-            || !self.voters().get(own.id).is_some_and(has_moved)
-            || self.check_may_change().is_err()
-        {
+        let Some(voter) = self.moved_voter() else {
             return;
-        }
-        let record = self.voters_record().expect("the log names the voters");
-        let reassignment = record.reassignment.clone();
-        let voter = Voter {
-            key: own,
-            endpoint: self.config.local_endpoint.clone(),
         };
-        let voters = with(&without(&record.voters, own), voter);
+        let Ok(record) = self.changeable_voters() else {
+            return;
+        };
+        let reassignment = record.reassignment.clone();
+        let voters = with(&without(&record.voters, voter.key), voter);
         self.append_voters(now, voters, reassignment, &[], out);
     }
 
@@ -725,7 +722,8 @@ impl Raft {
                 |key: &&ReplicaKey| voters.get(key.id).is_none() && self.has_caught_up(now, **key);
             let ready = joining.iter().filter(is_free);
             let ready = ready.filter_map(|key| leader.observers.get(*key));
-            let ready = ready.filter(|progress| progress.endpoint.is_some());
+            let ready =
+                ready.filter(|one| one.as_voter().is_some_and(|it| self.is_reached_at(&it)));
             let best = ready.max_by_key(|progress| progress.end);
             if let Some(best) = best.and_then(Progress::as_voter) {
                 return Step::Write(with(voters, best));

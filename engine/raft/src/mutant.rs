@@ -58,6 +58,12 @@ pub enum Mutant {
     CopyHeard,
     /// A replica takes any epoch that it is told of.
     EpochLeapTaken,
+    /// An observer waits for a silent leader for ever: it grants no pre-vote and starts no search.
+    ObserverWaitsForEver,
+    /// Without a leader, no replica finds a voter that was restarted at another address.
+    MovedVotersLost,
+    /// A leader announces and writes advertised addresses that nobody has reached.
+    UnreachedAddressCounts,
     /// No voter waits for the votes of others to be saved.
     SlowVotesIgnored,
     /// A damaged snapshot is neither reported nor replaced.

@@ -2,11 +2,13 @@
 //!
 //! Nothing is decided here: each state, and each kind of message, has its own file.
 
+use crate::addresses::Addresses;
 use crate::arrival::Arrival;
 use crate::candidate::Candidate;
 use crate::config::{
     Appended, Config, EpochStart, Following, LogState, NotLeader, QuorumDescription, RequestFailure,
 };
+use crate::discovery::Discovery;
 use crate::follower::Follower;
 use crate::formats::Formats;
 use crate::held::Election;
@@ -28,12 +30,9 @@ use crate::save_time::SaveTime;
 use crate::snapshot::StoredSnapshot;
 use crate::stamp::Rejected;
 use crate::trouble::OffsetRange;
-use crate::types::{
-    Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, VoterSet,
-};
+use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, VoterSet};
 use crate::unattached::Unattached;
 use crate::voters::{Voters, VotersRecord};
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// Epochs from here on are refused: an election must be able to raise the epoch, and on the wire it
@@ -101,9 +100,9 @@ pub struct Raft {
     /// Voters that cannot be counted on now: nobody listens at their address, or they led and fell
     /// silent. Forgotten when there is a leader again.
     pub(crate) gone: Vec<NodeId>,
-    /// Voters that said that they are reached elsewhere than the log says, and where. All may have
-    /// moved at once, and then no leader could write it.
-    pub(crate) moved: BTreeMap<NodeId, (ReplicaKey, Endpoint)>,
+    /// Where voters are reached, if that is not where they are listed.
+    pub(crate) addresses: Addresses,
+    pub(crate) discovery: Discovery,
     /// When this replica last had all that was committed, as its leader said.
     pub(crate) current_at: Option<Instant>,
     /// A voter that does not know pre-votes, if there is one. Without them nobody stands early.
@@ -301,6 +300,7 @@ impl Raft {
             self.state_deadline(),
             self.requests.next_deadline(),
             self.session_deadline(),
+            self.discovery.due_at,
         ])
     }
 
@@ -369,7 +369,7 @@ impl Raft {
     #[must_use]
     pub fn leader_info(&self) -> LeaderInfo {
         let endpoint = match self.state {
-            State::Leader(_) | State::Resigned(_) => Some(self.config.local_endpoint.clone()),
+            State::Leader(_) | State::Resigned(_) => Some(self.own_address().clone()),
             _ => self.leader_endpoint.clone(),
         };
         let leader_id = self.leader_id();

@@ -5,6 +5,7 @@
 //! earlier state asked is dropped (Kafka `RequestManager`). The pause after failures in a row is
 //! exponential with jitter (KIP-595 configuration, KIP-580), where Kafka's is constant.
 
+use crate::discovery::is_probe;
 use crate::output::RequestId;
 use crate::rng::Rng;
 use crate::types::{Instant, NodeId};
@@ -18,6 +19,8 @@ pub(crate) enum RequestKind {
     EndQuorumEpoch,
     Fetch,
     FetchSnapshot,
+    /// See `discovery`.
+    Probe,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,9 +78,9 @@ impl RequestManager {
         }
     }
 
-    /// Forgets every outstanding request and every pause.
+    /// Forgets every outstanding request and every pause. Probes belong to no state.
     pub(crate) fn reset(&mut self) {
-        self.destinations.clear();
+        self.destinations.retain(|peer, _| is_probe(*peer));
     }
 
     pub(crate) fn is_ready(&self, peer: NodeId) -> bool {
@@ -100,10 +103,11 @@ impl RequestManager {
         })
     }
 
-    /// Whether any request is outstanding.
+    /// Whether any request but a probe is outstanding.
     pub(crate) fn is_awaiting(&self) -> bool {
-        let mut all = self.destinations.values();
-        all.any(|destination| matches!(destination.connection, Connection::Awaiting { .. }))
+        let all = self.destinations.iter();
+        let mut all = all.filter(|(peer, _)| !is_probe(**peer));
+        all.any(|(_, destination)| matches!(destination.connection, Connection::Awaiting { .. }))
     }
 
     /// Whether `peer` has not been of use since it was last asked, or ever.

@@ -1,7 +1,9 @@
 //! The state that a replica starts in, from what its disk says (Kafka `QuorumState.initialize`).
 
+use crate::addresses::Addresses;
 use crate::arrival::Arrival;
 use crate::config::{Config, LogState};
+use crate::discovery::Discovery;
 use crate::follower::Follower;
 use crate::formats::Formats;
 use crate::held::Election;
@@ -16,7 +18,6 @@ use crate::save_time::SaveTime;
 use crate::types::{Epoch, Instant};
 use crate::unattached::Unattached;
 use crate::voters::{Voters, VotersRecord};
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 impl Raft {
@@ -58,7 +59,8 @@ impl Raft {
             leader_endpoint: None,
             committed: None,
             gone: Vec::new(),
-            moved: BTreeMap::new(),
+            addresses: Addresses::default(),
+            discovery: Discovery::default(),
             current_at: None,
             voter_without_pre_vote: None,
             demoted: Vec::new(),

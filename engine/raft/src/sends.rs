@@ -110,7 +110,7 @@ impl Raft {
                 voter: self.voter_key(voter.id),
                 leader_id: self.local_id(),
                 epoch: self.epoch(),
-                endpoint: Some(self.config.local_endpoint.clone()),
+                endpoint: Some(self.own_address().clone()),
                 holders: self.told_holders(),
             });
             self.send(now, voter, RequestKind::BeginQuorumEpoch, request, out);
@@ -129,7 +129,7 @@ impl Raft {
                 leader_id: self.local_id(),
                 epoch: self.epoch(),
                 preferred_candidates: preferred.clone(),
-                endpoint: Some(self.config.local_endpoint.clone()),
+                endpoint: Some(self.own_address().clone()),
                 has_slow_disk,
             });
             self.send(now, voter, RequestKind::EndQuorumEpoch, request, out);

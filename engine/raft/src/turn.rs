@@ -32,6 +32,9 @@ impl Raft {
         self.election.release(out);
         self.ask_for_confirmation(now, out);
         self.send_requests(now, out);
+        if self.discovery.due_at.is_some_and(|due| due <= now) {
+            self.discover(now, out);
+        }
         self.maybe_complete_shutdown(out);
     }
 
@@ -182,9 +185,7 @@ impl Raft {
     }
 
     pub(crate) fn voter_endpoint(&self, id: NodeId) -> Option<Endpoint> {
-        let voter = self.voters().get(id)?;
-        let moved = self.moved.get(&id).filter(|process| process.0 == voter.key);
-        Some(moved.map_or(&voter.endpoint, |process| &process.1).clone())
+        self.address_of(id).cloned()
     }
 
     /// Whether this replica may stand for election at all.

@@ -120,6 +120,25 @@ impl DirectoryId {
     }
 }
 
+impl Endpoint {
+    /// The address of a voter that the configuration names by its id alone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unknown() -> Self {
+        Self {
+            host: "".into(),
+            port: 0,
+        }
+    }
+
+    /// Whether this is an address. Nobody can connect to port 0.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_known(&self) -> bool {
+        self.port != 0
+    }
+}
+
 impl ReplicaKey {
     /// A replica whose directory is not known.
     #[must_use]

@@ -1,7 +1,7 @@
 //! Unattached: knows the epoch, follows nobody, and looks for the leader by Fetch.
 //!
-//! A voter stands for election when its timer ends; an observer has no timer. The only state, with
-//! Prospective, that gives a vote.
+//! A voter stands for election when its timer ends; an observer has only that of `discovery`.
+//! The only state, with Prospective, that gives a vote.
 
 use crate::output::{ElectionState, Outputs};
 use crate::raft::{Raft, State};

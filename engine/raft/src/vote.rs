@@ -56,7 +56,7 @@ impl Raft {
             // This replica may have missed that the other one became a voter, or that it is none
             // any more itself: logs decide. But who hears a leader lets no stranger depose it.
             let hears_leader =
-                !self.may_pre_vote() && !self.is_mutant(Mutant::StrangerDeposesLeader);
+                !self.may_pre_vote(now) && !self.is_mutant(Mutant::StrangerDeposesLeader);
             let refuses = self.is_mutant(Mutant::StrangerRefused) || hears_leader;
             if is_binding && !is_voter && refuses {
                 self.on_newer_epoch_outside(now, epoch, out);
@@ -132,7 +132,7 @@ impl Raft {
             self.hurry_after_shorter_log(now);
             return false;
         }
-        let granted = self.may_pre_vote();
+        let granted = self.may_pre_vote(now);
         if granted {
             self.make_way(now);
             self.wait_for_candidate(now);
@@ -141,12 +141,16 @@ impl Raft {
     }
 
     /// Whether a pre-vote of an up-to-date replica is granted: not against a leader that is known
-    /// to be there (KIP-996), unless it has said that it resigns, or its port is closed.
-    fn may_pre_vote(&self) -> bool {
+    /// to be there (KIP-996), unless it has said that it resigns, its port is closed, or it is
+    /// silent. A replica that never stands can be a voter in the logs of others.
+    fn may_pre_vote(&self, now: Instant) -> bool {
         match &self.state {
             State::Leader(_) => false,
             State::Follower(follower) => {
-                !follower.has_fetched || follower.leader_resigned || follower.early.is_leader_gone
+                let is_silent =
+                    follower.fetch_deadline <= now && !self.is_mutant(Mutant::ObserverWaitsForEver);
+                let is_gone = is_silent || follower.early.is_leader_gone;
+                !follower.has_fetched || follower.leader_resigned || is_gone
             }
             _ => true,
         }

@@ -540,6 +540,12 @@ impl ClientService {
         response
     }
 
+    /// This node has taken the cluster id of its quorum.
+    #[doc(hidden)]
+    pub fn set_identity(&mut self, identity: Arc<Identity>) {
+        self.identity = identity;
+    }
+
     /// The id of the cluster as far as it is known.
     fn cluster_id(&self, replica: &Replica) -> String {
         let known = self.identity.known_cluster_id();

@@ -28,6 +28,8 @@ pub(super) struct Link {
     /// Sent, with the correlation id and the time.
     pub(super) on_the_wire: VecDeque<(i32, RequestId, Instant)>,
     pub(super) directory_request: Option<i32>,
+    /// The question where the voters are, ahead of a probe.
+    pub(super) hints_request: Option<i32>,
     pub(super) directory_asked: Instant,
     /// The peer has said where its clients find it, which may have changed since the last link.
     pub(super) has_told_endpoints: bool,

@@ -3,7 +3,7 @@
 use super::{Link, LinkState, OPEN_PATIENCE_MS};
 use crate::apis::ApiResponse;
 use crate::problems::{Problem, ProblemKind, Problems};
-use quorate_raft::{ErrorCode, Instant, NodeId, Peer};
+use quorate_raft::{ErrorCode, Instant, NodeId, Peer, is_probe};
 use std::collections::HashMap;
 use std::io;
 
@@ -20,6 +20,8 @@ pub(super) struct Reach {
     away_since: HashMap<NodeId, Instant>,
     /// Peers that refuse what voters ask for.
     denying: Vec<NodeId>,
+    /// Peers whose addresses lead to client listeners.
+    misdirected: Vec<NodeId>,
 }
 
 /// Whether a response says that this node has no right to take part.
@@ -41,12 +43,13 @@ impl Reach {
             problems,
             away_since: HashMap::new(),
             denying: Vec::new(),
+            misdirected: Vec::new(),
         }
     }
 
     /// Reports a peer whose access rules keep this node out.
     pub(super) fn on_response(&mut self, now: Instant, peer: &Peer, response: &ApiResponse) {
-        if is_denial(response) {
+        if is_denial(response) && !is_probe(peer.id) {
             let text = "its access rules deny CLUSTER_ACTION to this node. Compare `quorate acl \
                         list` of both";
             self.problems.report(
@@ -74,8 +77,43 @@ impl Reach {
         }
     }
 
-    /// There is no connection to a peer.
+    /// The address of a peer leads to a client listener. No retry helps, so there is no grace.
+    pub(super) fn on_client_listener(&mut self, now: Instant, peer: &Peer) {
+        if is_probe(peer.id) {
+            return;
+        }
+        let key = match peer.id {
+            0.. => "the address of this voter",
+            _ => "controller.quorum.bootstrap.servers",
+        };
+        let problem = Problem {
+            kind: ProblemKind::Unreachable,
+            id: peer.id,
+            address: peer.endpoint.to_string(),
+            text: format!(
+                "this is a client listener, which serves no replicas. Put the port of the \
+                 controller listener into {key}"
+            ),
+        };
+        self.problems.report(now, problem);
+        if !self.misdirected.contains(&peer.id) {
+            self.misdirected.push(peer.id);
+        }
+    }
+
+    /// The address of a peer leads to a controller listener.
+    pub(super) fn on_controller_listener(&mut self, id: NodeId) {
+        if self.misdirected.contains(&id) {
+            self.misdirected.retain(|other| *other != id);
+            self.problems.resolve(ProblemKind::Unreachable, id);
+        }
+    }
+
+    /// There is no connection to a peer. The core reports what a failed probe means.
     pub(super) fn on_unreachable(&mut self, now: Instant, peer: &Peer, why: String) {
+        if is_probe(peer.id) {
+            return;
+        }
         let since = *self.away_since.entry(peer.id).or_insert(now);
         if now.ms_since(since) >= GRACE_MS {
             self.problems.report(
@@ -109,7 +147,7 @@ impl Reach {
             true => !link.on_the_wire.is_empty() && waited_ms >= SILENT_MS,
             false => waited_ms >= OPEN_PATIENCE_MS,
         };
-        if !is_silent {
+        if !is_silent || is_probe(link.peer.id) {
             return;
         }
         let why = match link.state {

@@ -259,7 +259,14 @@ fn other_voters(
         }
         (None, Some(config)) => {
             let voters = config.voters.voters().iter();
-            let addresses = voters.map(|voter| (voter.key.id, voter.endpoint.clone()));
+            // A voter without an address may be behind any other bootstrap server.
+            let addresses = voters.flat_map(|voter| {
+                let places = match voter.endpoint.is_known() {
+                    true => std::slice::from_ref(&voter.endpoint),
+                    false => &config.bootstrap_servers[..],
+                };
+                places.iter().map(|place| (voter.key.id, place.clone()))
+            });
             addresses.collect()
         }
         (None, None) => return Err(RecoverError::NoAddresses { id: own }),

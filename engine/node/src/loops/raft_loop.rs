@@ -223,6 +223,8 @@ impl RaftLoop {
         self.carry_out(now);
         self.store_history(now);
         self.report_processes(now);
+        self.report_addresses(now);
+        self.adopt_cluster();
     }
 
     /// Whether something was left for the next turn that can be done in it.
@@ -341,6 +343,9 @@ impl RaftLoop {
         }
         if !self.peers.has_events() {
             return;
+        }
+        for (id, endpoint) in self.peers.take_hints() {
+            self.member.replica.on_address_hint(now, id, endpoint);
         }
         if let Some(round_trip_us) = self.peers.take_round_trip_us() {
             self.member.replica.on_round_trip(round_trip_us);
@@ -543,7 +548,6 @@ impl RaftLoop {
             Action::Answer(answer) => return self.hand_out(answer),
             Action::Log(command) => return self.pass_on(command),
             Action::Committed(end) => {
-                self.open_cluster.on_committed(&self.member.replica);
                 return self.observer.on_committed(at, end);
             }
             Action::Became(role, epoch, leader_id, reason) => {

@@ -60,6 +60,11 @@ impl RaftService {
         Arc::clone(&self.identity)
     }
 
+    /// This node has taken the cluster id of its quorum.
+    pub(crate) fn set_identity(&mut self, identity: Arc<Identity>) {
+        self.identity = identity;
+    }
+
     /// `cluster.id` of this node.
     #[must_use]
     pub fn cluster_id(&self) -> &str {

@@ -105,7 +105,7 @@ fn other_voters(config: &ServerConfig) -> Vec<Endpoint> {
         .iter()
         .chain([&config.voters])
         .flat_map(|set| set.voters());
-    let voters = voters.filter(|voter| voter.key.id != config.node_id);
+    let voters = voters.filter(|it| it.key.id != config.node_id && it.endpoint.is_known());
     let mut endpoints = Vec::new();
     for endpoint in voters
         .map(|voter| &voter.endpoint)

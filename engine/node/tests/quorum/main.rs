@@ -6,6 +6,8 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod addresses;
+mod cluster_id;
 mod compacted;
 mod damaged_snapshots;
 mod damaged_starts;

@@ -90,6 +90,7 @@ pub struct Respondent {
     asked: Arc<AtomicU64>,
     seen: u64,
     answers: SyncSender<Answer>,
+    cluster_id: Arc<OnceLock<String>>,
 }
 
 impl Respondent {
@@ -97,6 +98,11 @@ impl Respondent {
     #[must_use]
     pub fn is_asked(&self) -> bool {
         self.asked.load(Ordering::Relaxed) != self.seen
+    }
+
+    /// The node has taken the cluster id of its quorum.
+    pub(crate) fn tell_cluster_id(&self, id: &str) {
+        self.cluster_id.get_or_init(|| id.to_owned());
     }
 
     /// Answers. Never blocks.
@@ -117,6 +123,8 @@ impl Respondent {
 pub struct Inquirer {
     asked: Arc<AtomicU64>,
     number: u64,
+    /// The cluster id that the node took from its quorum after its start.
+    pub(super) cluster_id: Arc<OnceLock<String>>,
     waker: Arc<OnceLock<Waker>>,
     answers: Receiver<Answer>,
     /// When the oldest question was asked that is not answered yet.
@@ -130,7 +138,9 @@ pub struct Inquirer {
 pub fn inquiry(waker: Arc<OnceLock<Waker>>) -> (Inquirer, Respondent) {
     let asked = Arc::new(AtomicU64::new(0));
     let (sender, answers) = sync_channel(1);
+    let cluster_id = Arc::default();
     let inquirer = Inquirer {
+        cluster_id: Arc::clone(&cluster_id),
         asked: Arc::clone(&asked),
         number: 0,
         waker,
@@ -142,6 +152,7 @@ pub fn inquiry(waker: Arc<OnceLock<Waker>>) -> (Inquirer, Respondent) {
     let respondent = Respondent {
         asked,
         seen: 0,
+        cluster_id,
         answers: sender,
     };
     (inquirer, respondent)

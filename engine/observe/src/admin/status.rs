@@ -181,7 +181,7 @@ impl Quorum {
 
 /// The controller endpoint of a voter.
 pub(super) fn endpoint_of(status: &NodeStatus, id: NodeId) -> String {
-    let voter = status.voters.get(id);
+    let voter = status.voters.get(id).filter(|it| it.endpoint.is_known());
     voter.map_or_else(String::new, |voter| voter.endpoint.to_string())
 }
 

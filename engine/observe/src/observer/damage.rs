@@ -56,7 +56,8 @@ impl Damage {
         let Some(OffsetRange { first, end }) = damaged else {
             return;
         };
-        let voter = raft.voters().get(id);
+        let voters = raft.located_voters();
+        let voter = voters.get(id).filter(|voter| voter.endpoint.is_known());
         let address = voter.map(|voter| voter.endpoint.to_string());
         let last = end.0 - 1;
         let follows = match lacks {

@@ -35,7 +35,8 @@ impl FillingDisk {
             return;
         }
         let raft = replica.raft();
-        let voter = raft.voters().get(raft.node_id());
+        let voters = raft.located_voters();
+        let voter = voters.get(raft.node_id());
         let address = voter.map(|voter| voter.endpoint.to_string());
         let problem = Problem {
             kind: ProblemKind::FillingDisk,

@@ -430,6 +430,17 @@ fn configured_voters() -> Refusal {
 
 /// What the client is told, and whether it may help to wait.
 fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) -> (Refusal, bool) {
+    if let (VoterChangeError::NotCaughtUp, Wish::Change { change, .. }) = (&error, wish)
+        && let VoterChange::Add(Voter { key, endpoint }) = change
+        && (replica.raft().unreached_addresses()).any(|one| one == (key.id, endpoint))
+    {
+        let message = format!(
+            "the leader does not reach node {} at {endpoint}. Correct advertised.listeners of \
+             that node, and try again",
+            key.id
+        );
+        return (Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message), true);
+    }
     let (code, may_wait, message) = match error {
         VoterChangeError::NotLeader(_) => return (not_leader(), false),
         VoterChangeError::ConfiguredVoters => return (configured_voters(), false),

@@ -223,7 +223,9 @@ impl ClientService {
         let any = described
             .into_iter()
             .any(|partition| partition.error_code.is_none());
-        let voters = replica.raft().voters().voters().iter().filter(|_| any);
+        let voters = replica.raft().located_voters();
+        let voters = voters.voters().iter();
+        let voters = voters.filter(|voter| any && voter.endpoint.is_known());
         DescribeQuorumResponse {
             topics,
             nodes: voters
@@ -259,7 +261,8 @@ impl ClientService {
         let (controller_id, brokers) = match (request.endpoint_type, lane) {
             (ENDPOINT_TYPE_BROKER, _) => (self.host(&leader), self.present_nodes(now, replica)),
             (ENDPOINT_TYPE_CONTROLLER, Lane::Controllers) => {
-                let voters = replica.raft().voters().voters().iter();
+                let voters = replica.raft().located_voters();
+                let voters = voters.voters().iter();
                 // A leader may have moved since the configuration was written.
                 let announced = |id| match leader.leader_id == Some(id) {
                     true => leader.endpoint.clone(),
@@ -270,6 +273,7 @@ impl ClientService {
                 };
                 let brokers: Vec<_> = voters
                     .map(|voter| (voter.key.id, endpoint_of(voter)))
+                    .filter(|(_, endpoint)| endpoint.is_known())
                     .collect();
                 (leader.leader_id, brokers)
             }

@@ -159,7 +159,9 @@ impl Replica {
             let own = self.raft.node_id();
             let others = self.raft.voters().voters().iter();
             let others = others.filter(|voter| voter.key.id != own);
-            let others: Vec<Endpoint> = others.map(|voter| voter.endpoint.clone()).collect();
+            let others: Vec<Endpoint> = others
+                .filter_map(|voter| self.raft.address_of(voter.key.id).cloned())
+                .collect();
             self.damage.is_repairing = true;
             self.effects.push(Effect::Repair { repair, others });
         }

@@ -7,8 +7,8 @@ use super::Replica;
 use crate::now::Now;
 use quorate_net::KRAFT_VERSIONS;
 use quorate_raft::{
-    Epoch, NodeId, Offset, Reassignment, ReplicaKey, Voter, VoterChange, VoterChangeError,
-    VoterSet, VotersRecord,
+    Endpoint, Epoch, NodeId, Offset, Reassignment, ReplicaKey, Voter, VoterChange,
+    VoterChangeError, VoterSet, VotersRecord,
 };
 use quorate_storage::format::{LoggedVoter, LoggedVoters, VoterListener, voters_batch};
 use quorate_storage::{LoggedSet, StampedBatch};
@@ -67,6 +67,12 @@ impl Replica {
     pub fn propose_cluster_id(&mut self, id: &str) {
         let known = &mut self.voter_details.cluster_id;
         known.get_or_insert_with(|| id.to_owned());
+    }
+
+    /// The quorum has agreed on this id. It takes the place of a proposed one.
+    #[doc(hidden)]
+    pub fn adopt_cluster_id(&mut self, id: &str) {
+        self.voter_details.cluster_id = Some(id.to_owned());
     }
 
     /// The id of the cluster, once the quorum has agreed on it.
@@ -185,7 +191,15 @@ impl Replica {
             // It says so again to each leader.
             let _ = self.change_voters(now, &VoterChange::Update(voter.clone()));
         }
+        // Kafka's voters say it once. The leader writes the address when it has reached it.
+        self.raft.check_address(now.instant, &voter);
         self.raft.on_voter_candidate(voter);
+    }
+
+    /// Another node knows voter `id` at `endpoint`.
+    #[doc(hidden)]
+    pub fn on_address_hint(&mut self, now: Now, id: NodeId, endpoint: Endpoint) {
+        self.raft.on_address_hint(now.instant, id, endpoint);
     }
 
     fn describe_voter(&self, voter: &Voter) -> LoggedVoter {

@@ -1,6 +1,6 @@
 //! Notices that this node belongs to another cluster than the voters.
 
-use quorate_raft::{ErrorCode, NodeId, Response, VoterSet};
+use quorate_raft::{ErrorCode, NodeId, Response, VoterSet, is_probe};
 use std::collections::BTreeSet;
 
 /// Peers that refused this node's cluster id, until one takes it.
@@ -21,6 +21,10 @@ impl ClusterRefusals {
         response: &Response,
         voters: &VoterSet,
     ) -> Option<BTreeSet<NodeId>> {
+        // Probes ask the same nodes again, and addresses that other clusters may use by now.
+        if is_probe(from) {
+            return None;
+        }
         if response.error() != ErrorCode::INCONSISTENT_CLUSTER_ID {
             self.is_taken = true;
             return None;

@@ -1,9 +1,16 @@
-//! Stores the id of the cluster of a node that was formatted without one, as soon as the quorum has
-//! agreed on it.
+//! Gives a node that was formatted without a cluster id the id of its quorum.
+//!
+//! A log that names the voters names the cluster too. With fixed voters no record does: a follower
+//! takes the id of its leader, and a leader that of any voter. If no voter has one, the leader
+//! makes it from the id of the history. So two leaders never make two ids.
 
+use super::RaftLoop;
 use quorate_config::meta_properties::Meta;
-use quorate_replica::replica::Replica;
+use quorate_config::uuid;
+use quorate_net::raft_wire::Identity;
+use quorate_raft::{HistoryId, Role};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,26 +18,68 @@ use std::time::{SystemTime, UNIX_EPOCH};
 #[derive(Debug, Default)]
 pub struct OpenCluster(pub Option<PathBuf>);
 
-impl OpenCluster {
-    /// Something was committed.
-    pub(super) fn on_committed(&mut self, replica: &Replica) {
-        if self.0.is_some()
-            && let Some(id) = replica.cluster_id()
-            && let Some(dir) = self.0.take()
+impl RaftLoop {
+    /// Takes the id once the quorum has one. The node refuses other clusters from then on.
+    pub(super) fn adopt_cluster(&mut self) {
+        if self.open_cluster.0.is_some()
+            && let Some(id) = self.agreed_cluster()
+            && let Some(dir) = self.open_cluster.0.take()
         {
-            let id = id.to_owned();
-            let store = move || match Meta::adopt_cluster(&dir, &id, unix_s()) {
-                Ok(()) => tracing::info!("this node belongs to cluster {id}"),
-                // The next start finds it in the log again.
-                Err(error) => tracing::warn!(
-                    "cannot write cluster id {id} to meta.properties in {}: {error}. The node \
-                     tries again at its next start",
-                    dir.display()
-                ),
-            };
-            let _ = thread::Builder::new().name("cluster".into()).spawn(store);
+            let identity = Arc::new(Identity {
+                cluster_id: id.clone(),
+                ..Identity::clone(&self.raft_service.identity())
+            });
+            self.peers.set_identity(Arc::clone(&identity));
+            self.member.service.set_identity(Arc::clone(&identity));
+            self.raft_service.set_identity(identity);
+            self.member.replica.adopt_cluster_id(&id);
+            self.observer.on_cluster_id(&id);
+            store(dir, id);
         }
     }
+
+    fn agreed_cluster(&mut self) -> Option<String> {
+        let replica = &self.member.replica;
+        if let Some(id) = replica.cluster_id() {
+            return Some(id.to_owned());
+        }
+        let raft = replica.raft();
+        raft.high_watermark()?;
+        if raft.following().is_some_and(|leader| leader.has_fetched) {
+            return self.peers.cluster_of(raft.leader_id()?).map(str::to_owned);
+        }
+        if raft.role() != Role::Leader || raft.has_voters_in_log() {
+            return None;
+        }
+        let mut voters = raft.voters().voters().iter().map(|voter| voter.key.id);
+        if let Some(id) = voters.clone().find_map(|id| self.peers.cluster_of(id)) {
+            return Some(id.to_owned());
+        }
+        // Kafka's nodes have an id, and do not say it.
+        let directory = self.member.service.directory_mut();
+        let history = raft.history();
+        (history.id != 0 && !voters.any(|id| directory.is_kafka(id))).then(|| cluster_of(history))
+    }
+}
+
+/// The cluster id that belongs to a history, in the form of Kafka's ids.
+fn cluster_of(history: HistoryId) -> String {
+    let spread = history.id.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ history.origin;
+    // With the first bit set, the text could begin with a dash and look like an option.
+    let bits = u128::from(history.id >> 1) << 64 | u128::from(spread);
+    uuid::encode(bits.to_be_bytes())
+}
+
+fn store(dir: PathBuf, id: String) {
+    let write = move || match Meta::adopt_cluster(&dir, &id, unix_s()) {
+        Ok(()) => tracing::info!("this node belongs to cluster {id}"),
+        Err(error) => tracing::warn!(
+            "cannot write cluster id {id} to meta.properties in {}: {error}. The node tries again \
+             at its next start",
+            dir.display()
+        ),
+    };
+    let _ = thread::Builder::new().name("cluster".into()).spawn(write);
 }
 
 #[allow(clippy::disallowed_methods)] // only for people who read the file

@@ -1,4 +1,4 @@
-//! Reports the processes that this node refuses.
+//! Reports the processes that this node refuses, or does not reach where they say that they are.
 
 use super::RaftLoop;
 use quorate_net::ApiResponse;
@@ -8,6 +8,9 @@ use quorate_observe::metrics::refusal_of;
 use quorate_raft::{ErrorCode, Instant, NodeId};
 use quorate_replica::Now;
 
+/// How often an address that is not reached is reported.
+const ADDRESS_REPORT_MS: u64 = 1_000;
+
 /// What this loop has reported about processes.
 pub(super) struct Processes {
     /// Processes that were refused until then are reported.
@@ -16,6 +19,8 @@ pub(super) struct Processes {
     refused: Vec<NodeId>,
     /// Who votes, as it was told last.
     voters: Vec<NodeId>,
+    /// Ids of processes whose advertised addresses were reported, and when.
+    unreached: (Vec<NodeId>, Instant),
     problems: Problems,
 }
 
@@ -25,12 +30,44 @@ impl Processes {
             reported_to: Instant(0),
             refused: Vec::new(),
             voters: Vec::new(),
+            unreached: Default::default(),
             problems,
         }
     }
 }
 
 impl RaftLoop {
+    /// Reports the advertised addresses at which probes did not find their processes.
+    pub(super) fn report_addresses(&mut self, now: Now) {
+        let Processes {
+            unreached: (reported, reported_at),
+            problems,
+            ..
+        } = &mut self.processes;
+        if now.instant < reported_at.plus_ms(ADDRESS_REPORT_MS) {
+            return;
+        }
+        *reported_at = now.instant;
+        let raft = self.member.replica.raft();
+        for id in reported.drain(..) {
+            if raft.unreached_addresses().all(|(other, _)| other != id) {
+                problems.resolve(ProblemKind::Unreachable, id);
+            }
+        }
+        for (id, endpoint) in raft.unreached_addresses() {
+            let text = "the node advertises this controller address, but is not reached there, so \
+                        the address is not used. Correct its advertised.listeners";
+            let problem = Problem {
+                kind: ProblemKind::Unreachable,
+                id,
+                address: endpoint.to_string(),
+                text: text.to_owned(),
+            };
+            problems.report(now.instant, problem);
+            reported.push(id);
+        }
+    }
+
     /// Reports a process whose request is about another cluster or another log.
     pub(super) fn report_refused_request(
         &mut self,

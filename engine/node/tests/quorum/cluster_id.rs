@@ -1,0 +1,61 @@
+//! Nodes with fixed voters that are formatted without a cluster id take it from their quorum.
+
+#![allow(clippy::disallowed_methods)] // deadlines of the harness
+
+use crate::common::{TestResult, get, quorate, run, s, voters, wait_for};
+use quorate_testbed::{CLUSTER_ID, Voters};
+use serde_json::Value;
+use std::fs;
+
+/// The cluster id of a node, once its meta.properties and its status have the same one.
+fn adopted(voters: &Voters, id: i32) -> String {
+    wait_for("the node has a cluster id", s(60), || {
+        let status = get(&voters.admin_address(id), "/api/status").ok()?;
+        let status: Value = serde_json::from_str(&status.body).ok()?;
+        let shown = status["node"]["cluster_id"].as_str()?;
+        let meta = fs::read_to_string(voters.data_dir(id).join("meta.properties")).ok()?;
+        let is_stored = meta.contains(&format!("cluster.id={shown}\n"));
+        (is_stored && shown != "from-quorum").then(|| shown.to_owned())
+    })
+}
+
+fn format_again(voters: &Voters, id: i32) -> TestResult {
+    fs::remove_dir_all(voters.data_dir(id))?;
+    let config = voters.config(id).to_string_lossy();
+    let format = ["format", "--config", &config, "--flush-method", "parallel"];
+    let arguments = [&format[..], &["--cluster-id", "from-quorum"]].concat();
+    quorate(&arguments, "", s(30)).expect_success();
+    Ok(())
+}
+
+#[test]
+fn first_leader_makes_the_cluster_id_and_later_leaders_keep_it() -> TestResult {
+    let mut voters = voters(3).observers(1).cluster_id("from-quorum").format()?;
+    voters.start(1)?;
+    voters.start(2)?;
+    let id = adopted(&voters, 1);
+    assert_eq!((id.len(), adopted(&voters, 2)), (22, id.clone()));
+    let leader = voters.leader()?;
+    voters.kill(leader.leader_id)?;
+    voters.start(3)?;
+    assert_eq!(adopted(&voters, 3), id);
+    voters.restart(leader.leader_id)?;
+    // A node that joins later reads the id in the record of the voters.
+    wait_for("the upgrade", s(60), || {
+        let upgrade = run(voters.client(&["quorum", "upgrade"]), "", s(60));
+        upgrade.status.success().then_some(())
+    });
+    voters.start(4)?;
+    assert_eq!(adopted(&voters, 4), id);
+    Ok(())
+}
+
+#[test]
+fn voter_and_observer_without_a_cluster_id_take_that_of_the_others() -> TestResult {
+    let mut voters = voters(3).observers(1).format()?;
+    format_again(&voters, 3)?;
+    format_again(&voters, 4)?;
+    voters.start_all()?;
+    assert_eq!([adopted(&voters, 3), adopted(&voters, 4)], [CLUSTER_ID; 2]);
+    Ok(())
+}
