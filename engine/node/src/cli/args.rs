@@ -241,15 +241,14 @@ fn initial_controllers(text: &str) -> Result<InitialControllers, quorate_config:
 Format only the directory of a new node. A voter with an empty directory has forgotten its votes and
 the records that it acknowledged. All nodes of a cluster need the same cluster id.
 
-controller.quorum.voters in the configuration names fixed voters. For voters that can change, leave
-it out, and begin the quorum with --standalone on one node, or with the same --initial-controllers
-on each of its voters. Format nodes that join later without these options.
+Begin a quorum with --standalone on one node, or with the same --initial-controllers on each of its
+voters. Format nodes that join later without these options. For fixed voters, set
+controller.quorum.voters in the configuration, and give neither option.
 
 Examples:
-  quorate random-uuid                           (once for all nodes)
-  quorate format --config server.properties --cluster-id ID
-  quorate format --config server.properties --cluster-id ID --standalone
+  quorate format --config server.properties --standalone                   (the first node)
   quorate format --config server.properties --cluster-id from-quorum       (a node that joins)
+  quorate format --config server.properties --cluster-id ID                (each fixed voter)
   quorate format --config server.properties --standalone --from quorum.snapshot")]
 pub(super) struct FormatArgs {
     /// The node's configuration file

@@ -6,6 +6,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 mod security;
+mod set_up;
 
 use super::pages::{Block, Page, pages};
 use crate::common::{
@@ -14,6 +15,7 @@ use crate::common::{
 use quorate_testbed::{MachineLock, PortBlock};
 use rustix::process::{Signal, getgid, getuid};
 use serde_json::Value;
+use set_up::set_up_fixed;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -25,6 +27,7 @@ use std::thread;
 const RUN: &[(&str, &str)] = &[
     ("README.md", "Run"),
     ("docs/operations.md", "Set up a quorum"),
+    ("docs/operations.md", "Set up fixed voters"),
     ("docs/operations.md", "Change the voters"),
     ("docs/operations.md", "Grow to five voters"),
     ("docs/operations.md", "Replace a dead machine"),
@@ -352,25 +355,6 @@ fn configure(machine: &Machine, config: &Block) {
     fs::write(machine.dir.join("etc/server.properties"), text).expect("a configuration");
 }
 
-/// Does what "Set up a quorum" says. The command that describes the quorum.
-fn set_up(machines: &mut [Machine]) -> String {
-    let [config, new_id, format, serve, describe] = &blocks(PAGE, "Set up a quorum")[..] else {
-        panic!("a configuration, a cluster id, formatting, a start, and a look at the quorum");
-    };
-    for machine in &*machines {
-        configure(machine, config);
-    }
-    let id = machines[0].run(&new_id.code);
-    for machine in &mut *machines {
-        machine.here.push((" ID\n".to_owned(), format!(" {id}")));
-    }
-    run_on_all(machines, &format.code);
-    run_on_all(machines, &serve.code);
-    let printed = machines[0].run_until_done(&describe.code);
-    assert!(printed.contains("leader"), "{printed}");
-    describe.code.clone()
-}
-
 #[test]
 fn the_operations_page_sets_up_restores_and_repairs_a_quorum() -> TestResult {
     let (_machine, ports, dir) = (
@@ -379,7 +363,7 @@ fn the_operations_page_sets_up_restores_and_repairs_a_quorum() -> TestResult {
         scratch_dir(),
     );
     let mut machines = machines(dir.path(), ports.base(), 3);
-    let describe = set_up(&mut machines);
+    let describe = set_up_fixed(&mut machines);
 
     let [ready] = &blocks(PAGE, "Restart and upgrade")[..] else {
         panic!("a wait until the node is ready");
@@ -450,7 +434,7 @@ fn the_operations_page_changes_the_voters() -> TestResult {
     );
     let mut machines = machines(dir.path(), ports.base(), 6);
     let address = |id: usize| format!("127.0.0.{id}:{}", ports.base());
-    set_up(&mut machines[..3]);
+    set_up_fixed(&mut machines[..3]);
     let bootstrap = (1..=6).map(address).collect::<Vec<_>>().join(",");
     let append = ["append", "--bootstrap-server", &bootstrap];
     let lines: String = (0..100).map(|n| format!("record {n}\n")).collect();

@@ -1,5 +1,6 @@
 //! docs/security.md leads from nothing to a secured quorum, and from a plain one to a secured one.
 
+use super::set_up::{first_config, set_up};
 use super::*;
 
 const SECURITY: &str = "docs/security.md";
@@ -40,28 +41,14 @@ fn the_security_page_leads_to_a_secured_quorum() -> TestResult {
         panic!("certificates, a user, two files with settings, and further users");
     };
     distribute(&mut machines)?;
-    let page = blocks(PAGE, "Set up a quorum");
-    let [config, new_id, format, serve, describe] = &page[..] else {
-        panic!("as in the other test");
-    };
-    let id = machines[0].run(&new_id.code);
-    for machine in &mut machines {
-        let config = Block {
-            code: format!("{}\n{}", config.code, security.code),
-            ..config.clone()
-        };
+    let mut config = first_config();
+    config.code = format!("{}\n{}", config.code, security.code);
+    for machine in &machines {
         configure(machine, &config);
-        machine.here.push((" ID\n".to_owned(), format!(" {id}")));
     }
-    run_on_all(&mut machines, &format.code);
-    run_on_all(&mut machines, &serve.code);
     let settings = machines[0].localize(&admin.code);
     fs::write(machines[0].dir.join("admin.properties"), &settings)?;
-    let as_admin = format!(
-        "{} --command-config admin.properties",
-        describe.code.trim_end()
-    );
-    machines[0].run_until_done(&as_admin);
+    set_up(&mut machines, "--command-config admin.properties");
     let changed = machines[0].run(&users.code);
     assert_eq!(changed.matches("changed node").count(), 6, "{changed}");
 
@@ -97,7 +84,10 @@ fn the_security_page_secures_a_running_quorum() -> TestResult {
         scratch_dir(),
     );
     let mut machines = machines(dir.path(), ports.base(), 3);
-    set_up(&mut machines);
+    for machine in &machines {
+        configure(machine, &first_config());
+    }
+    set_up(&mut machines, "");
     distribute(&mut machines)?;
     let section = blocks(SECURITY, "Secure a running quorum");
     let [controllers, clients, rule, rights] = &section[..] else {
@@ -106,11 +96,8 @@ fn the_security_page_secures_a_running_quorum() -> TestResult {
     let [ready] = &blocks(PAGE, "Restart and upgrade")[..] else {
         panic!("a wait until the node is ready");
     };
-    let [config, ..] = &blocks(PAGE, "Set up a quorum")[..] else {
-        panic!("a configuration");
-    };
     let append = "quorate append --bootstrap-server one.example";
-    let mut config = config.clone();
+    let mut config = first_config();
     let plain = "quorate.plaintext.peers=";
     for step in [&*controllers.code, plain, &*clients.code, &*rights.code] {
         config.code = with_lines(&config.code, step);

@@ -1,0 +1,72 @@
+//! The two ways to set up a quorum that docs/operations.md shows.
+
+use super::*;
+
+/// The configuration of "Set up a quorum".
+pub(super) fn first_config() -> Block {
+    blocks(PAGE, "Set up a quorum").remove(0)
+}
+
+/// Runs the commands of "Set up a quorum" on three configured machines. `options` go to each
+/// command that asks the quorum. The command that describes it.
+pub(super) fn set_up(machines: &mut [Machine], options: &str) -> String {
+    let [_, begin, join, describe, reassign] = &blocks(PAGE, "Set up a quorum")[..] else {
+        panic!("a configuration, a first node, two that join, a description, and a reassignment");
+    };
+    let with_options = |block: &Block| format!("{} {options}", block.code.trim_end());
+    machines[0].run(&begin.code);
+    run_on_all(&mut machines[1..], &join.code);
+    let describe = with_options(describe);
+    wait_for("both observers are listed", s(60), || {
+        let printed = machines[0].run(&format!("{describe} --json || true"));
+        let observers = ids_of(&serde_json::from_str(&printed).ok()?, "observers");
+        (observers == [2, 3]).then_some(())
+    });
+    let printed = machines[0].run(&with_options(reassign));
+    assert!(
+        printed.ends_with("voters 1,2,3   no reassignment\n"),
+        "{printed}"
+    );
+    describe
+}
+
+/// Does what "Set up fixed voters" says. The command that describes the quorum.
+pub(super) fn set_up_fixed(machines: &mut [Machine]) -> String {
+    let [voters, new_id, begin] = &blocks(PAGE, "Set up fixed voters")[..] else {
+        panic!("a list of voters, a cluster id, and a start");
+    };
+    let mut config = first_config();
+    let mut lines = config.code.lines();
+    let servers = lines.find(|line| line.starts_with("controller.quorum.bootstrap.servers="));
+    config.code = (config.code).replace(servers.expect("servers"), voters.code.trim_end());
+    let id = machines[0].run(&new_id.code);
+    for machine in &mut *machines {
+        configure(machine, &config);
+        machine.here.push((" ID\n".to_owned(), format!(" {id}")));
+    }
+    run_on_all(machines, &begin.code);
+    let describe = blocks(PAGE, "Set up a quorum").remove(3).code;
+    let printed = machines[0].run_until_done(&describe);
+    assert!(printed.contains("leader"), "{printed}");
+    describe
+}
+
+#[test]
+fn the_operations_page_sets_up_three_voters_that_outlive_the_first() -> TestResult {
+    let (_machine, ports, dir) = (
+        MachineLock::acquire()?,
+        PortBlock::acquire()?,
+        scratch_dir(),
+    );
+    let mut machines = machines(dir.path(), ports.base(), 3);
+    for machine in &machines {
+        configure(machine, &first_config());
+    }
+    set_up(&mut machines, "");
+    machines[0].lose_disk();
+    let others = "--bootstrap-server two.example:9092,three.example:9092";
+    machines[1].run(&format!("echo hello | quorate append {others}"));
+    let read = machines[1].run(&format!("quorate tail {others}"));
+    assert!(read.contains("hello"), "{read}");
+    Ok(())
+}
