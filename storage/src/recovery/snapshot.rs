@@ -89,7 +89,8 @@ pub(crate) fn begin_replacing<D: Disk>(
     identity: LogIdentity,
     snapshot: &SnapshotInfo,
 ) -> Result<(), RecoveryError> {
-    if snapshot.voters.is_some() && !log_names_voters(disk, dir)? {
+    let set = snapshot.voters.as_ref();
+    if set.is_some_and(|set| !set.voters.is_only_policy()) && !log_names_voters(disk, dir)? {
         write_log_names_voters(disk, dir, identity)?;
     }
     let start = LogStart {

@@ -141,7 +141,8 @@ fn must_hold_a_log(dir: &Path) -> Result<(), CliError> {
         return Ok(());
     };
     let mut names = entries.filter_map(|entry| Some(entry.ok()?.file_name()));
-    if names.any(|name| name.to_string_lossy().ends_with(".log")) {
+    // A restored or recovered log has only a snapshot until its first start.
+    if names.any(|name| name.to_string_lossy().ends_with(".log") || name == "quorate-log-start") {
         return Ok(());
     }
     let dir = dir.to_owned();

@@ -169,6 +169,7 @@ fn consumer_that_was_ahead_of_the_survivor_gets_every_new_record() -> TestResult
     let said = recover(&voters, &[2], &["--config", &config]).expect_success();
     assert!(said.contains("completed an interrupted run"), "{said}");
     assert!(!log.join("before-recover-2").exists());
+    quorate(&["log", "verify", &log.to_string_lossy()], "", s(60)).expect_success();
 
     voters.start(2)?;
     assert!(voters.leader()?.high_watermark.0 > GAP);
