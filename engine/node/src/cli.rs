@@ -16,6 +16,7 @@ mod manual;
 mod node;
 mod output;
 mod policy;
+mod reassignment;
 mod recover;
 mod security;
 mod snapshot;

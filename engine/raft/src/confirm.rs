@@ -52,15 +52,10 @@ pub(crate) struct Rounds {
 }
 
 impl Progress {
-    /// Whether the replica accepted a connection and a BeginQuorumEpoch in this round or later.
-    pub(crate) fn was_reached_in(&self, round: Round) -> bool {
-        self.accepted_round >= round.number
-    }
-
     fn has_responded_in(&self, round: Round) -> bool {
         // Kafka's nodes introduce no start. They may queue a Fetch before the last response comes.
         let has_fetched_again = self.start != 0 && self.heard_at > Some(round.began);
-        self.was_reached_in(round) || self.end > Some(round.log_end) || has_fetched_again
+        self.accepted_round >= round.number || self.end > Some(round.log_end) || has_fetched_again
     }
 
     /// A BeginQuorumEpoch ends a pre-vote. A replica that has lost its connection to this leader
@@ -115,7 +110,6 @@ impl Raft {
     }
 
     /// Asks an observer in `round` too, at this address and for one fetch timeout at most.
-    #[allow(dead_code)]
     pub(crate) fn invite(&mut self, guest: Voter, round: Round) {
         if let State::Leader(leader) = &mut self.state {
             self.requests.end_pause(guest.key.id);
@@ -151,7 +145,7 @@ impl Raft {
         // Guests go first, because a guest may have the node id of a voter that never responds.
         let guest = leader.rounds.guests.iter().find(|(guest, round)| {
             let progress = leader.observers.get(guest.key);
-            progress.is_some_and(|progress| !progress.was_reached_in(*round) && is_free(progress))
+            progress.is_some_and(|progress| !progress.has_responded_in(*round) && is_free(progress))
         });
         if let Some((guest, _)) = guest {
             return Some(guest.clone());

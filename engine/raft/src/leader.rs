@@ -4,6 +4,7 @@
 //! It counts flushed offsets only, its own included, and commits only over a record of its own
 //! epoch. What it serves is what it has appended, flushed or not, so that the disks work at once.
 
+use crate::change_check::Check;
 use crate::config::{Appended, NotLeader};
 use crate::confirm::Rounds;
 use crate::error_code::ErrorCode;
@@ -51,6 +52,8 @@ pub(crate) struct Leader {
     pub(crate) voters: BTreeMap<NodeId, Progress>,
     pub(crate) observers: Observers,
     pub(crate) rounds: Rounds,
+    /// Changes of the voters that wait for their rounds.
+    pub(crate) checks: Vec<Check>,
     /// When to resign for want of a majority; `None` for an only voter.
     pub(crate) check_quorum_deadline: Option<Instant>,
     /// Voters that fetched since the last time they were a majority.
@@ -214,6 +217,7 @@ impl Raft {
             voters,
             observers: Observers::default(),
             rounds: Rounds::default(),
+            checks: Vec::new(),
             check_quorum_deadline: has_peers.then_some(check_quorum_deadline),
             fetched: Vec::new(),
             begin_deadline: has_peers.then_some(now),

@@ -32,6 +32,7 @@ mod announcement;
 mod answers;
 mod arrival;
 mod candidate;
+mod change_check;
 mod config;
 mod confirm;
 mod describe;

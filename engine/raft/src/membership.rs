@@ -3,12 +3,14 @@
 //! - A new set differs from the one before by one voter, and that one is committed first. So any
 //!   majority of the one has a voter of the other (Raft thesis, 4.1).
 //! - A leader changes nothing before a record of its own epoch is committed.
-//! - A new voter has caught up, and a majority of the new set fetches.
+//! - A new voter has caught up. A majority of the new set fetches, and has responded after the
+//!   request (`change_check`).
 //! - No leader removes itself: it hands over first, and its successor removes it.
 //!
 //! An operator can also name the voters that he wants. The leader then takes the steps by itself
 //! (KIP-595, reassignment), and each new leader goes on with them.
 
+use crate::change_check::Needs;
 use crate::config::{Obstacle, TargetDescription};
 use crate::formats::VOTERS_IN_LOG;
 use crate::handover::Cause;
@@ -45,7 +47,8 @@ pub enum VoterChangeError {
     LoggedVoters,
     /// These voters have not said that they support it.
     Unsupported(Vec<NodeId>),
-    /// The change before this one is not committed yet, or nothing of this epoch is.
+    /// The change before this one is not committed yet, or nothing of this epoch is. Or the new
+    /// voters have not responded yet. Repeat the call.
     NotReady,
     /// A reassignment is under way.
     Reassigning,
@@ -77,6 +80,9 @@ enum Step {
 
 impl Raft {
     /// Changes the voters by one. The change is done once the returned offset is committed.
+    ///
+    /// The first call asks the new voters and returns [`VoterChangeError::NotReady`]. Repeat it
+    /// until they have responded. The same holds for a reassignment and its cancel.
     ///
     /// # Errors
     /// Nothing was written.
@@ -132,6 +138,10 @@ impl Raft {
         if !self.has_live_majority(now, &next) {
             return Err(VoterChangeError::NoMajority);
         }
+        // A new address changes no majority.
+        if !is_update {
+            self.check_change(now, Needs::of_change(self.voters(), &next), out)?;
+        }
         if !next.contains(self.config.local) && !self.is_mutant(Mutant::LeaderRemovesItself) {
             return Err(self.give_way_to(now, &next, out));
         }
@@ -141,7 +151,8 @@ impl Raft {
     }
 
     /// Has the leader bring the voters to `target`, step by step. A reassignment that is under way
-    /// gets the new target. The target is in the log once the returned offset is committed.
+    /// gets the new target. The target is in the log once the returned offset is committed. A target
+    /// that the log has already is not appended again.
     ///
     /// # Errors
     /// Nothing was written.
@@ -156,9 +167,17 @@ impl Raft {
         if target.is_empty() || target.iter().any(is_twice) {
             return Err(VoterChangeError::InvalidVoters);
         }
-        let live = target.iter().filter(|key| self.is_live(now, **key)).count();
-        if live <= target.len() / 2 && !self.is_mutant(Mutant::MajorityNotChecked) {
-            return Err(VoterChangeError::NoMajority);
+        let record = record.clone();
+        self.check_change(now, self.needs_of_target(now, &record, target)?, out)?;
+        let is_in_log = match &record.reassignment {
+            Some(known) => known.target == target,
+            None => {
+                let order = target.iter().map(|key| &key.id);
+                is_reached(&record.voters, target) && order.eq(&record.order)
+            }
+        };
+        if is_in_log {
+            return Ok(record.offset);
         }
         let voters = record.voters.clone();
         let before = || voters.voters().iter().map(|voter| voter.key).collect();
@@ -173,6 +192,42 @@ impl Raft {
         let offset = self.append_step(now, voters, reassignment, out);
         self.settle(now, out);
         Ok(offset)
+    }
+
+    /// The responses that a request for `target` needs.
+    fn needs_of_target(
+        &self,
+        now: Instant,
+        record: &VotersRecord,
+        target: &[ReplicaKey],
+    ) -> Result<Needs, VoterChangeError> {
+        let mut needs = Needs::of_change(&record.voters, &record.voters);
+        let live = target.iter().filter(|key| self.is_live(now, **key)).count();
+        match &record.reassignment {
+            Some(known) if known.target == target => return Ok(needs),
+            // Whoever names the present voters may mean a new directory that has not fetched yet.
+            None if is_reached(&record.voters, target) => {
+                if live < target.len() {
+                    return Err(VoterChangeError::NotCaughtUp);
+                }
+                needs.each_of = target.to_vec();
+            }
+            _ if live <= target.len() / 2 && !self.is_mutant(Mutant::MajorityNotChecked) => {
+                return Err(VoterChangeError::NoMajority);
+            }
+            _ => {}
+        }
+        let with_address = |key: &ReplicaKey| {
+            let endpoint = self.endpoint_of(*key)?;
+            Some(Voter {
+                key: *key,
+                endpoint,
+            })
+        };
+        let joining = target.iter().filter(|key| !has(&record.voters, **key));
+        needs.observers = joining.filter_map(with_address).collect();
+        needs.majority_of = target.to_vec();
+        Ok(needs)
     }
 
     /// Leads the voters back to those before the reassignment. A second cancel stops where things
@@ -190,6 +245,7 @@ impl Raft {
             return Err(VoterChangeError::NotReassigning);
         };
         let voters = record.voters.clone();
+        self.check_change(now, Needs::of_change(&voters, &voters), out)?;
         let offset = if known.target == known.original {
             self.append_voters(now, voters, None, &[], out)
         } else {
@@ -610,6 +666,8 @@ impl Raft {
             return;
         };
         leader.adopt(now, &others, check_quorum_at, shows_all);
+        // The next change needs a round of its own.
+        leader.checks.clear();
         // The process that fetched as an observer holds the id from now on.
         if let Some(identities) = &mut self.identities {
             for (id, progress) in &leader.voters {
@@ -672,6 +730,9 @@ impl Raft {
         if !self.voters_record().is_some_and(is_reassigning) || self.check_may_change().is_err() {
             return;
         }
+        if self.has_requested_change(now) {
+            return;
+        }
         let Some((record, reassignment)) = self
             .voters_record()
             .and_then(|record| Some((record, record.reassignment.clone()?)))
@@ -680,7 +741,10 @@ impl Raft {
         };
         match self.next_step(now, &record.voters, &reassignment.target) {
             Step::Write(voters) if self.has_live_majority(now, &voters) => {
-                self.append_step(now, voters, reassignment, out);
+                let needs = self.needs_of_step(now, &voters);
+                if self.check_change(now, needs, out).is_ok() {
+                    self.append_step(now, voters, reassignment, out);
+                }
             }
             Step::HandOver => {
                 let mut staying = record.voters.clone();
@@ -695,6 +759,30 @@ impl Raft {
         }
     }
 
+    /// The responses that the step to `next` needs. Dead voters go first. So a step that removes
+    /// none waits until each other voter that is to go has responded, or counts as dead.
+    fn needs_of_step(&self, now: Instant, next: &VoterSet) -> Needs {
+        let mut needs = Needs::of_change(self.voters(), next);
+        needs.is_step = true;
+        let keys = self.voters().voters().iter().map(|voter| voter.key);
+        let mut removed = keys.clone().filter(|key| !has(next, *key));
+        if !removed.any(|key| self.is_dead(now, key)) && !self.is_mutant(Mutant::DeadRemovedLast) {
+            let leaving = keys.filter(|key| has(next, *key) && self.is_leaving(*key));
+            needs.each_of.extend(leaving);
+        }
+        needs
+    }
+
+    /// Whether a voter has not fetched from this leader for so long that it counts as dead.
+    fn is_dead(&self, now: Instant, key: ReplicaKey) -> bool {
+        let State::Leader(leader) = &self.state else {
+            return false;
+        };
+        let last_fetch = leader.known(key).and_then(|progress| progress.last_fetch);
+        let heard_at = last_fetch.unwrap_or(leader.since).max(leader.since);
+        key != self.config.local && now.ms_since(heard_at) >= self.patience_ms()
+    }
+
     fn next_step(&self, now: Instant, voters: &VoterSet, target: &[ReplicaKey]) -> Step {
         let State::Leader(leader) = &self.state else {
             return Step::Wait;
@@ -707,13 +795,7 @@ impl Raft {
             .filter(|key| keys().all(|voter| voter != **key));
         let joining: Vec<ReplicaKey> = joining.copied().collect();
         // A dead voter only raises the majority: to add first would make the next failure fatal.
-        let patience_ms = self.patience_ms();
-        let is_silent = |key: &&ReplicaKey| {
-            let last_fetch = leader.known(**key).and_then(|progress| progress.last_fetch);
-            let heard_at = last_fetch.unwrap_or(leader.since).max(leader.since);
-            **key != local && now.ms_since(heard_at) >= patience_ms
-        };
-        let first = leaving.iter().find(is_silent);
+        let first = leaving.iter().find(|key| self.is_dead(now, **key));
         if let Some(silent) = first.filter(|_| !self.is_mutant(Mutant::DeadRemovedLast)) {
             return Step::Write(without(voters, *silent));
         }

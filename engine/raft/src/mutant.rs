@@ -82,6 +82,8 @@ pub enum Mutant {
     LeaderRemovesItself,
     /// Voters change although those that are left are no majority.
     MajorityNotChecked,
+    /// Voters change without a round of confirmation: a recent Fetch is enough.
+    ChangeNotConfirmed,
     /// A replica becomes a voter that has not caught up.
     LaggardAdded,
     /// A new leader forgets the target of a reassignment.
@@ -118,7 +120,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// Mistakes that only a quorum shows whose voters change.
-    pub const OF_MEMBERSHIP: [Self; 21] = [
+    pub const OF_MEMBERSHIP: [Self; 22] = [
         Self::StrangerRefused,
         Self::UnknownLeaderRefused,
         Self::VotersChangedTooEarly,
@@ -126,6 +128,7 @@ impl Mutant {
         Self::TruncationKeepsVoters,
         Self::LeaderRemovesItself,
         Self::MajorityNotChecked,
+        Self::ChangeNotConfirmed,
         Self::LaggardAdded,
         Self::TargetForgotten,
         Self::RemovalToldEarly,

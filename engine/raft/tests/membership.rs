@@ -6,11 +6,13 @@ mod common;
 
 #[path = "membership/cases.rs"]
 mod cases;
+#[path = "membership/failures.rs"]
+mod failures;
 #[path = "membership/situations.rs"]
 mod situations;
 
-use common::Cluster;
 use common::chance::{Chance, Seen, ids, random_step, start_again};
+use common::{Cluster, Message, Payload};
 use quorate_raft::*;
 
 const ALL: [NodeId; 6] = [1, 2, 3, 4, 5, 6];
@@ -48,6 +50,38 @@ fn introduce(cluster: &mut Cluster) {
     }
 }
 
+/// Delivers BeginQuorumEpoch requests and their responses, and nothing else.
+fn exchange_round(cluster: &mut Cluster) {
+    let is_of_round = |message: &Message| {
+        matches!(
+            message.payload,
+            Payload::Request(Request::BeginQuorumEpoch(_))
+                | Payload::Response(Response::BeginQuorumEpoch(_), _)
+        )
+    };
+    while let Some(index) = cluster.network.iter().position(is_of_round) {
+        let to = cluster.network[index].to;
+        cluster.deliver(index);
+        // A response waits for the election to be durable.
+        while cluster.is_running(to) && cluster.persist(to) {}
+    }
+}
+
+/// Asks for a change, and once more after its round.
+fn request(
+    cluster: &mut Cluster,
+    id: NodeId,
+    ask: impl Fn(&mut Raft, Instant, &mut Outputs) -> Result<Offset, VoterChangeError>,
+) -> Option<Result<Offset, VoterChangeError>> {
+    cluster.step(id, &[], |raft, _, _| raft.on_change_requested());
+    let first = cluster.step(id, &[], &ask)?;
+    if first != Err(VoterChangeError::NotReady) {
+        return Some(first);
+    }
+    exchange_round(cluster);
+    cluster.step(id, &[], ask)
+}
+
 /// Any change, sensible or not. Whether it was written.
 fn change(cluster: &mut Cluster, chance: &mut Chance) -> bool {
     // Mostly somebody who can do it.
@@ -65,10 +99,10 @@ fn change(cluster: &mut Cluster, chance: &mut Chance) -> bool {
         }
     }
     let what = chance.below(10);
-    let changed = cluster.step(id, &[], |raft, now, out| match what {
-        0..3 => raft.change_voters(now, &VoterChange::Add(other), out),
+    let changed = request(cluster, id, |raft, now, out| match what {
+        0..3 => raft.change_voters(now, &VoterChange::Add(other.clone()), out),
         3..5 => raft.change_voters(now, &VoterChange::Remove(other.key), out),
-        5 => raft.change_voters(now, &VoterChange::Update(other), out),
+        5 => raft.change_voters(now, &VoterChange::Update(other.clone()), out),
         6 => raft.cancel_reassignment(now, out),
         _ => raft.reassign_voters(now, &target, out),
     });
@@ -245,7 +279,7 @@ fn three_voters_are_replaced_by_three_others_one_at_a_time() {
     introduce(&mut cluster);
     let first = leader(&cluster).expect("a leader");
     let target: Vec<ReplicaKey> = [4, 5, 6].map(|id| voter(&cluster, id).key).to_vec();
-    let written = cluster.step(first, &[], |raft, now, out| {
+    let written = request(&mut cluster, first, |raft, now, out| {
         raft.reassign_voters(now, &target, out)
     });
     assert!(matches!(written, Some(Ok(_))), "{written:?}");

@@ -34,6 +34,7 @@ mod strays;
 mod thin_links;
 mod trace;
 mod turn;
+mod voter_requests;
 mod voter_sets;
 mod voters;
 mod workload;

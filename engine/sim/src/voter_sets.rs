@@ -1,6 +1,7 @@
 //! The voters that each log names, for the checkers and the operator.
 
 use crate::checkers::Entry;
+use crate::voter_requests::Pending;
 use quorate_raft::{Offset, ReplicaKey};
 use quorate_storage::voters_in;
 use std::collections::BTreeMap;
@@ -22,6 +23,7 @@ pub(crate) struct VoterSets {
     by_log: BTreeMap<usize, Vec<(Offset, u64)>>,
     /// The quorum has agreed that its log names the voters.
     pub(crate) are_logged: bool,
+    pub(crate) pending: Option<Pending>,
 }
 
 impl VoterSets {

@@ -8,6 +8,7 @@ use crate::node::Loss;
 use crate::plan::Phase;
 use crate::queue::{MS, Nanos, S};
 use crate::setup::{endpoint, id_of};
+use crate::voter_requests::Wish;
 use crate::voter_sets::Set;
 use crate::world::{Event, World};
 use quorate_raft::{NodeId, Offset, ReplicaKey, Voter, VoterChange, VoterChangeError};
@@ -99,12 +100,7 @@ impl World {
         }
         let pause = self.rng.pick(&INTERVALS);
         self.queue.push(self.now + pause, Event::Voters);
-        let is_calm = self
-            .own_nodes()
-            .iter()
-            .all(|node| node.loss == Loss::Nothing)
-            && self.nodes[self.scenario.nodes()].running.is_none();
-        let Some(leader) = self.leader().filter(|_| is_calm) else {
+        let Some(leader) = self.leader().filter(|_| self.is_calm_for_voters()) else {
             return;
         };
         let now = self.nodes[leader].clocks(self.now);
@@ -140,32 +136,32 @@ impl World {
             let dropped = self.rng.index(target.len());
             target.remove(dropped);
         }
-        let running = self.nodes[leader].running.as_mut().expect("it runs");
-        let replica = &mut running.member.replica;
-        let (text, written) = match what {
-            0..3 if !current.contains(&key) => (
-                "adds a voter",
-                replica.change_voters(now, &VoterChange::Add(voter)),
-            ),
-            0..3 => (
-                "removes a voter",
-                replica.change_voters(now, &VoterChange::Remove(key)),
-            ),
+        let (text, wish) = match what {
+            0..3 if !current.contains(&key) => {
+                ("adds a voter", Wish::Change(VoterChange::Add(voter)))
+            }
+            0..3 => ("removes a voter", Wish::Change(VoterChange::Remove(key))),
             3 => (
                 "notes where a voter is",
-                replica.change_voters(now, &VoterChange::Update(voter)),
+                Wish::Change(VoterChange::Update(voter)),
             ),
-            4 => ("cancels the reassignment", replica.cancel_reassignment(now)),
-            5..7 => match self.change_policy(leader) {
-                Some(changed) => changed,
-                None => return,
-            },
-            _ => (
-                "begins a reassignment",
-                replica.reassign_voters(now, &target),
-            ),
+            4 => ("cancels the reassignment", Wish::Cancel),
+            5..7 => {
+                if let Some((text, written)) = self.change_policy(leader) {
+                    self.on_voters_asked(leader, text, written);
+                }
+                return;
+            }
+            _ => ("begins a reassignment", Wish::Reassign(target)),
         };
-        self.on_voters_asked(leader, text, written);
+        self.request_voters(leader, text, wish);
+    }
+
+    /// Whether no disk is lost, and no stray runs.
+    pub(crate) fn is_calm_for_voters(&self) -> bool {
+        let mut nodes = self.own_nodes().iter();
+        nodes.all(|node| node.loss == Loss::Nothing)
+            && self.nodes[self.scenario.nodes()].running.is_none()
     }
 
     /// Nothing changes any more. A reassignment may wait for a disk that is lost: the second time
@@ -178,14 +174,10 @@ impl World {
         let Some(leader) = self.leader().filter(|_| !self.are_voters_settled()) else {
             return;
         };
-        let now = self.nodes[leader].clocks(self.now);
-        if let Some(running) = &mut self.nodes[leader].running {
-            let written = running.member.replica.cancel_reassignment(now);
-            self.on_voters_asked(leader, "cancels what does not end", written);
-        }
+        self.request_voters(leader, "cancels what does not end", Wish::Cancel);
     }
 
-    fn on_voters_asked(
+    pub(crate) fn on_voters_asked(
         &mut self,
         leader: usize,
         what: &'static str,
@@ -212,12 +204,10 @@ impl World {
         let Some(leader) = self.leader() else {
             return;
         };
-        let now = self.nodes[leader].clocks(self.now);
-        let Some(running) = &mut self.nodes[leader].running else {
+        let Some(running) = &self.nodes[leader].running else {
             return;
         };
-        let replica = &mut running.member.replica;
-        let raft = replica.raft();
+        let raft = running.member.replica.raft();
         let is_moving = raft
             .voters_record()
             .is_none_or(|record| record.reassignment.is_some());
@@ -225,8 +215,7 @@ impl World {
         let replaced = |key: ReplicaKey| if key.id == new.id { new } else { key };
         let target: Vec<ReplicaKey> = voters.map(replaced).collect();
         if !is_moving {
-            let written = replica.reassign_voters(now, &target);
-            self.on_voters_asked(leader, "replaces a lost disk", written);
+            self.request_voters(leader, "replaces a lost disk", Wish::Reassign(target));
         }
     }
 

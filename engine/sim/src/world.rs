@@ -71,6 +71,8 @@ pub(crate) enum Event {
     Operator(usize),
     /// The operator changes the voters.
     Voters,
+    /// The operator repeats a request that the leader has not taken yet.
+    VotersAgain,
     /// Something goes wrong.
     Fault(Planned),
     /// Nothing goes wrong any more.
@@ -272,6 +274,7 @@ impl World {
             Event::MakeRoom(node) => self.nodes[node].disk.limit_room(None),
             Event::Operator(node) => return self.operate(node),
             Event::Voters => self.operate_voters(),
+            Event::VotersAgain => self.retry_voters(),
             Event::Fault(planned) => {
                 if self.phase == Phase::Faults {
                     self.fault(planned);

@@ -302,7 +302,14 @@ impl Voters {
     /// # Errors
     /// It does not run.
     pub fn pause(&self, id: NodeId) -> Result<(), Box<dyn Error>> {
-        self.signal(id, Signal::STOP)
+        self.signal(id, Signal::STOP)?;
+        // Until a thread has taken the signal, the others still respond.
+        let stat = format!("/proc/{}/stat", self.process(id).unwrap_or_default());
+        self.wait_for(&format!("voter {id} stops"), || {
+            let stat = fs::read_to_string(&stat).unwrap_or_default();
+            let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
+            (!state.is_some_and(|state| state.starts_with(['R', 'S']))).then_some(())
+        })
     }
 
     /// Has a voter go on that stands still.

@@ -49,6 +49,12 @@ pub struct TargetInfo {
     pub directory_id: DirectoryId,
     /// What keeps it from being a voter. `None`: it is one, or can be one now.
     pub waits_for: Option<TargetWait>,
+    /// End of its log (exclusive), if known.
+    pub log_end_offset: Option<Offset>,
+    /// When it last fetched, in ms since 1970.
+    pub last_fetch_ms: Option<i64>,
+    /// When it last had all records of the leader, in ms since 1970.
+    pub last_caught_up_ms: Option<i64>,
 }
 
 /// What a target of a reassignment waits for.
@@ -70,9 +76,36 @@ impl QuorumInfo {
             leader_epoch: partition.leader_epoch,
             high_watermark: known(partition.high_watermark),
             voters: partition.current_voters.iter().map(replica).collect(),
-            target_voters: partition.targets.iter().map(TargetInfo::from).collect(),
+            target_voters: TargetInfo::all_of(partition),
             observers: partition.observers.iter().map(replica).collect(),
         }
+    }
+}
+
+impl TargetInfo {
+    /// The targets of a response, each with the progress that it has as a voter or an observer.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn all_of(partition: &DescribeQuorumPartitionResponse) -> Vec<Self> {
+        let with_progress = |target: Self| {
+            let replicas = partition.current_voters.iter().chain(&partition.observers);
+            let key = (target.id, target.directory_id);
+            let found = replicas
+                .map(replica)
+                .find(|one| (one.id, one.directory_id) == key);
+            found.map_or(target, |found| Self {
+                log_end_offset: found.log_end_offset,
+                last_fetch_ms: found.last_fetch_ms,
+                last_caught_up_ms: found.last_caught_up_ms,
+                ..target
+            })
+        };
+        partition
+            .targets
+            .iter()
+            .map(Self::from)
+            .map(with_progress)
+            .collect()
     }
 }
 
@@ -105,6 +138,9 @@ impl From<&DescribedTarget> for TargetInfo {
             id: target.replica_id,
             directory_id: target.replica_directory_id,
             waits_for,
+            log_end_offset: None,
+            last_fetch_ms: None,
+            last_caught_up_ms: None,
         }
     }
 }

@@ -422,7 +422,7 @@ pub(super) struct ReassignArgs {
     /// Show the voters, the target and what it waits for
     #[arg(long)]
     pub describe: bool,
-    /// Wait for the end, and print each step
+    /// Print each step until the target is reached. Fails if it is cancelled or replaced
     #[arg(long)]
     pub wait: bool,
 }

@@ -10,7 +10,7 @@ use quorate_net::problems;
 use quorate_net::wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribeQuorumResponse, DescribedProblem, DescribedReplica,
 };
-use quorate_raft::NodeId;
+use quorate_raft::{DirectoryId, NodeId};
 use serde::Serialize;
 
 /// The quorum, as printed. Offsets are exclusive ends; -1 stands for "unknown".
@@ -32,6 +32,10 @@ struct Quorum {
 #[derive(Debug, Serialize)]
 struct Target {
     id: NodeId,
+    directory_id: Option<String>,
+    log_end_offset: i64,
+    /// In ms since 1970.
+    last_caught_up_timestamp: i64,
     /// `silent`, `lagging` or `unsupported`; null if nothing keeps it from being a voter.
     waits_for: Option<&'static str>,
 }
@@ -47,6 +51,8 @@ struct Problem {
 #[derive(Debug, Serialize)]
 struct Replica {
     id: NodeId,
+    /// As in `meta.properties`; null if the leader does not know it.
+    directory_id: Option<String>,
     log_end_offset: i64,
     /// Records behind the leader's log end.
     lag: i64,
@@ -81,7 +87,7 @@ impl Quorum {
         let partition = response.topics.first()?.partitions.first()?;
         let leader_end = leader_end(partition);
         let replica = |replica: &DescribedReplica| Replica::of(replica, leader_end);
-        let targets: Vec<TargetInfo> = partition.targets.iter().map(TargetInfo::from).collect();
+        let targets = TargetInfo::all_of(partition);
         Some(Self {
             leader_id: partition.leader_id,
             leader_epoch: partition.leader_epoch.0,
@@ -131,6 +137,9 @@ impl Target {
         });
         Self {
             id: target.id,
+            directory_id: shown(target.directory_id),
+            log_end_offset: target.log_end_offset.map_or(-1, |end| end.0),
+            last_caught_up_timestamp: target.last_caught_up_ms.unwrap_or(-1),
             waits_for,
         }
     }
@@ -157,6 +166,7 @@ impl Replica {
         let lag = leader_end.filter(|_| end >= 0);
         Self {
             id: replica.replica_id,
+            directory_id: shown(replica.replica_directory_id),
             log_end_offset: end,
             lag: lag.map_or(-1, |leader| leader.saturating_sub(end).max(0)),
             last_fetch_timestamp: replica.last_fetch_timestamp,
@@ -182,6 +192,10 @@ impl Replica {
             ago(self.last_caught_up_timestamp),
         )
     }
+}
+
+fn shown(id: DirectoryId) -> Option<String> {
+    id.is_defined().then(|| quorate_config::uuid::encode(id.0))
 }
 
 /// The log end of the leader, which is one of its own voters.
@@ -217,7 +231,10 @@ mod tests {
                 replica(2, 100, 1000),
                 replica(3, -1, -1),
             ],
-            observers: vec![replica(9, 40, 900)],
+            observers: vec![DescribedReplica {
+                replica_directory_id: DirectoryId([1; 16]),
+                ..replica(9, 40, 900)
+            }],
             targets: vec![
                 DescribedTarget {
                     replica_id: 1,
@@ -225,9 +242,9 @@ mod tests {
                 },
                 DescribedTarget {
                     replica_id: 9,
+                    replica_directory_id: DirectoryId([1; 16]),
                     error_code: ErrorCode::REPLICA_NOT_AVAILABLE,
                     lag: 60,
-                    ..DescribedTarget::default()
                 },
             ],
             problems: vec![DescribedProblem {
@@ -256,20 +273,22 @@ mod tests {
             "leader_epoch": 7,
             "high_watermark": 90,
             "voters": [
-                {"id": 1, "log_end_offset": 90, "lag": 10,
+                {"id": 1, "directory_id": null, "log_end_offset": 90, "lag": 10,
                  "last_fetch_timestamp": 500, "last_caught_up_timestamp": 500},
-                {"id": 2, "log_end_offset": 100, "lag": 0,
+                {"id": 2, "directory_id": null, "log_end_offset": 100, "lag": 0,
                  "last_fetch_timestamp": 1000, "last_caught_up_timestamp": 1000},
-                {"id": 3, "log_end_offset": -1, "lag": -1,
+                {"id": 3, "directory_id": null, "log_end_offset": -1, "lag": -1,
                  "last_fetch_timestamp": -1, "last_caught_up_timestamp": -1},
             ],
             "observers": [
-                {"id": 9, "log_end_offset": 40, "lag": 60,
+                {"id": 9, "directory_id": "AQEBAQEBAQEBAQEBAQEBAQ", "log_end_offset": 40, "lag": 60,
                  "last_fetch_timestamp": 900, "last_caught_up_timestamp": 900},
             ],
             "target_voters": [
-                {"id": 1, "waits_for": null},
-                {"id": 9, "waits_for": "lagging"},
+                {"id": 1, "directory_id": null, "waits_for": null,
+                 "log_end_offset": 90, "last_caught_up_timestamp": 500},
+                {"id": 9, "directory_id": "AQEBAQEBAQEBAQEBAQEBAQ", "waits_for": "lagging",
+                 "log_end_offset": 40, "last_caught_up_timestamp": 900},
             ],
             "problems": [
                 {"kind": "unreachable", "id": 3, "address": "h:1", "text": "refused"},

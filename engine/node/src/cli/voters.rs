@@ -3,8 +3,9 @@
 
 use super::CliError;
 use super::args::{Addresses, Bootstrap, ReassignArgs, UpgradeArgs, VoterArgs};
-use super::connect::{connect, options, run as run_on_quorum};
+use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
+use super::reassignment::Watch;
 use quorate_net::ListenerKind;
 use quorate_net::client::{Client, QuorumInfo, TargetInfo, TargetWait};
 use quorate_raft::NodeId;
@@ -64,6 +65,7 @@ pub(super) fn reassign(args: &ReassignArgs) -> Result<(), CliError> {
             None if args.cancel => client.reassign_voters(None).await?,
             None => {}
         }
+        let (mut watch, began_ms) = (Watch::new(args.voters.as_deref()), unix_ms());
         let mut before = Vec::new();
         loop {
             let info = client.quorum_info().await?;
@@ -71,7 +73,11 @@ pub(super) fn reassign(args: &ReassignArgs) -> Result<(), CliError> {
             if lines != before {
                 print(&lines)?;
             }
-            if !args.wait || info.target_voters.is_empty() {
+            let gave_up = |answers| CliError::NoAnswer {
+                seconds: ((unix_ms() - began_ms).max(0) / 1000) as f64,
+                answers,
+            };
+            if !args.wait || watch.is_reached(&info).map_err(gave_up)? {
                 return Ok(());
             }
             before = lines;
@@ -99,7 +105,7 @@ fn print(lines: &[String]) -> Result<(), CliError> {
     Ok(out.flush()?)
 }
 
-fn listed(ids: impl Iterator<Item = NodeId>) -> String {
+pub(super) fn listed(ids: impl Iterator<Item = NodeId>) -> String {
     let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
     ids.join(",")
 }

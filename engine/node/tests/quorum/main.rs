@@ -33,6 +33,7 @@ mod placements;
 mod poison;
 mod power_cut;
 mod problems;
+mod reassignments;
 mod recovering;
 mod replaced_leader;
 mod restoring;

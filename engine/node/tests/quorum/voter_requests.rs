@@ -216,10 +216,11 @@ fn each_wrong_request_gets_its_error_and_changes_nothing() -> TestResult {
     Ok(())
 }
 
-/// Conformance 234, 235, 242. Nobody stores the change, and then the leader gives up.
+/// Conformance 234, 235, 242. Nobody responds, and then the leader gives up.
 #[test]
-fn change_that_no_majority_stores_times_out() -> TestResult {
+fn change_that_no_majority_confirms_times_out() -> TestResult {
     let voters = voters(3).observers(1).start()?;
+    voters.wait_until_caught_up(4)?;
     run(voters.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
     let leader = voters.leader()?.leader_id;
     let mut addition = add(&voters, 4);
@@ -230,12 +231,13 @@ fn change_that_no_majority_stores_times_out() -> TestResult {
     }
     assert_eq!(ask(&voters, leader, addition), ErrorCode::REQUEST_TIMED_OUT);
     let given_up = ask(&voters, leader, removal);
-    let errors = [ErrorCode::REQUEST_TIMED_OUT, ErrorCode::NOT_CONTROLLER];
+    // The first one: the leader misses their Fetches before it resigns.
+    let errors = [ErrorCode::INVALID_REQUEST, ErrorCode::NOT_CONTROLLER];
     assert!(errors.contains(&given_up), "{given_up:?}");
     for id in (1..=4).filter(|id| *id != leader) {
         voters.resume(id)?;
     }
-    voters.leader()?;
+    assert_eq!(voters.leader()?.current_voters.len(), 3);
     Ok(())
 }
 

@@ -14,7 +14,7 @@ pub(super) fn change_by(
     leader: NodeId,
     change: &VoterChange,
 ) -> Result<Offset, VoterChangeError> {
-    let changed = cluster.step(leader, &[], |raft, now, out| {
+    let changed = request(cluster, leader, |raft, now, out| {
         raft.change_voters(now, change, out)
     });
     changed.expect("a running leader")
@@ -49,8 +49,8 @@ pub(super) fn has_caught_up(cluster: &Cluster, leader: NodeId, id: NodeId) -> bo
 
 /// Commits the change while `absent` are cut off.
 fn change_without(cluster: &mut Cluster, leader: NodeId, absent: &[NodeId], change: &VoterChange) {
-    cut_off(cluster, absent);
     let offset = change_by(cluster, leader, change).expect("a change that may be made");
+    cut_off(cluster, absent);
     settle(cluster, "not committed", |cluster| {
         is_committed(cluster, leader, offset)
     });
@@ -189,8 +189,8 @@ fn truncated_change_brings_the_voters_before_it_back() {
         has_caught_up(cluster, first, 4)
     });
     let four = VoterChange::Add(voter(&cluster, 4));
-    cut_off(&mut cluster, &[first]);
     change_by(&mut cluster, first, &four).expect("an addition");
+    cut_off(&mut cluster, &[first]);
     cluster.run(&[first]);
     assert_eq!(voters_of(&cluster, first).len(), 4);
     let epoch = cluster.raft(first).epoch();
@@ -283,7 +283,7 @@ fn cancel_leads_back_and_a_second_one_stops() {
     let first = leader(&cluster).expect("a leader");
     let before = voters_of(&cluster, first);
     let target: Vec<ReplicaKey> = [4, 5, 6].map(|id| voter(&cluster, id).key).to_vec();
-    let asked = cluster.step(first, &[], |raft, now, out| {
+    let asked = request(&mut cluster, first, |raft, now, out| {
         raft.reassign_voters(now, &target, out)
     });
     asked.expect("a leader").expect("a reassignment");
@@ -295,7 +295,7 @@ fn cancel_leads_back_and_a_second_one_stops() {
         })
     });
     let now_leading = leader(&cluster).expect("a leader");
-    let cancelled = cluster.step(now_leading, &[], |raft, now, out| {
+    let cancelled = request(&mut cluster, now_leading, |raft, now, out| {
         raft.cancel_reassignment(now, out)
     });
     cancelled.expect("a leader").expect("a cancel");

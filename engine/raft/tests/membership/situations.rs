@@ -2,20 +2,19 @@
 //! move from configured voters to voters in the log.
 
 use super::cases::*;
-use super::common::Payload;
 use super::*;
 
-fn reassign(cluster: &mut Cluster, ids: &[NodeId]) -> Result<Offset, VoterChangeError> {
+pub(super) fn reassign(cluster: &mut Cluster, ids: &[NodeId]) -> Result<Offset, VoterChangeError> {
     let first = leader(cluster).expect("a leader");
     let target: Vec<ReplicaKey> = ids.iter().map(|id| voter(cluster, *id).key).collect();
-    let asked = cluster.step(first, &[], |raft, now, out| {
+    let asked = request(cluster, first, |raft, now, out| {
         raft.reassign_voters(now, &target, out)
     });
     asked.expect("a running leader")
 }
 
 /// Takes what was asked of a leader that was not ready yet.
-fn insist(
+pub(super) fn insist(
     cluster: &mut Cluster,
     mut ask: impl FnMut(&mut Cluster) -> Result<Offset, VoterChangeError>,
 ) {
@@ -39,14 +38,14 @@ fn record_of(cluster: &Cluster, id: NodeId) -> &VotersRecord {
     cluster.raft(id).voters_record().expect("voters in the log")
 }
 
-fn is_reached(cluster: &Cluster, ids: &[NodeId]) -> bool {
+pub(super) fn is_reached(cluster: &Cluster, ids: &[NodeId]) -> bool {
     leader(cluster).is_some_and(|id| {
         record_of(cluster, id).reassignment.is_none() && voters_of(cluster, id) == ids
     })
 }
 
 /// Fetches on, until `ms` have passed for `id`.
-fn let_pass(cluster: &mut Cluster, id: NodeId, ms: u64) {
+pub(super) fn let_pass(cluster: &mut Cluster, id: NodeId, ms: u64) {
     let since = cluster.nodes[&id].now;
     settle(cluster, "time stands still", |cluster| {
         cluster.nodes[&id].now.ms_since(since) >= ms
@@ -54,7 +53,7 @@ fn let_pass(cluster: &mut Cluster, id: NodeId, ms: u64) {
 }
 
 /// Ends `id` for good, and waits until the leader has missed it.
-fn lose(cluster: &mut Cluster, leader: NodeId, id: NodeId) {
+pub(super) fn lose(cluster: &mut Cluster, leader: NodeId, id: NodeId) {
     crash(cluster, &[id]);
     let fetch_timeout_ms = cluster.nodes[&leader].config.fetch_timeout_ms;
     let_pass(cluster, leader, fetch_timeout_ms * 2);
@@ -70,8 +69,8 @@ fn restarted_voter_counts_the_voters_of_its_log() {
     });
     let four = VoterChange::Add(voter(&cluster, 4));
     let rest = others(&cluster, first);
-    cut_off(&mut cluster, &rest);
     change_by(&mut cluster, first, &four).expect("an addition");
+    cut_off(&mut cluster, &rest);
     cluster.run(&[first]);
     cluster.crash(first, 9, 9);
     cluster.start(first);
@@ -139,7 +138,7 @@ fn reassignment_survives_a_new_leader_a_cancel_and_a_new_target_at_each_step() {
                     let mut is_over = false;
                     insist(&mut cluster, |cluster| {
                         let first = leader(cluster).expect("a leader");
-                        let asked = cluster.step(first, &[], |raft, now, out| {
+                        let asked = request(cluster, first, |raft, now, out| {
                             raft.cancel_reassignment(now, out)
                         });
                         let asked = asked.expect("a running leader");
@@ -488,9 +487,14 @@ fn mistakes_with_voters_are_found() {
             run.env("MUTANT", format!("{mutant:?}")).arg(filter);
             !run.output().expect("it runs").status.success()
         };
-        let is_found = ["situations::", "cases::", "voters_change_under_faults"]
-            .into_iter()
-            .any(fails);
+        let is_found = [
+            "situations::",
+            "cases::",
+            "failures::",
+            "voters_change_under_faults",
+        ]
+        .into_iter()
+        .any(fails);
         assert!(is_found, "{mutant:?} is not found");
     }
 }

@@ -209,7 +209,11 @@ impl ClientService {
                            without that could read it";
             return answers.push(refuse(message));
         }
-        if level == current || request.validate_only {
+        // A repeated request waits for the commit, as the first one did.
+        let record = replica.raft().voters_record();
+        let is_committed =
+            record.is_none_or(|one| Some(one.offset) < replica.raft().high_watermark());
+        if level == current && is_committed || request.validate_only {
             return answers.push(asker.answer(features_response(&names, Ok(()))));
         }
         let wish = Wish::Upgrade {
@@ -309,6 +313,7 @@ impl ClientService {
             deadline: now.instant.plus_ms(wait_ms),
             written: None,
         };
+        replica.on_change_requested();
         self.try_change(now, replica, change, answers);
     }
 
@@ -385,7 +390,11 @@ impl ClientService {
 fn carry_out(now: Now, replica: &mut Replica, wish: &Wish) -> Result<Offset, VoterChangeError> {
     match wish {
         Wish::Change { change, .. } => replica.change_voters(now, change),
-        Wish::Upgrade { .. } => replica.upgrade_voters(now),
+        Wish::Upgrade { .. } => match replica.upgrade_voters(now) {
+            // The core says so only after the commit.
+            Err(VoterChangeError::LoggedVoters) => Ok(Offset(0)),
+            written => written,
+        },
         Wish::Cancel { .. } => replica.cancel_reassignment(now),
         Wish::Policy { policy, .. } => replica.change_policy(now, *policy),
         Wish::Reassign { target, .. } => {
@@ -450,11 +459,7 @@ fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) ->
             "the log names the voters already".to_owned(),
         ),
         VoterChangeError::Unsupported(ids) => return unsupported(wish, &ids),
-        VoterChangeError::NotReady => (
-            ErrorCode::REQUEST_TIMED_OUT,
-            true,
-            "the change before this one is not committed yet. Try again".to_owned(),
-        ),
+        VoterChangeError::NotReady => (ErrorCode::REQUEST_TIMED_OUT, true, not_ready(now, replica)),
         VoterChangeError::Reassigning => (
             ErrorCode::REASSIGNMENT_IN_PROGRESS,
             false,
@@ -480,9 +485,7 @@ fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) ->
         VoterChangeError::NotCaughtUp if matches!(wish, Wish::Reassign { .. }) => (
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             true,
-            "two data directories use the id of one of these nodes. Stop the old node, and try \
-             again"
-                .to_owned(),
+            unclear_target(now, replica, wish),
         ),
         VoterChangeError::NotCaughtUp => (
             ErrorCode::REQUEST_TIMED_OUT,
@@ -513,6 +516,32 @@ fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) ->
         ),
     };
     (Refusal::new(code, message), may_wait)
+}
+
+fn not_ready(now: Now, replica: &Replica) -> String {
+    match &replica.raft().awaited_replicas(now.instant)[..] {
+        [] => "the change before this one is not committed yet. Try again".to_owned(),
+        ids => format!(
+            "nodes {} do not respond to the leader, so nothing was changed. Check that they run, \
+             and try again",
+            named(ids)
+        ),
+    }
+}
+
+/// The leader cannot tell which data directory an id of the target stands for.
+fn unclear_target(now: Now, replica: &Replica, wish: &Wish) -> String {
+    let has_two = |id: &NodeId| replica.raft().has_two_directories(now.instant, *id);
+    match wish {
+        Wish::Reassign { target, .. } if target.iter().any(has_two) => {
+            "two data directories use the id of one of these nodes. Stop the old node, and try again"
+        }
+        _ => {
+            "these nodes are the voters already, but one of them does not fetch from the leader. \
+             If it has a new data directory, start it, and try again"
+        }
+    }
+    .to_owned()
 }
 
 fn unsupported(wish: &Wish, ids: &[NodeId]) -> (Refusal, bool) {

@@ -118,6 +118,12 @@ impl Replica {
         record
     }
 
+    /// As [`Raft::on_change_requested`](quorate_raft::Raft::on_change_requested).
+    #[doc(hidden)]
+    pub fn on_change_requested(&mut self) {
+        self.raft.on_change_requested();
+    }
+
     /// As [`Raft::change_voters`](quorate_raft::Raft::change_voters).
     ///
     /// # Errors

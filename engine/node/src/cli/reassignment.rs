@@ -1,0 +1,85 @@
+//! Decides when `quorate quorum reassign --wait` is over, and whether it has reached its target.
+//!
+//! The end of a reassignment is no success by itself: somebody may have cancelled or replaced it.
+//! And the leader describes its newest voters, also before they are committed.
+
+use super::voters::listed;
+use quorate_net::client::{QuorumInfo, ReplicaInfo};
+use quorate_raft::{Epoch, NodeId, Offset};
+use std::collections::BTreeSet;
+
+/// A voter may be replaced if another directory with its id has fetched so much later.
+const OUTLIVED_MS: i64 = 1_000;
+
+/// So many descriptions in a row must show that. A voter needs time to find a new leader.
+const DOUBTS_MAX: u32 = 15;
+
+/// Follows one reassignment.
+pub(super) struct Watch {
+    /// `None`: the target of the first description.
+    wanted: Option<BTreeSet<NodeId>>,
+    epoch: Epoch,
+    /// The end of the leader's log when it first showed the wanted voters.
+    end: Option<Offset>,
+    doubts: u32,
+}
+
+impl Watch {
+    pub(super) fn new(wanted: Option<&[NodeId]>) -> Self {
+        Self {
+            wanted: wanted.map(|ids| ids.iter().copied().collect()),
+            epoch: Epoch(0),
+            end: None,
+            doubts: 0,
+        }
+    }
+
+    /// Whether the wanted voters are committed. The error says why they will not be.
+    pub(super) fn is_reached(&mut self, info: &QuorumInfo) -> Result<bool, String> {
+        if info.leader_epoch < self.epoch {
+            return Ok(false);
+        }
+        let is_moving = !info.target_voters.is_empty();
+        if is_moving || info.leader_epoch > self.epoch {
+            (self.epoch, self.end) = (info.leader_epoch, None);
+        }
+        let target: BTreeSet<NodeId> = match is_moving {
+            true => info.target_voters.iter().map(|one| one.id).collect(),
+            false => info.voters.iter().map(|one| one.id).collect(),
+        };
+        let wanted = self.wanted.get_or_insert_with(|| target.clone());
+        if *wanted != target {
+            return Err(format!(
+                "another request cancelled or replaced the reassignment to {}. The voters {} {}. \
+                 Repeat the command if you still want your target",
+                listed(wanted.iter().copied()),
+                if is_moving { "move to" } else { "are" },
+                listed(target.into_iter()),
+            ));
+        }
+        if is_moving {
+            return Ok(false);
+        }
+        if let Some(voter) = info.voters.iter().find(|voter| is_outlived(info, voter)) {
+            self.doubts += 1;
+            return match self.doubts < DOUBTS_MAX {
+                true => Ok(false),
+                false => Err(format!(
+                    "node {} runs with a new data directory, but its old directory is the voter. \
+                     Repeat the command with --voters to replace it",
+                    voter.id
+                )),
+            };
+        }
+        self.doubts = 0;
+        let leader = info.voters.iter().find(|one| one.id == info.leader_id);
+        self.end = self.end.or(leader.and_then(|leader| leader.log_end_offset));
+        Ok(self.end.is_some() && info.high_watermark >= self.end)
+    }
+}
+
+fn is_outlived(info: &QuorumInfo, voter: &ReplicaInfo) -> bool {
+    let limit = voter.last_fetch_ms.map(|at| at.saturating_add(OUTLIVED_MS));
+    let mut others = info.observers.iter().filter(|one| one.id == voter.id);
+    others.any(|other| other.last_fetch_ms > limit)
+}

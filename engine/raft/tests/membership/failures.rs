@@ -1,0 +1,171 @@
+//! Changes that are requested just after a failure, while the leader still has a recent Fetch of
+//! the failed replica.
+
+use super::cases::*;
+use super::situations::{insist, is_reached, let_pass, lose, reassign};
+use super::*;
+
+/// A quorum in which everybody has just fetched, its leader, and its other voters.
+fn in_sync(voters: &[NodeId], seed: u64) -> (Cluster, NodeId, Vec<NodeId>) {
+    let mut cluster = start_with(voters, seed);
+    let first = leader(&cluster).expect("a leader");
+    let_pass(&mut cluster, first, 1_500);
+    cluster.run(&ALL);
+    introduce(&mut cluster);
+    let rest = others(&cluster, first);
+    (cluster, first, rest)
+}
+
+/// The sets of voters that were written, oldest first, without repeats.
+fn written(cluster: &Cluster) -> Vec<Vec<NodeId>> {
+    let ids = |record: &VotersRecord| -> Vec<NodeId> {
+        record
+            .voters
+            .voters()
+            .iter()
+            .map(|one| one.key.id)
+            .collect()
+    };
+    let mut sets: Vec<_> = cluster.voters_records.values().map(ids).collect();
+    sets.dedup();
+    sets
+}
+
+fn sorted<const N: usize>(mut ids: [NodeId; N]) -> Vec<NodeId> {
+    ids.sort_unstable();
+    ids.to_vec()
+}
+
+/// Repeats a request for as long as the leader is not ready. Returns the final result.
+fn outcome(
+    cluster: &mut Cluster,
+    leader: NodeId,
+    mut ask: impl FnMut(&mut Cluster) -> Result<Offset, VoterChangeError>,
+) -> Result<Offset, VoterChangeError> {
+    for _ in 0..100 {
+        match ask(cluster) {
+            Err(VoterChangeError::NotReady) => let_pass(cluster, leader, 100),
+            other => return other,
+        }
+    }
+    panic!("no result");
+}
+
+fn assert_commits(cluster: &mut Cluster, leader: NodeId) {
+    let end = cluster.raft(leader).log_end_offset();
+    assert!(cluster.append(leader));
+    settle(cluster, "no commit", |cluster| {
+        is_committed(cluster, leader, end)
+    });
+}
+
+#[test]
+fn change_that_needs_a_voter_which_has_just_failed_is_refused() {
+    for is_reassignment in [false, true] {
+        let (mut cluster, first, rest) = in_sync(&[1, 2, 3], 60);
+        let removal = VoterChange::Remove(voter(&cluster, rest[0]).key);
+        cut_off(&mut cluster, &[rest[1]]);
+        let refused = outcome(&mut cluster, first, |cluster| match is_reassignment {
+            true => reassign(cluster, &[first, rest[1]]),
+            false => change_by(cluster, first, &removal),
+        });
+        assert_eq!(refused, Err(VoterChangeError::NoMajority));
+        assert_eq!(cluster.voters_records.len(), 1, "the log is as it was");
+        assert_commits(&mut cluster, first);
+    }
+}
+
+#[test]
+fn observer_that_has_just_failed_is_not_added() {
+    for voters in [&[1][..], &[1, 2, 3]] {
+        let (mut cluster, first, _) = in_sync(voters, 61);
+        let addition = VoterChange::Add(voter(&cluster, 4));
+        cut_off(&mut cluster, &[4]);
+        let refused = outcome(&mut cluster, first, |cluster| {
+            change_by(cluster, first, &addition)
+        });
+        assert_eq!(refused, Err(VoterChangeError::NotCaughtUp));
+        assert_commits(&mut cluster, first);
+    }
+}
+
+#[test]
+fn responses_for_an_earlier_request_do_not_count() {
+    let (mut cluster, first, rest) = in_sync(&[1, 2, 3], 62);
+    let removal = VoterChange::Remove(voter(&cluster, rest[0]).key);
+    let abandoned = cluster.step(first, &[], |raft, now, out| {
+        raft.change_voters(now, &removal, out)
+    });
+    assert_eq!(abandoned, Some(Err(VoterChangeError::NotReady)));
+    exchange_round(&mut cluster);
+    cut_off(&mut cluster, &[rest[1]]);
+    let asked = change_by(&mut cluster, first, &removal);
+    assert_eq!(asked, Err(VoterChangeError::NotReady));
+    let now = cluster.nodes[&first].now;
+    assert_eq!(cluster.raft(first).awaited_replicas(now), [rest[1]]);
+}
+
+/// The voter fails after the target is written, and before the first step.
+#[test]
+fn voter_that_has_just_failed_goes_first() {
+    for dead in 0..2 {
+        for joining in [&[][..], &[4, 5]] {
+            let (mut cluster, first, rest) = in_sync(&[1, 2, 3], 63);
+            let target = [&[first], joining].concat();
+            reassign(&mut cluster, &target).expect("a reassignment");
+            cut_off(&mut cluster, &[rest[dead]]);
+            settle(&mut cluster, "not reassigned", |cluster| {
+                is_reached(cluster, &target)
+            });
+            assert_eq!(written(&cluster)[1], sorted([first, rest[1 - dead]]));
+        }
+    }
+}
+
+/// The way back removes voter 4. Without it, the majority would need a voter that has just failed.
+#[test]
+fn step_of_a_cancel_waits_for_a_majority_of_its_voters() {
+    let (mut cluster, first, rest) = in_sync(&[1, 2], 64);
+    lose(&mut cluster, first, 6);
+    insist(&mut cluster, |cluster| reassign(cluster, &[1, 2, 4, 6]));
+    settle(&mut cluster, "no step", |cluster| {
+        voters_of(cluster, first) == [1, 2, 4]
+    });
+    let_pass(&mut cluster, first, 500);
+    cut_off(&mut cluster, &rest);
+    let cancelled = request(&mut cluster, first, |raft, now, out| {
+        raft.cancel_reassignment(now, out)
+    });
+    cancelled.expect("a leader").expect("a cancel");
+    let_pass(&mut cluster, first, 4_000);
+    assert_eq!(voters_of(&cluster, first), [1, 2, 4]);
+    assert_commits(&mut cluster, first);
+    cluster.cut_off.clear();
+    settle(&mut cluster, "not back", |cluster| {
+        is_reached(cluster, &[1, 2])
+    });
+}
+
+#[test]
+fn same_target_is_not_appended_twice() {
+    let (mut cluster, first, _) = in_sync(&[1, 2, 3], 65);
+    reassign(&mut cluster, &[1, 2, 3]).expect("these are the voters");
+    assert_eq!(cluster.voters_records.len(), 1);
+    lose(&mut cluster, first, 6);
+    let mut offsets = Vec::new();
+    for target in [[1, 2, 3, 6], [1, 2, 3, 6], [6, 1, 2, 3]] {
+        let offset = outcome(&mut cluster, first, |cluster| reassign(cluster, &target));
+        offsets.push(offset.expect("a target"));
+    }
+    assert_eq!(offsets[0], offsets[1]);
+    assert_eq!(cluster.voters_records.len(), 3, "another order is news");
+}
+
+/// The operator may mean a new data directory that has not fetched yet.
+#[test]
+fn present_voters_are_no_target_while_one_of_them_is_down() {
+    let (mut cluster, first, rest) = in_sync(&[1, 2, 3], 66);
+    cut_off(&mut cluster, &[rest[0]]);
+    let refused = outcome(&mut cluster, first, |cluster| reassign(cluster, &[1, 2, 3]));
+    assert_eq!(refused, Err(VoterChangeError::NotCaughtUp));
+}
