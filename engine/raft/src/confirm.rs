@@ -169,7 +169,7 @@ impl Raft {
             voter: Some(key),
             leader_id: self.local_id(),
             epoch: self.epoch(),
-            endpoint: Some(self.config.local_endpoint.clone()),
+            endpoint: Some(self.own_address().clone()),
             holders,
         });
         let kind = RequestKind::BeginQuorumEpoch;

@@ -63,7 +63,12 @@ impl World {
             Wish::Reassign(target) => replica.reassign_voters(now, target),
             Wish::Cancel => replica.cancel_reassignment(now),
         };
-        if written != Err(VoterChangeError::NotReady) || pending.retries == RETRIES_MAX {
+        // The leader also checks the address of a new voter first.
+        let may_pass = matches!(
+            written,
+            Err(VoterChangeError::NotReady | VoterChangeError::NotCaughtUp)
+        );
+        if !may_pass || pending.retries == RETRIES_MAX {
             return self.on_voters_asked(leader, pending.what, written);
         }
         pending.retries += 1;
