@@ -151,8 +151,8 @@ impl Raft {
     }
 
     /// Has the leader bring the voters to `target`, step by step. A reassignment that is under way
-    /// gets the new target. The target is in the log once the returned offset is committed. A target
-    /// that the log has already is not appended again.
+    /// gets the new target. The target is in the log once the returned offset is committed. A
+    /// target that the log has already is not appended again.
     ///
     /// # Errors
     /// Nothing was written.

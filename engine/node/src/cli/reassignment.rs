@@ -3,7 +3,6 @@
 //! The end of a reassignment is no success by itself: somebody may have cancelled or replaced it.
 //! And the leader describes its newest voters, also before they are committed.
 
-use super::voters::listed;
 use quorate_net::client::{QuorumInfo, ReplicaInfo};
 use quorate_raft::{Epoch, NodeId, Offset};
 use std::collections::BTreeSet;
@@ -76,6 +75,12 @@ impl Watch {
         self.end = self.end.or(leader.and_then(|leader| leader.log_end_offset));
         Ok(self.end.is_some() && info.high_watermark >= self.end)
     }
+}
+
+/// The ids as `--voters` takes them.
+pub(super) fn listed(ids: impl Iterator<Item = NodeId>) -> String {
+    let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
+    ids.join(",")
 }
 
 fn is_outlived(info: &QuorumInfo, voter: &ReplicaInfo) -> bool {

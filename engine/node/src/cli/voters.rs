@@ -5,7 +5,7 @@ use super::CliError;
 use super::args::{Addresses, Bootstrap, ReassignArgs, UpgradeArgs, VoterArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
-use super::reassignment::Watch;
+use super::reassignment::{Watch, listed};
 use quorate_net::ListenerKind;
 use quorate_net::client::{Client, QuorumInfo, TargetInfo, TargetWait};
 use quorate_raft::NodeId;
@@ -103,11 +103,6 @@ fn print(lines: &[String]) -> Result<(), CliError> {
         out.line(line)?;
     }
     Ok(out.flush()?)
-}
-
-pub(super) fn listed(ids: impl Iterator<Item = NodeId>) -> String {
-    let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
-    ids.join(",")
 }
 
 fn voters(info: &QuorumInfo) -> String {

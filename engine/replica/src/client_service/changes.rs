@@ -534,7 +534,8 @@ fn unclear_target(now: Now, replica: &Replica, wish: &Wish) -> String {
     let has_two = |id: &NodeId| replica.raft().has_two_directories(now.instant, *id);
     match wish {
         Wish::Reassign { target, .. } if target.iter().any(has_two) => {
-            "two data directories use the id of one of these nodes. Stop the old node, and try again"
+            "two data directories use the id of one of these nodes. Stop the old node, and try \
+             again"
         }
         _ => {
             "these nodes are the voters already, but one of them does not fetch from the leader. \
