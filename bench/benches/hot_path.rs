@@ -202,6 +202,7 @@ impl Leader {
             max_bytes: 1 << 20,
             high_watermark: raft.high_watermark(),
             wants_lag: false,
+            cleanup: None,
             session: None,
             trouble: quorate_raft::DiskTrouble::default(),
             connection: 0,

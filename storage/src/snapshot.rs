@@ -8,6 +8,7 @@
 
 pub(crate) mod check;
 pub(crate) mod download;
+mod expiry;
 pub(crate) mod info;
 mod key_map;
 mod latest;

@@ -175,6 +175,7 @@ impl Raft {
             max_bytes: self.config.fetch_max_bytes,
             high_watermark: Some(Offset(-1)),
             wants_lag: false,
+            cleanup: None,
             session: None,
             trouble: DiskTrouble::default(),
             connection: 0,

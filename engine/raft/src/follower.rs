@@ -7,7 +7,7 @@
 use crate::early::Early;
 use crate::error_code::ErrorCode;
 use crate::log_view::LogView;
-use crate::message::{BatchMeta, FetchResponse, Lag};
+use crate::message::{BatchMeta, CleanupProgress, FetchResponse, Lag};
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs};
 use crate::pipeline::Following as Session;
@@ -47,6 +47,8 @@ pub(crate) struct Follower {
     pub(crate) looks_for_snapshot: bool,
     /// Where the log of the leader begins, as that last said.
     pub(crate) leader_log_start: Offset,
+    /// What the leader has removed, as it last said.
+    pub(crate) leader_cleanup: Option<CleanupProgress>,
 }
 
 impl Follower {
@@ -64,6 +66,7 @@ impl Follower {
             loading: None,
             looks_for_snapshot: false,
             leader_log_start: Offset(0),
+            leader_cleanup: None,
         }
     }
 
@@ -189,6 +192,7 @@ impl Raft {
         self.was_sent_back = false;
         if let State::Follower(follower) = &mut self.state {
             follower.leader_log_start = answer.log_start_offset;
+            follower.leader_cleanup = answer.cleanup;
         }
         if let Some(id) = answer.snapshot {
             match self.on_snapshot_named(id, from, out) {

@@ -422,6 +422,7 @@ impl Raft {
             log_start_offset: self.log.start(),
             diverging,
             records_from,
+            cleanup: None,
             lag: None,
             next_offset: None,
             snapshot: None,

@@ -33,6 +33,7 @@ mod answers;
 mod arrival;
 mod candidate;
 mod change_check;
+mod cleanup;
 mod config;
 mod confirm;
 mod describe;

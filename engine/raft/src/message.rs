@@ -165,6 +165,8 @@ pub struct FetchRequest {
     pub session: Option<FetchSession>,
     /// What is wrong with the disk of the sender. Not part of Kafka's protocol.
     pub trouble: DiskTrouble,
+    /// The sender's clock and compaction. Not part of Kafka's protocol.
+    pub cleanup: Option<CleanupReport>,
     /// Names the connection that it came on, for the leader alone: a replica sends a lone Fetch on
     /// the connection of the one before only when it has the answer to that. The sender says 0.
     pub connection: u64,
@@ -216,6 +218,8 @@ pub struct FetchResponse {
     /// Records from here follow, up to what the log has and the request's bound. Set by the leader
     /// for whoever attaches the bytes; `None` when no records go with the answer.
     pub records_from: Option<Offset>,
+    /// What the leader has removed. Not part of Kafka's protocol.
+    pub cleanup: Option<CleanupProgress>,
     /// To an observer that asked for it.
     pub lag: Option<Lag>,
     /// Within a session: where the leader goes on, which is the offset after the last record that
@@ -223,6 +227,51 @@ pub struct FetchResponse {
     pub next_offset: Option<Offset>,
     /// The replica must load this snapshot: the records that it lacks are gone.
     pub snapshot: Option<OffsetAndEpoch>,
+}
+
+/// What a leader must know of a voter before it removes records by age.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CleanupReport {
+    /// The sender's time of day, in ms since 1970.
+    pub wall_ms: i64,
+    /// The sender serves no record that another one before this offset replaces.
+    pub compacted_end: Offset,
+}
+
+impl CleanupReport {
+    /// A report with these fields.
+    #[must_use]
+    pub fn new(wall_ms: i64, compacted_end: Offset) -> Self {
+        Self {
+            wall_ms,
+            compacted_end,
+        }
+    }
+}
+
+/// What a leader has removed, and what its followers may therefore remove.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CleanupProgress {
+    /// The leader keeps no record before this offset.
+    pub earliest: Offset,
+    /// The least [`CleanupReport::compacted_end`] of all voters.
+    pub compacted_end: Offset,
+    /// Tombstones before this offset have expired.
+    pub deletions_end: Offset,
+}
+
+impl CleanupProgress {
+    /// A progress with these fields.
+    #[must_use]
+    pub fn new(earliest: Offset, compacted_end: Offset, deletions_end: Offset) -> Self {
+        Self {
+            earliest,
+            compacted_end,
+            deletions_end,
+        }
+    }
 }
 
 /// FetchSnapshot (api key 59, KIP-630).

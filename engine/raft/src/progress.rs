@@ -1,7 +1,7 @@
 //! What a leader knows of the replicas that fetch from it.
 
 use crate::arrival::Arrival;
-use crate::message::FetchRequest;
+use crate::message::{CleanupReport, FetchRequest};
 use crate::pipeline::Serving;
 use crate::stamp::Stamp;
 use crate::trouble::DiskTrouble;
@@ -50,6 +50,8 @@ pub(crate) struct Progress {
     pub(crate) session: Option<Serving>,
     /// What is wrong with its disk, as its last Fetch said.
     pub(crate) trouble: DiskTrouble,
+    /// Its clock and compaction as its last Fetch said, and when that came.
+    pub(crate) cleanup: Option<(Instant, CleanupReport)>,
     /// The connection on which its last Fetch waited is gone.
     pub(crate) has_left: bool,
     /// The response to its last Fetch, as far as it is on its way.
@@ -83,6 +85,7 @@ impl Progress {
             telling: 0,
             session: None,
             trouble: DiskTrouble::default(),
+            cleanup: None,
             has_left: false,
             leaving: Arrival::default(),
             is_quorate: false,
@@ -144,6 +147,7 @@ impl Progress {
         self.heard_at = self.heard_at.max(heard_at);
         self.connection = request.connection;
         self.trouble = request.trouble;
+        self.cleanup = request.cleanup.map(|report| (now, report));
         self.is_quorate |= request.wants_lag;
         self.has_left = false;
         if !goes_on {

@@ -272,6 +272,7 @@ impl Raft {
             max_bytes: self.config.fetch_max_bytes,
             high_watermark: Some(self.committed.unwrap_or(Offset(-1))),
             wants_lag: !self.is_voter(),
+            cleanup: None,
             session,
             trouble: self.disk_trouble(),
             connection: 0,

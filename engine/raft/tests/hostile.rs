@@ -106,6 +106,7 @@ impl Chance {
                 max_bytes: -1,
                 high_watermark: Some(Offset(self.number())),
                 wants_lag: self.below(2) == 0,
+                cleanup: None,
                 session: self.session(),
                 trouble: DiskTrouble {
                     is_full: self.below(4) == 0,
@@ -192,6 +193,7 @@ impl Chance {
                     log_start_offset: Offset(self.number()),
                     diverging: (self.below(4) == 0).then_some(diverging),
                     records_from: None,
+                    cleanup: None,
                     lag: None,
                     next_offset: self.next_offset(near_end),
                     snapshot: (self.below(6) == 0).then_some(snapshot),

@@ -5,6 +5,9 @@
 //! same effects on a simulated disk and network. It reads no clock and touches no file.
 
 mod catch_up;
+mod cleanup;
+mod cleanup_mutant;
+mod clock_check;
 mod committed;
 mod effect;
 mod fetches;
@@ -25,6 +28,9 @@ mod voters;
 use crate::now::Now;
 use bytes::Bytes;
 use catch_up::CatchUp;
+use cleanup::Cleaner;
+#[cfg(feature = "mutants")]
+pub use cleanup_mutant::CleanupMutant;
 pub use committed::CommittedRead;
 pub use effect::{Effect, ReadId};
 pub use full_disk::FULL_DISK_RETRY_MS;
@@ -123,6 +129,7 @@ pub struct Replica {
     catch_up: CatchUp,
     voter_details: VoterDetails,
     snapshots: Snapshots,
+    cleaner: Cleaner,
     damage: Damage,
     snapshot_check: SnapshotCheck,
     space: space::Space,
@@ -141,7 +148,7 @@ impl Replica {
     pub fn new(
         raft: Raft,
         outputs: Outputs,
-        index: SegmentIndex,
+        mut index: SegmentIndex,
         producers: ProducerStates,
         tail_bytes_max: usize,
         now: Now,
@@ -153,6 +160,7 @@ impl Replica {
             outputs,
             effects: Vec::new(),
             tail,
+            cleaner: Cleaner::new(now, index.take_ages(), end),
             index,
             reads: HashMap::new(),
             next_read: 0,
@@ -204,6 +212,7 @@ impl Replica {
             self.election_deadline(),
             self.catch_up.next_deadline(),
             self.snapshots_deadline(),
+            self.cleanup_deadline(),
             self.damage_deadline(),
         ])
     }
@@ -492,6 +501,7 @@ impl Replica {
             self.carry_out(now);
         }
         self.follow_log(now);
+        self.tick_cleanup(now);
         self.care_for_snapshots(now);
         self.care_for_damage(now);
         self.remove_abandoned_download();
@@ -530,6 +540,7 @@ impl Replica {
 
     fn append(&mut self, now: Now, batch: StampedBatch) {
         self.producers.on_append(now, &batch.bytes);
+        self.cleaner.on_append(&batch.bytes);
         self.tail.push(batch.clone());
         self.effects.push(Effect::Append(batch));
     }
@@ -545,7 +556,7 @@ impl Replica {
 
     fn carry_out_one(&mut self, now: Now, output: Output) {
         match output {
-            Output::Send { to, id, request } => self.effects.push(Effect::Send { to, id, request }),
+            Output::Send { to, id, request } => self.send(now, to, id, request),
             Output::Respond { token, response } => {
                 self.effects.push(Effect::Respond {
                     token,

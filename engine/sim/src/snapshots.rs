@@ -48,7 +48,7 @@ impl World {
         }
         // When a leader made what a node loads is not known.
         let (is_made, made_ms) = match &task {
-            SnapshotTask::Make { plan, .. } => (true, plan.made_ms()),
+            SnapshotTask::Make { .. } => (true, (self.now / crate::queue::MS).cast_signed()),
             _ => (false, i64::MAX),
         };
         let disk = &self.nodes[node].disk;

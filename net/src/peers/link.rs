@@ -73,6 +73,7 @@ pub(super) fn understood_by(peer: &Outbound, mut request: Request) -> Option<Req
     match &mut request {
         Request::Fetch(fetch) if !peer.peer_has_feature(QUORATE_PEER_FEATURE) => {
             fetch.wants_lag = false;
+            fetch.cleanup = None;
             fetch.session = None;
             fetch.trouble = DiskTrouble::default();
         }

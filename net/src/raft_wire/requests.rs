@@ -9,9 +9,9 @@ use crate::wire::vote;
 use crate::wire::{LeaderEndpoint, Uuid};
 use crate::{ApiRequest, ApiResponse};
 use quorate_raft::{
-    BeginQuorumEpochRequest, DirectoryId, DiskTrouble, EndQuorumEpochRequest, Endpoint, ErrorCode,
-    FetchRequest, FetchSession, FetchSnapshotRequest, Holder, NodeId, Offset, OffsetAndEpoch,
-    OffsetRange, Peer, ReplicaKey, Request, VoteRequest,
+    BeginQuorumEpochRequest, CleanupReport, DirectoryId, DiskTrouble, EndQuorumEpochRequest,
+    Endpoint, ErrorCode, FetchRequest, FetchSession, FetchSnapshotRequest, Holder, NodeId, Offset,
+    OffsetAndEpoch, OffsetRange, Peer, ReplicaKey, Request, VoteRequest,
 };
 
 /// The longest that a replica's Fetch is held, whatever it asks for; Kafka's ask for 500 ms.
@@ -209,6 +209,8 @@ fn fetch_request(identity: &Identity, request: &fetch::FetchRequest) -> Result<R
         max_bytes: request.max_bytes.min(FETCH_BYTES_MAX),
         high_watermark,
         wants_lag: partition.wants_lag,
+        cleanup: (partition.compacted_end.0 >= 0)
+            .then(|| CleanupReport::new(partition.wall_ms, partition.compacted_end)),
         session: (partition.pipeline_session != 0).then_some(FetchSession {
             id: partition.pipeline_session,
             answers: partition.session_answers.unsigned_abs(),
@@ -470,6 +472,10 @@ fn fetch_to_wire(identity: &Identity, request: &FetchRequest) -> fetch::FetchReq
                 replica_directory_id: request.replica.directory_id,
                 high_watermark: request.high_watermark.unwrap_or(Offset(i64::MAX)),
                 wants_lag: request.wants_lag,
+                wall_ms: request.cleanup.map_or(0, |said| said.wall_ms),
+                compacted_end: request
+                    .cleanup
+                    .map_or(Offset(-1), |said| said.compacted_end),
                 pipeline_session: request.session.map_or(0, |session| session.id),
                 session_answers: request
                     .session

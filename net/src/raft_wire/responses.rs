@@ -10,8 +10,8 @@ use crate::wire::vote;
 use crate::wire::{BrokerEndpoint, LeaderIdAndEpoch, NodeEndpoint, Uuid};
 use bytes::Bytes;
 use quorate_raft::{
-    Endpoint, Epoch, EpochResponse, ErrorCode, FetchResponse, FetchSnapshotResponse, Lag,
-    LeaderInfo, NodeId, Offset, OffsetAndEpoch, Response, VoteResponse,
+    CleanupProgress, Endpoint, Epoch, EpochResponse, ErrorCode, FetchResponse,
+    FetchSnapshotResponse, Lag, LeaderInfo, NodeId, Offset, OffsetAndEpoch, Response, VoteResponse,
 };
 
 /// The raft response in an answer of the wire, with the records behind a Fetch; `None` if it is no
@@ -106,6 +106,7 @@ fn fetch_response(mut response: fetch::FetchResponse) -> Option<(Response, Bytes
             log_start_offset: Offset(0),
             diverging: None,
             records_from: None,
+            cleanup: None,
             lag: None,
             next_offset: None,
             snapshot: None,
@@ -143,6 +144,13 @@ fn fetch_response(mut response: fetch::FetchResponse) -> Option<(Response, Bytes
             epoch: diverging.epoch,
         }),
         records_from: None,
+        cleanup: (partition.earliest.0 >= 0).then(|| {
+            CleanupProgress::new(
+                partition.earliest,
+                partition.compacted_end,
+                partition.deletions_end,
+            )
+        }),
         lag: (partition.leader_end.0 >= 0).then_some(Lag {
             leader_end: partition.leader_end,
             caught_up_ms_ago: u64::try_from(partition.caught_up_ms_ago).ok(),
@@ -350,6 +358,13 @@ fn fetch_response_to_wire(
                     leader_id: leader.leader_id.unwrap_or(-1),
                     leader_epoch: leader.epoch,
                 },
+                earliest: response.cleanup.map_or(Offset(-1), |told| told.earliest),
+                compacted_end: response
+                    .cleanup
+                    .map_or(Offset(0), |told| told.compacted_end),
+                deletions_end: response
+                    .cleanup
+                    .map_or(Offset(0), |told| told.deletions_end),
                 leader_end: response.lag.map_or(Offset(-1), |lag| lag.leader_end),
                 caught_up_ms_ago: caught_up_ms_ago.unwrap_or(-1),
                 next_offset: response.next_offset.unwrap_or(Offset(-1)),

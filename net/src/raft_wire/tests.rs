@@ -91,6 +91,7 @@ fn fetch() -> Request {
         max_bytes: 1000,
         high_watermark: Some(Offset(3)),
         wants_lag: true,
+        cleanup: Some(quorate_raft::CleanupReport::new(77, Offset(4))),
         session: Some(FetchSession { id: 77, answers: 3 }),
         trouble: DiskTrouble {
             is_full: true,
@@ -284,6 +285,11 @@ fn a_fetch_answer_keeps_its_leader_divergence_and_records() {
             epoch: Epoch(1),
         }),
         records_from: None,
+        cleanup: Some(quorate_raft::CleanupProgress::new(
+            Offset(0),
+            Offset(2),
+            Offset(1),
+        )),
         lag: Some(Lag {
             leader_end: Offset(8),
             caught_up_ms_ago: Some(7),

@@ -133,6 +133,11 @@ message! {
         /// The replica repairs its log: committed records as they stand in the log, from any voter.
         /// It acknowledges nothing. Quorate's own as well.
         is_repair: bool [12 +] [tag 10009];
+        /// The replica serves no record that another one before this offset replaces; -1: it does
+        /// not say. Quorate's own as well.
+        compacted_end: Offset [12 +] [tag 10060] [default Offset(-1)] [ignorable];
+        /// With `compacted_end`: the replica's time of day, in ms since 1970.
+        wall_ms: i64 [12 +] [tag 10061] [ignorable];
     }
 
     /// A topic to take out of the session.
@@ -198,6 +203,12 @@ message! {
         /// Where the session of a pipelined Fetch goes on, exclusive end of what is sent; -1: there
         /// is none.
         next_offset: Offset [12 +] [tag 10002] [default Offset(-1)] [ignorable];
+        /// To Quorate's replicas: the leader keeps no record before it; -1: it does not say.
+        earliest: Offset [12 +] [tag 10060] [default Offset(-1)] [ignorable];
+        /// With `earliest`: the least `compacted_end` of all voters.
+        compacted_end: Offset [12 +] [tag 10061] [ignorable];
+        /// With `earliest`: tombstones before it have expired.
+        deletions_end: Offset [12 +] [tag 10062] [ignorable];
         /// Null or empty: there are no transactions.
         aborted_transactions: Option<Vec<AbortedTransaction>> [4 +] [nullable 4] [ignorable];
         /// -1: fetch from the leader.

@@ -99,6 +99,15 @@ pub fn snapshot_footer_batch(timestamp: i64) -> Vec<u8> {
     control_batch((Offset(0), Epoch(0)), timestamp, SNAPSHOT_FOOTER, &[0; 3])
 }
 
+/// A batch that only takes an offset, so that a snapshot can end later. It has no place in the log
+/// yet. `timestamp` in ms.
+#[doc(hidden)]
+#[must_use]
+pub fn filler_batch(timestamp: i64) -> Vec<u8> {
+    const FILLER: i16 = 10_060;
+    control_batch((Offset(0), Epoch(0)), timestamp, FILLER, &[0, 0])
+}
+
 pub(super) fn control_batch(
     at: (Offset, Epoch),
     timestamp: i64,

@@ -32,8 +32,8 @@ pub use batch::{
 pub use builder::{BatchBuilder, Header, NewRecord};
 pub use compressed::Decompressor;
 pub use control::{
-    ControlError, ControlRecord, LeaderChange, decode_control_record, leader_change_batch,
-    snapshot_footer_batch, snapshot_header_batch,
+    ControlError, ControlRecord, LeaderChange, decode_control_record, filler_batch,
+    leader_change_batch, snapshot_footer_batch, snapshot_header_batch,
 };
 pub use epoch_checkpoint::{decode_epoch_checkpoint, encode_epoch_checkpoint};
 pub use group_offset::{CommittedOffset, group_offset_batch, group_offset_in};

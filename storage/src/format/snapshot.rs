@@ -12,6 +12,7 @@
 //! | 10001 | | id of the cluster, UTF-8 |
 //! | 10002 | | producers and offsets of consumer groups, as in the file `quorate-producers` |
 //! | 10003 | 8, 8 each | ends of earlier snapshots, and when they were made, in ms |
+//! | 10060 | 8 | offset of the first tombstone that can expire, or the largest number |
 //! | 10080 | 25 | the policy (`policy.rs`), if no Voters record follows |
 //!
 //! | tag of the footer | bytes | field |
@@ -40,6 +41,7 @@ const PLACE_TAG: u64 = 10_000;
 const CLUSTER_TAG: u64 = 10_001;
 const PRODUCERS_TAG: u64 = 10_002;
 const EARLIER_TAG: u64 = 10_003;
+const DELETION_TAG: u64 = 10_060;
 const POLICY_TAG: u64 = 10_080;
 
 const INDEX_TAG: u64 = 10_000;
@@ -58,6 +60,8 @@ pub(crate) struct SnapshotHeader {
     pub producers: Option<Vec<u8>>,
     /// Ends of earlier snapshots, ascending, and when they were made, in ms.
     pub earlier: Vec<(Offset, i64)>,
+    /// The first tombstone that can expire; `i64::MAX` if there is none. `None`: unknown.
+    pub first_deletion: Option<Offset>,
     pub voters: Option<LoggedVoters>,
 }
 
@@ -159,6 +163,9 @@ pub(crate) fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> 
     if !header.earlier.is_empty() {
         put(EARLIER_TAG, &put_times(&header.earlier));
     }
+    if let Some(offset) = header.first_deletion {
+        put(DELETION_TAG, &offset.0.to_be_bytes());
+    }
     let (fixed, voters) = match &header.voters {
         Some(voters) if voters.is_only_policy() => (voters.policy, None),
         voters => (None, voters.as_ref()),
@@ -238,6 +245,10 @@ impl SnapshotHeader {
                 CLUSTER_TAG => header.cluster_id = Some(str::from_utf8(field).ok()?.to_owned()),
                 PRODUCERS_TAG => header.producers = Some(field.to_vec()),
                 EARLIER_TAG => header.earlier = take_times(field)?,
+                DELETION_TAG => {
+                    let offset = i64::from_be_bytes(field.try_into().ok()?);
+                    header.first_deletion = Some(Offset(offset));
+                }
                 POLICY_TAG => {
                     header.voters = Some(LoggedVoters::only_policy(CleanupPolicy::decode(field)?));
                 }
@@ -311,6 +322,7 @@ mod tests {
             cluster_id: Some("a cluster".into()),
             producers: Some(vec![1, 2, 3]),
             earlier: vec![(Offset(5), 7), (Offset(9), 11)],
+            first_deletion: Some(Offset(11)),
             voters: Some(LoggedVoters::default()),
         }
     }

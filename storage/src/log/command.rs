@@ -18,8 +18,8 @@ pub enum LogCommand {
     },
     /// Note durably that a start after a kill need not read what is before the end of this.
     Prove(ProducerSnapshot),
-    /// Remove the segments before `start`, which is a segment's base. A snapshot holds what they
-    /// have.
+    /// Remove the segments before `start`, which is a segment's base or the end of the log. A
+    /// snapshot holds what they have.
     Trim {
         /// The first offset that stays, and the epoch of the record before it.
         start: OffsetAndEpoch,

@@ -353,8 +353,8 @@ impl<D: Disk> LogWriter<D> {
         };
     }
 
-    /// Lets the log begin at `start`, a segment's base. A snapshot that is on the disk holds what
-    /// is before it. Afterwards `Trimmed`.
+    /// Lets the log begin at `start`, a segment's base or the end of the log. A snapshot that is on
+    /// the disk holds what is before it. Afterwards `Trimmed`, with the start that was possible.
     pub fn trim(&mut self, start: OffsetAndEpoch) {
         if !self.is_closed() {
             self.wanted_start = Some(start);

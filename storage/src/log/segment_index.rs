@@ -4,6 +4,7 @@
 //! whoever carries the read out.
 
 use crate::error::ReadError;
+use crate::log::ages::Ages;
 use crate::log::events::{Flushed, LogEvent};
 use crate::log::heal::SegmentRepair;
 use crate::log::read::{ReadPlan, Start};
@@ -31,6 +32,8 @@ pub struct SegmentIndex {
     epochs: Vec<EpochStart>,
     /// End positions of all segments together.
     bytes: u64,
+    /// As the start found them, until the replica takes them.
+    pub(crate) ages: Ages,
 }
 
 #[derive(Clone, Debug)]
@@ -92,7 +95,14 @@ impl SegmentIndex {
             bytes: bytes_of(&segments),
             segments,
             epochs,
+            ages: Ages::default(),
         }
+    }
+
+    /// The ages of the records, as the start found them.
+    #[doc(hidden)]
+    pub fn take_ages(&mut self) -> Ages {
+        std::mem::take(&mut self.ages)
     }
 
     /// Takes note of what the writer did. Every event, in order.

@@ -13,6 +13,7 @@ use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::format::{
     LogIdentity, encode_log_identity, encode_log_identity_with_voters, encode_partition_metadata,
 };
+use crate::log::ages::Ages;
 use crate::log::clean_shutdown::remove_clean_shutdown;
 use crate::log::config::LogConfig;
 use crate::log::known_end::KnownEnd;
@@ -184,13 +185,14 @@ fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog
     let mut segments = found.segments;
     segments.retain(|base| *base < found.log_end);
     segments.push(found.log_end);
-    let index = SegmentIndex::new(
+    let mut index = SegmentIndex::new(
         config.dir.clone(),
         found.log_start.offset,
         found.log_end,
         found.indexed,
         found.epochs.clone(),
     );
+    index.ages = Ages::read(&disk, &config.dir, found.log_end);
     let writer = LogWriter::new(WriterStart {
         disk,
         config,

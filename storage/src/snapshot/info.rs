@@ -28,6 +28,8 @@ pub struct SnapshotInfo {
     pub voters: Option<LoggedSet>,
     /// Ends of earlier snapshots, ascending, and when they were made, in ms.
     pub(crate) earlier: Vec<(Offset, i64)>,
+    /// See [`SnapshotHeader::first_deletion`].
+    pub(crate) first_deletion: Option<Offset>,
     /// Offsets of some batches, ascending, and where they stand.
     pub(crate) index: Arc<Vec<(Offset, u64)>>,
     /// Offsets, ascending, and the largest timestamp before each.
@@ -56,6 +58,21 @@ impl SnapshotInfo {
         self.earlier.last().map(|(_, made_ms)| *made_ms)
     }
 
+    /// No tombstone before this offset can expire.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn first_deletion(&self) -> Offset {
+        let first = self.first_deletion.or(self.readable_from);
+        first.unwrap_or(Offset(i64::MAX))
+    }
+
+    /// Whether it may hold a value beside its tombstone, as one does that a restore has written.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_repeat_keys(&self) -> bool {
+        self.first_deletion.is_none() && self.first_deletion() < self.id.offset
+    }
+
     /// Takes what the first batch says, for a file of `bytes` bytes.
     pub(crate) fn new(
         header: SnapshotHeader,
@@ -74,6 +91,7 @@ impl SnapshotInfo {
             cluster_id: header.cluster_id,
             voters: voters.map(|voters| LoggedSet { offset, voters }),
             earlier: header.earlier,
+            first_deletion: header.first_deletion,
             index: Arc::new(footer.index),
             times: Arc::new(footer.times),
             sums: Arc::new(footer.sums),

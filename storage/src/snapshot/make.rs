@@ -11,17 +11,17 @@
 
 mod uncompacted;
 
-use crate::disk::{Disk, DiskFile, OpenMode, found, read_full};
+use crate::disk::{Disk, OpenMode, found};
 use crate::error::{Context, Operation, ReadError, StorageError};
 use crate::format::{
     BatchError, BatchHeader, Cleanup, CleanupPolicy, KeyedRecord, LoggedVoters, Retainer,
     SnapshotHeader, SnapshotPlace, batches,
 };
+use crate::log::ages::Ages;
 use crate::log::producers::{ProducerLimits, ProducerStates};
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::segment_index::SegmentIndex;
 use crate::log::voter_sets::voters_in;
-use crate::segment::{SegmentFile, segment_path};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, path_of};
 use crate::snapshot::key_map::{KEYS_MAX, KeyMap};
 use crate::snapshot::latest::Latest;
@@ -29,13 +29,13 @@ use crate::snapshot::mutant::SnapshotMutant;
 use crate::snapshot::scan::SnapshotScanner;
 use crate::snapshot::write::SnapshotWriter;
 use quorate_raft::{Instant, Offset, OffsetAndEpoch};
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Bytes of the log that are read at once.
 const READ_BYTES: usize = 1024 * 1024;
-
-/// Earlier snapshots that are remembered.
-const EARLIER_MAX: usize = 1000;
 
 /// Called with the bytes that were read or written since the last call, about every mebibyte. It
 /// may wait, so that others get to the disk. False: stop.
@@ -78,6 +78,11 @@ pub struct SnapshotPlan {
     pub(crate) producers: ProducerLimits,
     pub(crate) now_ms: i64,
     pub(crate) keys_max: usize,
+    /// `expiry.rs` sets and explains these four.
+    pub(super) expired_end: Offset,
+    pub(super) deletions_end: Option<Offset>,
+    pub(super) ages: Option<Ages>,
+    pub(super) stop: Arc<AtomicBool>,
     #[cfg(feature = "mutants")]
     pub(crate) mutant: Option<SnapshotMutant>,
 }
@@ -92,6 +97,10 @@ struct Since {
     keys: KeyMap,
     /// Its records that stay.
     latest: Latest,
+    /// Its last data record.
+    last_record: Option<Offset>,
+    /// Its first tombstone.
+    first_deletion: Offset,
 }
 
 impl SnapshotPlan {
@@ -115,6 +124,10 @@ impl SnapshotPlan {
             producers,
             now_ms,
             keys_max: KEYS_MAX,
+            expired_end: Offset(0),
+            deletions_end: None,
+            ages: None,
+            stop: Arc::default(),
             #[cfg(feature = "mutants")]
             mutant: None,
         }
@@ -134,13 +147,13 @@ impl SnapshotPlan {
     }
 
     #[cfg(feature = "mutants")]
-    fn is_mutant(&self, mutant: SnapshotMutant) -> bool {
+    pub(super) fn is_mutant(&self, mutant: SnapshotMutant) -> bool {
         self.mutant == Some(mutant)
     }
 
     #[cfg(not(feature = "mutants"))]
     #[allow(clippy::unused_self)]
-    fn is_mutant(&self, _: SnapshotMutant) -> bool {
+    pub(super) fn is_mutant(&self, _: SnapshotMutant) -> bool {
         false
     }
 
@@ -177,6 +190,11 @@ impl SnapshotPlan {
         disk: &D,
         pace: Pace<'_>,
     ) -> Result<Option<SnapshotInfo>, SnapshotError> {
+        if let Some(ages) = &self.ages {
+            // With the older file, records only stay for longer.
+            let _ = ages.write(disk, self.index.dir());
+        }
+        let pace: Pace<'_> = &mut |bytes| pace(bytes) && !self.stop.load(Ordering::Relaxed);
         let limit = match self.policy.cleanup {
             Cleanup::Keep => return Ok(None),
             Cleanup::Compact => self.committed,
@@ -188,6 +206,9 @@ impl SnapshotPlan {
             return Ok(None);
         }
         let since = self.read_since(disk, limit, pace)?;
+        if since.end.offset <= self.start() && !rewrites {
+            return Ok(None);
+        }
         let path = path_of(self.index.dir(), since.end);
         // Nodes that load this snapshot rely on its bytes.
         if !rewrites
@@ -244,69 +265,9 @@ impl SnapshotPlan {
                 false => since.producers.snapshot_newest(since.end.offset),
             }),
             earlier: self.earlier(since.end.offset),
+            first_deletion: Some(Offset(i64::MAX)),
             voters: since.voters.clone(),
         }
-    }
-
-    /// Earlier snapshots and this one. Of those so old that they say no more than the next one,
-    /// only the last is kept.
-    fn earlier(&self, end: Offset) -> Vec<(Offset, i64)> {
-        let known = self.previous.iter().flat_map(|previous| &previous.earlier);
-        let mut earlier: Vec<(Offset, i64)> = known.copied().collect();
-        earlier.push((end, self.now_ms));
-        let is_old = |(_, made_ms): &(Offset, i64)| self.has_expired(*made_ms);
-        let old = earlier.iter().rposition(is_old).unwrap_or(0);
-        earlier.drain(..old);
-        if earlier.len() > EARLIER_MAX {
-            // The later of two neighbours speaks for both: its records are kept for longer.
-            let mut number = earlier.len();
-            earlier.retain(|_| {
-                number -= 1;
-                number.is_multiple_of(2)
-            });
-        }
-        earlier
-    }
-
-    fn has_expired(&self, made_ms: i64) -> bool {
-        made_ms.saturating_add(self.policy.delete_retention_ms) <= self.now_ms
-    }
-
-    /// Records without a value before this offset have been in a snapshot for long enough.
-    fn deletions_end(&self) -> Offset {
-        if self.is_mutant(SnapshotMutant::DeletionsForgotten) {
-            return Offset(i64::MAX);
-        }
-        let earlier = self.previous.iter().flat_map(|previous| &previous.earlier);
-        let old = earlier.filter(|(_, made_ms)| self.has_expired(*made_ms));
-        old.map(|(end, _)| *end).max().unwrap_or_default()
-    }
-
-    /// Where the log is to begin by `retention.bytes` and `retention.ms`: at a segment's base.
-    fn retained_from<D: Disk>(&self, disk: &D) -> Result<Offset, StorageError> {
-        let mut start = self.index.log_start();
-        let mut bytes = self.index.bytes();
-        let limit = u64::try_from(self.policy.retention_bytes).ok();
-        let oldest_ms = match self.policy.retention_ms {
-            ..0 => None,
-            ms => Some(self.now_ms.saturating_sub(ms)),
-        };
-        for (base, next, segment_bytes) in self.index.followed_segments() {
-            let is_surplus = limit.is_some_and(|limit| bytes - segment_bytes >= limit);
-            let is_old = match oldest_ms {
-                Some(oldest) if !is_surplus => {
-                    let newest = newest_time(disk, self.index.dir(), base)?;
-                    newest.is_some_and(|newest| newest < oldest)
-                }
-                _ => false,
-            };
-            if next > self.committed || !(is_surplus || is_old) {
-                break;
-            }
-            bytes -= segment_bytes;
-            start = next;
-        }
-        Ok(start)
     }
 
     /// Reads the log from the last snapshot on, up to `limit` or to as many keys as fit.
@@ -337,9 +298,16 @@ impl SnapshotPlan {
             voters: voters.map(|set| set.voters.clone()),
             keys: KeyMap::new(start, keys.max(1)),
             latest: Latest::new(start),
+            last_record: None,
+            first_deletion: Offset(i64::MAX),
         };
         let mut retainer = Retainer::default();
+        let surplus_end = self.surplus_end();
         self.walk(disk, start, limit, pace, |header, batch| {
+            // The timestamps of its segment say nothing about a batch without one.
+            if !is_compacted && header.max_timestamp < 0 && header.end_offset() > surplus_end {
+                return Ok(false);
+            }
             let count = usize::try_from(header.count).unwrap_or_default();
             let is_full = !since.keys.has_room(count) || header.end_offset() > since.keys.end();
             if is_compacted && !header.is_control() {
@@ -351,9 +319,14 @@ impl SnapshotPlan {
                     since.keys = KeyMap::new(start, count);
                 }
                 let (keys, latest) = (&mut since.keys, &mut since.latest);
-                retainer.look_at(header, batch, |record| match record.key {
-                    Some(key) => keys.insert(key, record.offset),
-                    None => latest.add(record.offset),
+                retainer.look_at(header, batch, |record| {
+                    if !record.has_value {
+                        since.first_deletion = since.first_deletion.min(record.offset);
+                    }
+                    match record.key {
+                        Some(key) => keys.insert(key, record.offset),
+                        None => latest.add(record.offset),
+                    }
                 })?;
                 if self.is_mutant(SnapshotMutant::HiddenByLater)
                     && header.end_offset() == limit
@@ -361,6 +334,7 @@ impl SnapshotPlan {
                 {
                     return Ok(false);
                 }
+                since.last_record = Some(header.last_offset());
             }
             since.producers.observe_batch(Instant(0), header, batch);
             if header.is_control()
@@ -432,7 +406,14 @@ impl SnapshotPlan {
         writer: &mut SnapshotWriter<'_, D>,
         pace: Pace<'_>,
     ) -> Result<(), SnapshotError> {
-        let deletions_end = self.deletions_end();
+        let last_record = match since.last_record {
+            None => self.last_record_of_previous(disk, pace)?,
+            last => last,
+        };
+        // Readers wait for the last record, so it stays even as a tombstone.
+        let last_record = last_record.unwrap_or_default();
+        let deletions_end = self.deletions_end().min(last_record);
+        let first_deletion = Cell::new(Offset(i64::MAX));
         let mut retainer = Retainer::default();
         let mut failed = None;
         let mut keep = |header: &BatchHeader, batch: &[u8], is_new: bool| {
@@ -444,11 +425,16 @@ impl SnapshotPlan {
                     true => since.latest.has(record.offset),
                     false => since.keys.get(key).is_none(),
                 };
-                is_newest && (record.has_value || record.offset >= deletions_end)
+                let stays = is_newest && (record.has_value || record.offset >= deletions_end);
+                if stays && !record.has_value && record.offset < last_record {
+                    first_deletion.set(first_deletion.get().min(record.offset));
+                }
+                stays
             };
             // Most batches stay or go as a whole.
             let (base, end) = (header.base_offset, header.end_offset());
-            let count = match is_new && base >= deletions_end {
+            let may_have_first = since.first_deletion < end && base < first_deletion.get();
+            let count = match is_new && base >= deletions_end && !may_have_first {
                 true => Some(since.latest.count(base, end)),
                 false => None,
             };
@@ -488,7 +474,26 @@ impl SnapshotPlan {
                 keep(header, batch, true)
             },
         )?;
-        failed.map_or(Ok(()), |error| Err(error.into()))
+        failed.map_or(Ok(()), Err)?;
+        Ok(writer.set_first_deletion(first_deletion.get())?)
+    }
+
+    /// The last data record of the snapshot before.
+    fn last_record_of_previous<D: Disk>(
+        &self,
+        disk: &D,
+        pace: Pace<'_>,
+    ) -> Result<Option<Offset>, SnapshotError> {
+        let Some(previous) = &self.previous else {
+            return Ok(None);
+        };
+        let path = path_of(self.index.dir(), previous.id);
+        let (mut retainer, mut last) = (Retainer::default(), None);
+        read_batches(disk, &path, previous, pace, |header, batch| {
+            retainer.look_at(header, batch, |record| last = Some(record.offset))?;
+            Ok(true)
+        })?;
+        Ok(last)
     }
 }
 
@@ -563,22 +568,4 @@ pub fn snapshot_producers<D: Disk>(
     let stored = header.and_then(|header| header.producers);
     let known = stored.and_then(|stored| ProducerStates::restore(limits, end, &stored));
     Ok(known.unwrap_or_else(|| ProducerStates::new(limits, end)))
-}
-
-/// The largest timestamp of a finished segment, in ms. `None` if its index is not written yet.
-fn newest_time<D: Disk>(disk: &D, dir: &Path, base: Offset) -> Result<Option<i64>, StorageError> {
-    /// A timestamp and an offset.
-    const ENTRY_BYTES: u64 = 12;
-    let path = segment_path(dir, base, SegmentFile::TimeIndex);
-    let file = found(disk.open(&path, OpenMode::Read)).during(Operation::Open, &path)?;
-    let Some(file) = file else {
-        return Ok(None);
-    };
-    let bytes = file.len().during(Operation::Read, &path)?;
-    let Some(last) = (bytes / ENTRY_BYTES).checked_sub(1) else {
-        return Ok(None);
-    };
-    let mut time = [0; 8];
-    let read = read_full(&file, &mut time, last * ENTRY_BYTES).during(Operation::Read, &path)?;
-    Ok((read == time.len()).then(|| i64::from_be_bytes(time)))
 }

@@ -136,7 +136,7 @@ impl TimeSearch {
         disk: &D,
         known: &mut TimeIndex,
     ) -> Result<Option<TimedRecord>, ReadError> {
-        let start = self.index.log_start();
+        let start = self.index.log_start().max(self.readable.start);
         known.largest = known.largest.split_off(&start);
         known.scanned = known.scanned.split_off(&start);
         let mut best = Best {
@@ -186,6 +186,12 @@ impl TimeSearch {
             parts.push((base..next.min(end), next < last && next <= end));
         }
         parts.push((last..end, false));
+        // Retention may have removed the beginning of a segment. Its index covers too much then.
+        for (part, is_sealed) in &mut parts {
+            if part.start < self.readable.start {
+                (part.start, *is_sealed) = (self.readable.start, false);
+            }
+        }
         parts.retain(|(part, _)| !part.is_empty());
         parts
     }

@@ -188,6 +188,15 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         write_all(&self.file, &first, 0).during(Operation::Write, &self.part)
     }
 
+    /// Corrects the first tombstone in the header, once everything was added.
+    pub(crate) fn set_first_deletion(&mut self, offset: Offset) -> Result<(), StorageError> {
+        self.write()?;
+        self.header.first_deletion = Some(offset);
+        let first = snapshot_header(&self.header, self.id.epoch);
+        assert_eq!(first.len() as u64, self.header_bytes, "size of the header");
+        write_all(&self.file, &first, 0).during(Operation::Write, &self.part)
+    }
+
     fn footer(&self) -> SnapshotFooter {
         let entries = || self.index.iter();
         let times = entries().map(|entry| (entry.offset, entry.max_timestamp));

@@ -82,7 +82,7 @@ fn estimate(bytes: u64, seen: i64, all: i64) -> u64 {
 }
 
 /// Where the leader's own log begins. Releases that do not say it keep everything.
-async fn local_start(client: &mut Client) -> Result<Offset, CliError> {
+pub(super) async fn local_start(client: &mut Client) -> Result<Offset, CliError> {
     match client.list_offsets(OffsetSpec::FirstSegment).await {
         Err(error) if error.error_code() == Some(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT) => {
             Ok(Offset(0))

@@ -3,6 +3,7 @@
 use super::CliError;
 use super::args::{Addresses, TailArgs};
 use super::connect::{connect, options, run as run_on_quorum};
+use super::copy::local_start;
 use super::output::Output;
 use bytes::Bytes;
 use quorate_net::ListenerKind;
@@ -29,11 +30,11 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
     let Addresses(bootstrap) = &args.bootstrap_server;
     let options = options(&args.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
-    let end = client.list_offsets(OffsetSpec::Latest).await?;
     let mut next = match args.from {
         Some(from) => Offset(from),
         None => client.list_offsets(OffsetSpec::Earliest).await?,
     };
+    let mut end = client.list_offsets(OffsetSpec::Latest).await?;
     if next > end {
         return Err(CliError::BeyondEnd { from: next, end });
     }
@@ -43,12 +44,22 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
         cluster_metadata: args.cluster_metadata,
     };
     let mut decompressor = Decompressor::new();
-    while args.follow || next < end {
-        let fetched = fetch(&mut client, next, args.follow).await?;
-        next = printer.print_batches(next, &fetched.records, &mut decompressor)?;
-        printer.out.flush()?;
+    let mut from = next;
+    loop {
+        let leader = client.leader_address().cloned();
+        while args.follow || next < end {
+            let fetched = fetch(&mut client, next, args.follow).await?;
+            next = printer.print_batches(next, &fetched.records, &mut decompressor)?;
+            printer.out.flush()?;
+        }
+        // A snapshot lacks the records that later ones replace, tombstones too. Those later ones
+        // may stand after `end`, unless all records came from segments.
+        let start = local_start(&mut client).await?;
+        if start <= from && leader.as_ref() == client.leader_address() {
+            return Ok(());
+        }
+        (from, end) = (next, client.list_offsets(OffsetSpec::Latest).await?);
     }
-    Ok(())
 }
 
 /// The next records. Who follows waits for a leader as long as it takes.

@@ -100,6 +100,7 @@ fn appended(batches: &[Vec<u8>]) -> (usize, usize) {
         log_start_offset: Offset(0),
         diverging: None,
         records_from: None,
+        cleanup: None,
         lag: None,
         next_offset: None,
         snapshot: None,

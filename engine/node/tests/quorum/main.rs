@@ -37,6 +37,7 @@ mod reassignments;
 mod recovering;
 mod replaced_leader;
 mod restoring;
+mod retention;
 mod secured;
 mod short_timeouts;
 mod signals;

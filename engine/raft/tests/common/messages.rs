@@ -130,6 +130,7 @@ pub fn parse_request(from: NodeId, text: &[&str]) -> Request {
                 max_bytes: 1 << 20,
                 high_watermark: words.get("watermark").map(Offset),
                 wants_lag: false,
+                cleanup: None,
                 session: None,
                 trouble: DiskTrouble {
                     is_full: words.has("full"),
@@ -171,6 +172,7 @@ pub fn parse_response(text: &[&str]) -> (Response, Vec<Batch>) {
             log_start_offset: Offset(0),
             diverging: words.position("diverging"),
             records_from: None,
+            cleanup: None,
             lag: None,
             next_offset: None,
             snapshot: words.position("snapshot"),

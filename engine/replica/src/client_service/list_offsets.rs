@@ -152,8 +152,10 @@ impl ClientService {
             .ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
         Ok(match asked.timestamp {
             LATEST_TIMESTAMP => Listed::At(end),
-            EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP => Listed::At(replica.earliest_offset()),
-            FIRST_SEGMENT_TIMESTAMP => Listed::At(replica.raft().log_start_offset()),
+            EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP => {
+                Listed::At(replica.listed_earliest_offset(end))
+            }
+            FIRST_SEGMENT_TIMESTAMP => Listed::At(replica.segments_served_from()),
             // There is no remote storage.
             LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => Listed::Nothing,
             _ if self.searches.waiting.len() >= SEARCHES_MAX => {

@@ -140,9 +140,10 @@ impl ClientService {
             if !self.serves_reads(replica) {
                 break ErrorCode::NOT_LEADER_OR_FOLLOWER;
             }
-            let is_kept = reader.next >= replica.earliest_offset();
+            let is_kept = reader.next >= replica.earliest_offset() && !reader.is_repair;
             let ahead = self.ahead.take(now.instant, &reader).filter(|_| is_kept);
-            let read = || replica.read_below(reader.next, reader.bytes_max, reader.end(replica));
+            let (end, is_repair) = (reader.end(replica), reader.is_repair);
+            let read = || replica.read_from_parts(reader.next, reader.bytes_max, end, is_repair);
             match ahead.unwrap_or_else(read) {
                 CommittedRead::Records(records) => {
                     if let Some(records) = reader.take(replica, records) {

@@ -32,7 +32,15 @@ impl Replica {
         let start = self.raft.log_start_offset();
         let snapshot = self.snapshots.newest();
         let readable = snapshot.and_then(|snapshot| snapshot.readable_from);
-        readable.map_or(start, |readable| readable.min(start))
+        readable.unwrap_or(start)
+    }
+
+    /// Consumers read the records before this offset from the snapshot, and later ones from the
+    /// segments. The last batch comes from a segment: it leads them to the end of the log.
+    pub(crate) fn segments_served_from(&self) -> Offset {
+        let last = Offset(self.visible_end().unwrap_or_default().0 - 1);
+        let start = self.raft.log_start_offset();
+        self.compacted_end().min(last).max(start)
     }
 
     /// Committed records for a consumer, from the first batch that holds `from` or comes later.
@@ -47,12 +55,27 @@ impl Replica {
         bytes_max: usize,
         end: Option<Offset>,
     ) -> CommittedRead {
+        self.read_from_parts(from, bytes_max, end, false)
+    }
+
+    /// The same. `is_repair`: all batches that the segments have, also removed ones.
+    pub(crate) fn read_from_parts(
+        &mut self,
+        from: Offset,
+        bytes_max: usize,
+        end: Option<Offset>,
+        is_repair: bool,
+    ) -> CommittedRead {
+        let (earliest, first_in_segments) = match is_repair {
+            true => (self.raft.log_start_offset(), self.raft.log_start_offset()),
+            false => (self.earliest_offset(), self.segments_served_from()),
+        };
         let leads = match self.raft.role() {
             Role::Leader => true,
             Role::Follower => false,
             _ => return CommittedRead::NotLeader,
         };
-        if from < self.earliest_offset() {
+        if from < earliest {
             return CommittedRead::OutOfRange;
         }
         let Some(high_watermark) = end else {
@@ -65,7 +88,10 @@ impl Replica {
         if from >= high_watermark {
             return CommittedRead::AtEnd;
         }
-        if from < self.raft.log_start_offset() {
+        if !is_repair && self.awaits_compaction(from) {
+            return CommittedRead::NotAvailable;
+        }
+        if from < first_in_segments {
             return match self.may_read_disk() && self.has_room_for_consumer() {
                 true => {
                     let id = self.note_read(PendingRead::Consumer);
@@ -98,10 +124,10 @@ impl Replica {
         self.reads.len() < READS_MAX && consumers.count() < CONSUMER_READS_MAX
     }
 
-    /// Reads what the snapshot has of the records from `from` to the log start.
+    /// Reads what the snapshot has of the records from `from` to the segments.
     fn read_snapshot(&mut self, id: ReadId, from: Offset, bytes_max: usize) {
         let snapshot = self.snapshots.newest().expect("it has what is asked for");
-        let below = self.raft.log_start_offset();
+        let below = self.segments_served_from();
         let read = PendingRead::Compacted { below, bytes_max };
         self.reads.insert(id, (self.raft.generation(), read));
         let read = SnapshotRead::records(self.index.dir(), snapshot, from, below, bytes_max);
@@ -117,9 +143,13 @@ impl Replica {
         result: Result<Bytes, ReadError>,
     ) {
         let records = match result {
+            // Retention has overtaken the reader. It hears of that when it asks again.
+            Ok(records) if records.is_empty() && below < self.earliest_offset() => {
+                Err(ErrorCode::KAFKA_STORAGE_ERROR)
+            }
             Ok(records) if !records.is_empty() => Ok(records),
             // The log begins later by now.
-            Ok(_) if below < self.raft.log_start_offset() => {
+            Ok(_) if below < self.segments_served_from() => {
                 return self.read_snapshot(id, below, bytes_max);
             }
             Ok(_) => {

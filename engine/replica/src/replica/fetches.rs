@@ -17,6 +17,7 @@ impl Replica {
         (max_bytes, end): (i32, Offset),
         tell_end: Option<ReplicaKey>,
     ) {
+        response.cleanup = self.cleanup_progress();
         let mut records = Vec::new();
         if let Some(from) = response.records_from {
             let bytes_max = usize::try_from(max_bytes).unwrap_or(0);

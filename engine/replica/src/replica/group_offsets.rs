@@ -5,7 +5,7 @@
 
 use super::Replica;
 use crate::now::Now;
-use quorate_raft::{Epoch, ErrorCode, Offset};
+use quorate_raft::{Epoch, ErrorCode, LeaderInfo, Offset};
 use quorate_storage::format::{CommittedOffset, group_offset_batch};
 use std::ops::Range;
 
@@ -38,8 +38,13 @@ impl Replica {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
         let batch = group_offset_batch(group, offset, now.wall_ms);
-        let placed = self.append_as_leader(now, &batch, 1);
-        let mut offsets = placed.map_err(|_| ErrorCode::NOT_COORDINATOR)?;
+        let appended = self.append_hidden(now, &batch);
+        appended.map_err(|_| ErrorCode::NOT_COORDINATOR)
+    }
+
+    /// Appends a control record that does not move the end of the log for consumers.
+    pub(super) fn append_hidden(&mut self, now: Now, batch: &[u8]) -> Result<(), LeaderInfo> {
+        let mut offsets = self.append_as_leader(now, batch, 1)?;
         if let Some(run) = self.offset_run().filter(|run| run.end == offsets.start) {
             offsets.start = run.start;
         }
@@ -64,7 +69,11 @@ impl Replica {
             return Some(committed);
         };
         // One batch of the segments stays visible: it leads readers of a snapshot to the end.
-        let least = Offset(self.raft.log_start_offset().0 + 1);
+        let (earliest, start) = (self.earliest_offset(), self.raft.log_start_offset());
+        let least = match earliest < start {
+            true => Offset(start.0 + 1),
+            false => earliest,
+        };
         Some(run.start.max(least).min(committed))
     }
 }

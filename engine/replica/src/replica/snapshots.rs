@@ -1,18 +1,16 @@
 //! When a snapshot is made, and where the log begins.
 //!
-//! The policy of the log decides, as the newest committed record says it. A replica makes its own
-//! snapshots. Once the log since the last one is half as large as that, there is a new one, so
-//! that state and log together stay within a few times the state. The log then begins with the
-//! segment that holds the end of the snapshot, or earlier as long as another replica reads there.
+//! `cleanup.rs` decides what a snapshot leaves out, and a replica makes its own snapshots. Once the
+//! log since the last one is half as large as that, there is a new one, so that state and log
+//! together stay within a few times the state. The log then begins with the segment that holds the
+//! end of the snapshot, or earlier as long as another replica reads there.
 
 use super::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
 use super::{Effect, RepairState, Replica};
 use crate::now::Now;
 use quorate_raft::{Epoch, Instant, Offset, OffsetAndEpoch, Role, StoredSnapshot};
 use quorate_storage::format::{Cleanup, CleanupPolicy};
-use quorate_storage::{
-    Download, LoggedSet, ProducerLimits, SnapshotError, SnapshotInfo, SnapshotPlan,
-};
+use quorate_storage::{Download, LoggedSet, ProducerLimits, SnapshotError, SnapshotInfo};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -21,9 +19,6 @@ const INTERVAL_BYTES: u64 = 20 << 20;
 
 /// Between two looks whether there is anything to do.
 const LOOK_MS: u64 = 250;
-
-/// The same for a policy that removes records by their age or by the size of the log.
-const DELETE_LOOK_MS: u64 = 10_000;
 
 /// A follower asks so often for a newer snapshot of a leader that has shortened its log.
 const LEADER_LOOK_MS: u64 = 60_000;
@@ -65,7 +60,7 @@ pub(super) struct Snapshots {
     /// What the log says of itself, and where, ascending.
     policies: Vec<(Offset, CleanupPolicy)>,
     /// For the next record that says it.
-    wanted: Option<CleanupPolicy>,
+    pub(super) wanted: Option<CleanupPolicy>,
     pub(super) limits: ProducerLimits,
     interval_bytes: u64,
     pub(super) look_at: Instant,
@@ -106,14 +101,22 @@ impl Default for Snapshots {
 
 impl Snapshots {
     /// What counts before `end`.
-    fn policy_before(&self, end: Offset) -> CleanupPolicy {
+    pub(super) fn policy_before(&self, end: Offset) -> CleanupPolicy {
         let count = self.policies.partition_point(|(offset, _)| *offset < end);
         let newest = count.checked_sub(1).map(|at| self.policies[at].1);
         newest.unwrap_or_default()
     }
 
+    /// `cleanup.policy` has had its present value at least since this offset.
+    pub(super) fn cleanup_since(&self) -> Offset {
+        let present = self.policy_before(Offset(i64::MAX)).cleanup;
+        let newest_first = self.policies.iter().rev();
+        let same = newest_first.take_while(|(_, policy)| policy.cleanup == present);
+        same.last().map_or(Offset(i64::MAX), |(offset, _)| *offset)
+    }
+
     /// After so many bytes of new log a snapshot is due. A larger state is written less often.
-    fn interval(&self) -> u64 {
+    pub(super) fn interval(&self) -> u64 {
         let state = self.newest().map_or(0, |newest| newest.bytes);
         self.interval_bytes.max(state / 2)
     }
@@ -168,6 +171,7 @@ impl Replica {
             {
                 self.snapshots.note_policy(set);
             }
+            self.cleaner.on_start(&info);
             self.snapshots.stored = vec![info];
             self.tell_core_of_snapshots();
         }
@@ -257,11 +261,7 @@ impl Replica {
         if self.snapshots.look_at > now.instant {
             return;
         }
-        let cleanup = self.cleanup_policy().cleanup;
-        self.snapshots.look_at = now.instant.plus_ms(match cleanup {
-            Cleanup::Delete => DELETE_LOOK_MS,
-            Cleanup::Keep | Cleanup::Compact => LOOK_MS,
-        });
+        self.snapshots.look_at = now.instant.plus_ms(LOOK_MS);
         if !self.may_read_disk() || self.raft.role() == Role::Resigned {
             return;
         }
@@ -288,36 +288,13 @@ impl Replica {
     }
 
     fn make_snapshot(&mut self, now: Now) {
-        let Some(committed) = self.raft.high_watermark() else {
+        if self.snapshots.making.is_some() || !self.may_make_snapshot(now) {
+            return;
+        }
+        let Some(plan) = self.plan_cleanup(now) else {
             return;
         };
-        let policy = self.snapshots.policy_before(committed);
-        let newest = self.snapshots.newest();
-        let is_due = match policy.cleanup {
-            Cleanup::Keep => false,
-            Cleanup::Delete => true,
-            Cleanup::Compact => {
-                let start = newest.map_or(self.index.log_start(), |newest| newest.id.offset);
-                let since = self.index.bytes_from(start);
-                let bytes = since.saturating_sub(self.index.bytes_from(committed));
-                start < committed && bytes >= self.snapshots.interval()
-            }
-        };
-        let order = self.order_snapshot(now, (committed, policy), is_due);
-        let Some((committed, policy)) = order.filter(|_| self.snapshots.making.is_none()) else {
-            return;
-        };
-        let (cluster_id, limits) = (self.cluster_id(), self.snapshots.limits);
-        let index = &self.index;
-        let plan = SnapshotPlan::new(
-            index,
-            newest,
-            committed,
-            policy,
-            cluster_id,
-            limits,
-            now.wall_ms,
-        );
+        let (index, limits) = (&self.index, self.snapshots.limits);
         let progress = Arc::new(AtomicU64::new(0));
         self.snapshots.making = Some((Arc::clone(&progress), plan.work_bytes()));
         let task = SnapshotTask::Make {
@@ -408,9 +385,13 @@ impl Replica {
             true => end,
             false => end.min(self.read_from(now, start)),
         };
-        // The last batch stays, so that consumers come to the end of the log.
+        // The last batch stays, so that consumers of a snapshot come to the end of the log.
+        let is_emptied = newest.readable_from == Some(end) && limit == self.raft.log_end_offset();
         let last = Offset(self.index.flushed_end().0 - 1);
-        let base = self.index.segment_of(limit.min(last));
+        let base = match is_emptied && last.0 + 1 == end.0 {
+            true => Some(end),
+            false => self.index.segment_of(limit.min(last)),
+        };
         let Some(base) = base.filter(|base| *base > start) else {
             return;
         };

@@ -230,9 +230,14 @@ impl Replica {
     }
 
     /// The first offset that the next snapshot takes from the log.
-    fn snapshot_start(&self) -> Offset {
+    pub(super) fn snapshot_start(&self) -> Offset {
         let newest = self.snapshots.newest();
         newest.map_or(self.index.log_start(), |newest| newest.id.offset)
+    }
+
+    /// Whether the files allow a snapshot, and the pause after a failure is over.
+    pub(super) fn may_make_snapshot(&self, now: Now) -> bool {
+        self.space.pending == 0 && self.space.make_at <= now.instant && !self.is_snapshot_damaged()
     }
 
     /// Where the next snapshot is to end and by which policy, if one is to be made now. `is_due`:
@@ -244,9 +249,6 @@ impl Replica {
         is_due: bool,
     ) -> Option<(Offset, CleanupPolicy)> {
         let space = &self.space;
-        if space.pending > 0 || space.make_at > now.instant || self.is_snapshot_damaged() {
-            return None;
-        }
         let (start, end) = (
             self.snapshot_start(),
             committed.min(self.index.flushed_end()),
@@ -255,7 +257,7 @@ impl Replica {
         let wanted = wanted.filter(|wanted| start < *wanted && *wanted <= end);
         match policy.cleanup {
             Cleanup::Delete => is_due.then_some((committed, policy)),
-            // The replica that asks has compacted that far already. This log keeps its records.
+            // The replica that asks has compacted that far already.
             Cleanup::Keep => {
                 let compact = CleanupPolicy {
                     cleanup: Cleanup::Compact,

@@ -28,7 +28,7 @@ pub struct States {
     committed: Vec<Option<Record>>,
     /// The latest record of each key among them.
     latest: BTreeMap<Vec<u8>, Offset>,
-    /// Ends of snapshots, and when they were made by the clocks of their nodes, in ms.
+    /// Ends of snapshots, and the true time at which they were made, in ms.
     made: Vec<(Offset, i64)>,
     /// The bytes of each snapshot that a node made, as a sum.
     files: BTreeMap<(NodeId, Offset, Epoch), u64>,
@@ -140,7 +140,7 @@ impl States {
         state
     }
 
-    /// `node` made the snapshot `id` at `now_ms` of its clock. `bytes`: all of the file.
+    /// `node` made the snapshot `id` at the true time `now_ms`. `bytes`: all of the file.
     ///
     /// # Errors
     /// If it had another one with this id.

@@ -39,6 +39,7 @@ impl<D: Disk> LogWriter<D> {
                 }
             }
             None if self.state == State::Closing => self.start_close(),
+            None if self.rolls_for_trim() => self.start_roll(),
             None => None,
         }
     }
@@ -142,7 +143,7 @@ impl<D: Disk> LogWriter<D> {
             Some(Entry::Batch(batch)) => !self.active.fits(batch, 0),
             // It makes its own, from the room that it gives back.
             Some(Entry::Replace { .. }) => false,
-            None => false,
+            None => self.state == State::Open && self.rolls_for_trim(),
         }
     }
 

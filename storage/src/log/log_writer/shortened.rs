@@ -11,12 +11,26 @@ use quorate_raft::{Generation, OffsetAndEpoch, epochs_from};
 use std::mem;
 
 impl<D: Disk> LogWriter<D> {
+    /// Whether the log is to lose all its records. The active segment must end first.
+    pub(super) fn rolls_for_trim(&self) -> bool {
+        let is_end = |start: OffsetAndEpoch| start.offset == self.flushed.offset;
+        self.wanted_start.is_some_and(is_end)
+            && self.appended.offset == self.flushed.offset
+            && self.active.base < self.flushed.offset
+    }
+
     /// The job that removes the segments that nobody needs any more, if there are any.
     pub(super) fn start_trim(&mut self) -> Option<Io<D>> {
-        let start = self.wanted_start.take()?;
+        if self.rolls_for_trim() {
+            return None;
+        }
+        let wanted = self.wanted_start.take()?;
         // Not the active one, nor the one before it while it is being finished.
-        let known = self.segments.binary_search(&start.offset);
-        let count = known.ok().filter(|count| *count > 0)?;
+        let (start, count) = match self.segments.binary_search(&wanted.offset) {
+            Ok(count) => (wanted, count),
+            // A batch came before the roll. The owner hears that the log begins where it did.
+            Err(_) => (self.start, 0),
+        };
         self.is_trimming = true;
         let segments = self.segments[..count].to_vec();
         Some(self.side_job(Kind::Trim(Trim { start, segments })))

@@ -25,8 +25,8 @@ pub(super) fn read_latest<D: Disk>(
     pace: Pace<'_>,
     mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, BatchError>,
 ) -> Result<(), SnapshotError> {
-    // A restore names no earlier snapshot, and one by release 0.2.0 names only itself.
-    if snapshot.earlier.len() > 1 {
+    // Only compaction notes the first tombstone.
+    if snapshot.first_deletion.is_some() {
         return read_batches(disk, path, snapshot, pace, see);
     }
     let replaced = find_replaced(disk, path, snapshot, keys_max, pace)?;

@@ -1,0 +1,144 @@
+//! What a running quorum removes, and what its readers see of that.
+
+use crate::common::{RawClient, TestResult, call, read_all, run, s, voters, wait_for};
+use quorate_net::wire::list_offsets::{
+    EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest,
+    ListOffsetsResponse, ListOffsetsTopic,
+};
+use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_testbed::{TOPIC, Voters};
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+fn quorum_with(policy: [&str; 2]) -> Result<Voters, Box<dyn std::error::Error>> {
+    let voters = voters(3)
+        .setting("internal.metadata.log.segment.bytes=262144")
+        .setting("metadata.log.max.record.bytes.between.snapshots=65536")
+        .start()?;
+    let set = ["quorum", "policy", "--set", policy[0], "--set", policy[1]];
+    for arguments in [&["quorum", "upgrade"][..], &set] {
+        run(voters.client(arguments), "", s(30)).expect_success();
+    }
+    Ok(voters)
+}
+
+/// Appends a record with a value of so many bytes; 0: a tombstone.
+fn put(voters: &Voters, timestamp: i64, key: &str, bytes: usize) {
+    let (mut builder, value) = (BatchBuilder::produced(), vec![b'x'; bytes]);
+    builder.push(NewRecord {
+        timestamp,
+        key: Some(key.as_bytes()),
+        value: (bytes > 0).then_some(&value[..]),
+        headers: &[],
+    });
+    let batch = builder.build();
+    wait_for("an append", s(60), || {
+        let mut client =
+            RawClient::connect(&voters.address(voters.try_leader()?.leader_id)).ok()?;
+        (client.produce(&batch).ok()?.error == 0).then_some(())
+    });
+}
+
+fn listed(voters: &Voters, timestamp: i64) -> Option<i64> {
+    let request = ListOffsetsRequest {
+        topics: vec![ListOffsetsTopic {
+            name: TOPIC.into(),
+            partitions: vec![ListOffsetsPartition {
+                timestamp,
+                ..Default::default()
+            }],
+        }],
+        ..Default::default()
+    };
+    let response: ListOffsetsResponse = call(voters.port(voters.try_leader()?.leader_id), request);
+    let partition = &response.topics[0].partitions[0];
+    partition.error_code.is_none().then_some(partition.offset.0)
+}
+
+/// The base offsets of a node's segments.
+fn segments(voters: &Voters, id: i32) -> Vec<i64> {
+    let files = fs::read_dir(voters.log_dir(id)).expect("a log").flatten();
+    let base = |file: fs::DirEntry| {
+        file.file_name()
+            .to_str()?
+            .strip_suffix(".log")?
+            .parse()
+            .ok()
+    };
+    files.filter_map(base).collect()
+}
+
+#[test]
+fn retention_empties_a_quiet_log_whatever_its_timestamps_are() -> TestResult {
+    let mut voters = quorum_with(["cleanup.policy=delete", "retention.ms=2000"])?;
+    for timestamp in [1_700_000_000_000_000, -1].repeat(5) {
+        put(&voters, timestamp, "key", 100_000);
+    }
+    wait_for("empty logs", s(60), || {
+        let end = listed(&voters, LATEST_TIMESTAMP)?;
+        let are_empty = voters.ids().all(|id| segments(&voters, id) == [end]);
+        (are_empty && listed(&voters, EARLIEST_TIMESTAMP)? == end).then_some(())
+    });
+    assert_eq!(
+        run(voters.client(&["tail"]), "", s(30)).expect_success(),
+        ""
+    );
+    let keep = ["quorum", "policy", "--set", "cleanup.policy=keep"];
+    run(voters.client(&keep), "", s(30)).expect_success();
+    voters.stop(1)?;
+    voters.kill_all(&[2, 3])?;
+    voters.start_all()?;
+    put(&voters, 1, "new", 1);
+    let printed = run(voters.client(&["tail"]), "", s(30)).expect_success();
+    assert!(printed.ends_with(": new = x\n"), "{printed}");
+    Ok(())
+}
+
+#[test]
+fn quiet_log_compacts_and_keeps_only_its_last_tombstone() -> TestResult {
+    let voters = quorum_with(["cleanup.policy=compact", "delete.retention.ms=0"])?;
+    for (key, bytes) in [("a", 1), ("b", 1), ("b", 2), ("a", 0), ("c", 0)] {
+        put(&voters, 1, key, bytes);
+    }
+    wait_for("the state and the last record", s(60), || {
+        let printed = run(voters.client(&["tail"]), "", s(30)).expect_success();
+        let records = printed.lines().filter_map(|line| line.split_once(": "));
+        let records: Vec<&str> = records.map(|(_, record)| record).collect();
+        (records == ["b = xx", "c = (no value)"]).then_some(())
+    });
+    assert_eq!(read_all(&voters.bootstrap()).len(), 2);
+    Ok(())
+}
+
+#[test]
+fn tail_ends_with_a_true_state_when_compaction_overtakes_it() -> TestResult {
+    let voters = quorum_with(["cleanup.policy=compact", "delete.retention.ms=600000"])?;
+    put(&voters, 1, "user", 1);
+    for number in 0..30 {
+        put(&voters, 1, &format!("filler {number}"), 100_000);
+    }
+    put(&voters, 1, "moved", 1);
+    put(&voters, 1, "last", 1_000_000);
+    // The full pipe stops the command within its first response.
+    let mut tail = voters.client(&["tail"]).stdout(Stdio::piped()).spawn()?;
+    let mut lines = BufReader::new(tail.stdout.take().expect("a pipe")).lines();
+    assert!(lines.next().expect("a record")?.ends_with("user = x"));
+    put(&voters, 1, "user", 0);
+    for _ in 0..20 {
+        put(&voters, 1, "spacer", 100_000);
+    }
+    put(&voters, 1, "moved", 2);
+    let end = wait_for("the end", s(60), || listed(&voters, LATEST_TIMESTAMP));
+    wait_for("compaction", s(60), || {
+        put(&voters, 1, "more", 100_000);
+        let mut bases = voters.ids().flat_map(|id| segments(&voters, id));
+        bases.all(|base| base > end).then_some(())
+    });
+    let rest: Vec<String> = lines.collect::<Result<_, _>>()?;
+    assert!(tail.wait()?.success());
+    for record in ["user = (no value)", "moved = xx"] {
+        assert!(rest.iter().any(|line| line.ends_with(record)), "{record}");
+    }
+    Ok(())
+}

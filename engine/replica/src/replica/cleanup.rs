@@ -1,0 +1,491 @@
+//! Decides which records may be removed. `snapshots.rs` carries the decision out.
+//!
+//! | what goes | who decides | by what |
+//! |---|---|---|
+//! | old records | the leader | size, timestamps on the majority's clock, or its running time |
+//! | replaced records | each node | the policy, once the node has caught up with its leader |
+//! | tombstones | the leader | its running time since all voters hide the deleted values |
+//!
+//! Followers report their clocks and their compaction in each Fetch. The leader's response says
+//! what it has removed. A leader of an older release or of Kafka says only where its log begins.
+//! Its followers then keep all tombstones.
+
+use super::cleanup_mutant::CleanupMutant;
+use super::clock_check::{ClockCheck, ClockWarning};
+use super::{Effect, Replica};
+use crate::now::Now;
+use quorate_raft::{
+    CleanupProgress, CleanupReport, Epoch, Instant, Offset, Peer, Request, RequestId, Role,
+};
+use quorate_storage::format::{BatchHeader, Cleanup, CleanupPolicy, filler_batch};
+use quorate_storage::{Ages, SnapshotInfo, SnapshotPlan};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Between two updates of the ages.
+const TICK_MS: u64 = 250;
+
+/// A longer gap between two updates is a pause or a jump of the clock. Only this much of it counts.
+const GAP_MAX_MS: u64 = 1_000;
+
+/// A follower has caught up if it had all committed records so recently.
+const CAUGHT_UP_MS: u64 = 1_000;
+
+/// Responses that a node handles so soon after a pause may be older than the pause.
+const STALE_RESPONSES_MS: u64 = 500;
+
+/// Consumers that follow the log get every record, unless they lag for longer than this.
+const HIDE_AFTER_MS: u64 = 2_000;
+
+/// Tombstones stay so much longer, for records that were read ahead.
+const READ_AHEAD_MS: u64 = 2_000;
+
+/// Between two searches for segments that are too old, and for those that are too many.
+const AGE_SEARCH_MS: u64 = 10_000;
+const SIZE_SEARCH_MS: u64 = 1_000;
+
+/// The state of these decisions.
+#[derive(Debug, Default)]
+pub(super) struct Cleaner {
+    ages: Ages,
+    ticked_at: Instant,
+    /// The end of the last pause of this process.
+    awake_since: Instant,
+    /// When the ages are stored next. `None`: no record waits for its age.
+    store_at: Option<Instant>,
+    warning: ClockWarning,
+    /// What this replica has decided as the leader of an epoch.
+    decided: Option<(Epoch, CleanupProgress)>,
+    /// Consumers read the records before this offset from the snapshot.
+    compacted_end: Offset,
+    /// Its next value, and when that counts.
+    next_compacted_end: Option<(Offset, Instant)>,
+    /// No data record is at or after this offset.
+    data_end: Offset,
+    /// Retention has left no data record before this offset.
+    empty_until: Offset,
+    /// Since when compaction has had something to do.
+    dirty_since: Option<Instant>,
+    searched_at: Option<Instant>,
+    /// The policy of the latest plan, and the switch that stops this plan.
+    planned: Option<(CleanupPolicy, Arc<AtomicBool>)>,
+    pub(super) mutant: Option<CleanupMutant>,
+}
+
+impl Cleaner {
+    pub(super) fn new(now: Now, ages: Ages, log_end: Offset) -> Self {
+        Self {
+            ages,
+            ticked_at: now.instant,
+            awake_since: now.instant,
+            data_end: log_end,
+            ..Self::default()
+        }
+    }
+
+    /// The node starts with this snapshot. It may have told a leader that it hides those records.
+    pub(super) fn on_start(&mut self, snapshot: &SnapshotInfo) {
+        self.compacted_end = snapshot.id.offset;
+    }
+
+    pub(super) fn on_append(&mut self, batch: &[u8]) {
+        if let Ok(header) = BatchHeader::parse(batch)
+            && !header.is_control()
+        {
+            self.data_end = header.end_offset();
+        }
+    }
+
+    fn is_mutant(&self, mutant: CleanupMutant) -> bool {
+        cfg!(feature = "mutants") && self.mutant == Some(mutant)
+    }
+}
+
+/// How long compaction waits for more work. Each snapshot writes the whole state, so a larger state
+/// waits longer. A short `delete.retention.ms` asks for haste.
+fn compaction_delay_ms(policy: &CleanupPolicy, state_bytes: u64) -> u64 {
+    let relaxed_ms = 30_000 + state_bytes / 64;
+    let hasty_ms = deletions_ms(policy).max(3_000) + state_bytes / 4096;
+    relaxed_ms.min(hasty_ms)
+}
+
+fn deletions_ms(policy: &CleanupPolicy) -> u64 {
+    policy.delete_retention_ms.max(0).unsigned_abs()
+}
+
+/// The age at which the policy removes records or tombstones, if it does.
+fn age_limit_ms(policy: &CleanupPolicy) -> Option<u64> {
+    match policy.cleanup {
+        Cleanup::Keep => None,
+        Cleanup::Compact => Some(deletions_ms(policy) + READ_AHEAD_MS),
+        Cleanup::Delete => u64::try_from(policy.retention_ms).ok(),
+    }
+}
+
+impl Replica {
+    // ---- what replicas tell each other ---------------------------------------------------------
+
+    /// Sends a request. A Fetch carries this follower's report.
+    pub(super) fn send(&mut self, now: Now, to: Peer, id: RequestId, mut request: Request) {
+        if let Request::Fetch(fetch) = &mut request
+            && self.cleanup_policy().cleanup != Cleanup::Keep
+        {
+            fetch.cleanup = Some(CleanupReport::new(now.wall_ms, self.reported_end()));
+        }
+        self.effects.push(Effect::Send { to, id, request });
+    }
+
+    /// What the leader of this epoch has removed, if it says so.
+    pub(super) fn cleanup_progress(&self) -> Option<CleanupProgress> {
+        let decided = self.cleaner.decided;
+        let own = decided.filter(|(epoch, _)| *epoch == self.raft.epoch());
+        let own = own.map(|(_, progress)| progress);
+        own.or_else(|| self.raft.leader_cleanup())
+    }
+
+    // ---- what consumers get --------------------------------------------------------------------
+
+    /// Consumers read the records before this offset from the snapshot, even if a segment has them.
+    pub(super) fn compacted_end(&self) -> Offset {
+        let readable = self.snapshot().filter(|info| info.readable_from.is_some());
+        let end = readable.map_or(Offset(0), |info| info.id.offset);
+        let start = self.raft.log_start_offset();
+        end.min(self.cleaner.compacted_end).max(start)
+    }
+
+    /// This replica serves no record that another one before this offset replaces.
+    fn reported_end(&self) -> Offset {
+        match self.may_repeat_keys() {
+            true => Offset(0),
+            false => self.compacted_end(),
+        }
+    }
+
+    fn may_repeat_keys(&self) -> bool {
+        self.snapshot().is_some_and(SnapshotInfo::may_repeat_keys)
+    }
+
+    /// Whether a read at `from` must wait for the next snapshot. A new voter may still have values
+    /// whose tombstones the other voters are about to remove.
+    pub(super) fn awaits_compaction(&self, from: Offset) -> bool {
+        let everywhere = self.cleaner.ages.compacted.newest();
+        from < everywhere
+            && self.compacted_end() < everywhere
+            && self.cleanup_policy().cleanup == Cleanup::Compact
+    }
+
+    /// The earliest offset for ListOffsets. It equals `end` if retention has left no data record.
+    pub(crate) fn listed_earliest_offset(&self, end: Offset) -> Offset {
+        match self.is_emptied() {
+            true => end,
+            false => self.earliest_offset().max(self.cleaner.empty_until),
+        }
+    }
+
+    fn is_emptied(&self) -> bool {
+        self.snapshot().is_some_and(|info| {
+            info.readable_from == Some(info.id.offset) && self.cleaner.data_end <= info.id.offset
+        })
+    }
+
+    // ---- time ----------------------------------------------------------------------------------
+
+    pub(super) fn cleanup_deadline(&self) -> Option<Instant> {
+        let has_policy = self.cleanup_policy().cleanup != Cleanup::Keep;
+        has_policy.then(|| self.cleaner.ticked_at.plus_ms(TICK_MS))
+    }
+
+    /// Lets the records age, and stops the work for a policy that was replaced.
+    pub(super) fn tick_cleanup(&mut self, now: Now) {
+        let policy = self.cleanup_policy();
+        let cleaner = &mut self.cleaner;
+        if let Some((_, stop)) = cleaner.planned.take_if(|(planned, _)| *planned != policy) {
+            stop.store(true, Ordering::Relaxed);
+            cleaner.searched_at = None;
+        }
+        let gap_ms = now.instant.ms_since(cleaner.ticked_at);
+        if gap_ms < TICK_MS {
+            return;
+        }
+        cleaner.ticked_at = now.instant;
+        cleaner.ages.running_ms += gap_ms.min(GAP_MAX_MS);
+        if gap_ms > GAP_MAX_MS {
+            cleaner.awake_since = now.instant;
+        }
+        self.hide_replaced_records(now);
+        if self.raft.role() == Role::Leader {
+            self.decide_as_leader(now, &policy);
+        } else {
+            self.cleaner.warning = ClockWarning::default();
+        }
+        let (Some(committed), Some(age_ms)) = (self.raft.high_watermark(), age_limit_ms(&policy))
+        else {
+            return;
+        };
+        if self.is_emptied() {
+            self.cleaner.empty_until = self.visible_end().unwrap_or_default();
+        }
+        let everywhere = self.cleanup_progress().map(|told| told.compacted_end);
+        let ages = &mut self.cleaner.ages;
+        if policy.cleanup == Cleanup::Delete {
+            ages.committed.note(committed, ages.running_ms, age_ms);
+        } else if let Some(end) = everywhere {
+            (ages.compacted).note(end.min(committed), ages.running_ms, age_ms);
+        }
+    }
+
+    fn hide_replaced_records(&mut self, now: Now) {
+        let end = self.snapshot().map_or(Offset(0), |info| info.id.offset);
+        let cleaner = &mut self.cleaner;
+        let next = &mut cleaner.next_compacted_end;
+        if let Some((end, _)) = next.take_if(|(_, at)| *at <= now.instant) {
+            cleaner.compacted_end = end;
+        }
+        if next.is_none() && end > cleaner.compacted_end {
+            *next = Some((end, now.instant.plus_ms(HIDE_AFTER_MS)));
+        }
+    }
+
+    fn check_clock(&self, now: Now) -> ClockCheck {
+        match self.cleaner.is_mutant(CleanupMutant::ClockUnchecked) {
+            true => ClockCheck::Agreed(now.wall_ms),
+            false => ClockCheck::of(now, &self.raft),
+        }
+    }
+
+    /// The offset before which all voters serve only compacted records.
+    fn compacted_everywhere(&self) -> Offset {
+        if self.raft.cleanup_reports().count() + 1 < self.raft.voters().len() {
+            return Offset(0);
+        }
+        let reports = self.raft.cleanup_reports();
+        let ends = reports.map(|(_, report)| report.compacted_end);
+        ends.fold(self.reported_end(), Offset::min)
+    }
+
+    fn decide_as_leader(&mut self, now: Now, policy: &CleanupPolicy) {
+        let clock = self.check_clock(now);
+        let age_ms = age_limit_ms(policy);
+        self.cleaner
+            .warning
+            .update(now.instant, age_ms.map(|_| clock));
+        let compacted_end = self.compacted_everywhere();
+        let ages = &self.cleaner.ages;
+        let may_expire = policy.cleanup == Cleanup::Compact
+            && !matches!(clock, ClockCheck::Differs(_))
+            && self.settled_policy().is_some()
+            && self.is_current(now);
+        let old = age_ms.filter(|_| may_expire);
+        let old = old.map(|age_ms| ages.compacted.older_than(ages.running_ms, age_ms));
+        let deletions_end = old.unwrap_or_default().min(compacted_end);
+        let progress = CleanupProgress::new(self.earliest_offset(), compacted_end, deletions_end);
+        let has_policy = policy.cleanup != Cleanup::Keep;
+        self.cleaner.decided = has_policy.then_some((self.raft.epoch(), progress));
+    }
+
+    // ---- the next snapshot ---------------------------------------------------------------------
+
+    /// The policy, unless a change of it is not committed yet.
+    fn settled_policy(&self) -> Option<CleanupPolicy> {
+        let policy = self.snapshots.policy_before(self.raft.high_watermark()?);
+        (policy == self.cleanup_policy()).then_some(policy)
+    }
+
+    /// Whether the newest policy in the own log is the newest of the quorum.
+    fn is_current(&self, now: Now) -> bool {
+        let awake_ms = now.instant.ms_since(self.cleaner.awake_since);
+        let is_recent = |ms: u64| ms <= CAUGHT_UP_MS && ms + STALE_RESPONSES_MS <= awake_ms;
+        match self.raft.role() {
+            _ if self.cleaner.is_mutant(CleanupMutant::ReplacedPolicyUsed) => true,
+            Role::Leader => self.raft.leads_for_sure(now.instant),
+            Role::Follower => self.raft.behind_ms(now.instant).is_some_and(is_recent),
+            _ => false,
+        }
+    }
+
+    /// The work that is due, if any.
+    pub(super) fn plan_cleanup(&mut self, now: Now) -> Option<SnapshotPlan> {
+        let (policy, committed) = (self.settled_policy()?, self.raft.high_watermark()?);
+        if self.are_ages_due(now, &policy) {
+            let keep = CleanupPolicy::default();
+            let plan = self.new_plan(keep, committed, now.wall_ms);
+            return Some(plan.storing(self.cleaner.ages.clone()));
+        }
+        let decides = self.raft.role() == Role::Leader
+            || self.cleaner.is_mutant(CleanupMutant::FollowerExpires);
+        let plan = match policy.cleanup {
+            Cleanup::Keep => self.plan_for_repair(now, policy, committed),
+            Cleanup::Compact => self.plan_compaction(now, policy, committed),
+            Cleanup::Delete if decides => self.plan_retention(now, policy, committed),
+            Cleanup::Delete => self.plan_to_follow(now, policy, committed),
+        }?;
+        self.cleaner.planned = Some((policy, plan.stop_switch()));
+        Some(plan)
+    }
+
+    fn new_plan(&self, policy: CleanupPolicy, end: Offset, wall_ms: i64) -> SnapshotPlan {
+        let (newest, limits) = (self.snapshot(), self.snapshots.limits);
+        let cluster_id = self.cluster_id();
+        SnapshotPlan::new(
+            &self.index,
+            newest,
+            end,
+            policy,
+            cluster_id,
+            limits,
+            wall_ms,
+        )
+    }
+
+    /// Ages are stored while records wait for them, so that restarts do not stop retention.
+    fn are_ages_due(&mut self, now: Now, policy: &CleanupPolicy) -> bool {
+        let ages = &self.cleaner.ages;
+        let waits = match policy.cleanup {
+            Cleanup::Delete => ages.committed.newest() > self.earliest_offset(),
+            _ => self.has_tombstones_before(ages.compacted.newest()),
+        };
+        // Storing them would count as a snapshot that has succeeded.
+        let is_failing = self.is_disk_full() || self.snapshot_failures().reason.is_some();
+        let Some(age_ms) = age_limit_ms(policy).filter(|_| waits && !is_failing) else {
+            self.cleaner.store_at = None;
+            return false;
+        };
+        let store_at = &mut self.cleaner.store_at;
+        let next = now.instant.plus_ms((age_ms / 16).clamp(2_000, 60_000));
+        let is_due = store_at.is_some_and(|at| at <= now.instant);
+        *store_at = Some(store_at.filter(|_| !is_due).unwrap_or(next).min(next));
+        is_due
+    }
+
+    fn has_tombstones_before(&self, end: Offset) -> bool {
+        self.snapshot()
+            .is_some_and(|info| info.first_deletion() < end)
+    }
+
+    /// A log that keeps all records makes a snapshot only to replace another replica's damaged one.
+    fn plan_for_repair(
+        &self,
+        now: Now,
+        keep: CleanupPolicy,
+        committed: Offset,
+    ) -> Option<SnapshotPlan> {
+        let (end, policy) = self.order_snapshot(now, (committed, keep), false)?;
+        Some(
+            self.new_plan(policy, end, now.wall_ms)
+                .with_deletions_end(Offset(0)),
+        )
+    }
+
+    fn plan_compaction(
+        &mut self,
+        now: Now,
+        policy: CleanupPolicy,
+        committed: Offset,
+    ) -> Option<SnapshotPlan> {
+        let (start, is_current) = (self.snapshot_start(), self.is_current(now));
+        let told = self.cleanup_progress();
+        let deletions_end = told.map_or(Offset(0), |told| told.deletions_end);
+        let is_dirty = self.cleaner.data_end.min(committed) > start
+            || self.may_repeat_keys()
+            || self.has_tombstones_before(deletions_end);
+        let since = self.cleaner.dirty_since.unwrap_or(now.instant);
+        self.cleaner.dirty_since = is_dirty.then_some(since);
+        let delay_ms = compaction_delay_ms(&policy, self.snapshot().map_or(0, |info| info.bytes));
+        let is_late = is_current && is_dirty && now.instant.ms_since(since) >= delay_ms;
+        if is_late && start == self.raft.log_end_offset() && !self.is_disk_full() {
+            // The end of a snapshot names its bytes, so the next one needs another end. Only a
+            // leader can append; a follower waits for it.
+            let _ = self.append_hidden(now, &filler_batch(now.wall_ms));
+        }
+        // Whatever the policy is by now, the leader has shortened its own log that far.
+        let end = match is_current {
+            true => committed,
+            false => committed.min(self.raft.leader_log_start()),
+        };
+        let end = end.min(self.index.flushed_end());
+        let bytes = (self.index.bytes_from(start)).saturating_sub(self.index.bytes_from(end));
+        let is_behind = is_current && start < self.cleaner.ages.compacted.newest();
+        let is_due = is_late || is_behind || bytes >= self.snapshots.interval();
+        let order = self.order_snapshot(now, (end, policy), is_due);
+        let (end, policy) = order.filter(|(end, _)| *end > start)?;
+        self.cleaner.dirty_since = None;
+        let plan = self.new_plan(policy, end, now.wall_ms);
+        Some(
+            match self.cleaner.is_mutant(CleanupMutant::DeletionsExpireAlone) {
+                true => plan,
+                false => plan.with_deletions_end(deletions_end),
+            },
+        )
+    }
+
+    fn plan_retention(
+        &mut self,
+        now: Now,
+        mut policy: CleanupPolicy,
+        committed: Offset,
+    ) -> Option<SnapshotPlan> {
+        let mut clock = self.check_clock(now);
+        if self.raft.role() != Role::Leader {
+            // Only with the mutant.
+            clock = ClockCheck::Agreed(now.wall_ms);
+        } else if !self.is_current(now) {
+            return None;
+        }
+        let ages = &self.cleaner.ages;
+        let age_ms = age_limit_ms(&policy).filter(|_| !matches!(clock, ClockCheck::Differs(_)));
+        let old = age_ms.map(|age_ms| ages.committed.older_than(ages.running_ms, age_ms));
+        // Consumers wait before the hidden records. They must not fall out of the log.
+        let expired_end = old.unwrap_or_default().min(self.visible_end()?);
+        let is_large =
+            u64::try_from(policy.retention_bytes).is_ok_and(|max| self.index.bytes() > max);
+        let pause_ms = if is_large {
+            SIZE_SEARCH_MS
+        } else {
+            AGE_SEARCH_MS
+        };
+        let searched_at = self.cleaner.searched_at;
+        let has_searched = searched_at.is_some_and(|at| now.instant.ms_since(at) < pause_ms);
+        if has_searched && expired_end <= self.snapshot_start() {
+            return None;
+        }
+        self.cleaner.searched_at = Some(now.instant);
+        let wall_ms = match clock {
+            ClockCheck::Agreed(wall_ms) => wall_ms,
+            ClockCheck::Differs(_) | ClockCheck::Unknown => {
+                policy.retention_ms = -1;
+                now.wall_ms
+            }
+        };
+        let plan = self.new_plan(policy, committed, wall_ms);
+        Some(plan.with_expired_end(expired_end))
+    }
+
+    /// A follower removes exactly what its leader has removed.
+    fn plan_to_follow(
+        &self,
+        now: Now,
+        policy: CleanupPolicy,
+        committed: Offset,
+    ) -> Option<SnapshotPlan> {
+        let leaders_start = self.raft.leader_log_start();
+        let end = match self.cleanup_progress() {
+            Some(told) => told.earliest,
+            // Before the present policy, the leader's log may begin later through compaction.
+            None if self.is_current(now) && leaders_start > self.snapshots.cleanup_since() => {
+                leaders_start
+            }
+            None => return None,
+        };
+        let end = end.min(committed).min(self.index.flushed_end());
+        let no_limits = CleanupPolicy {
+            retention_bytes: -1,
+            retention_ms: -1,
+            ..policy
+        };
+        let plan = || self.new_plan(no_limits, end, now.wall_ms);
+        (end > self.snapshot_start()).then(|| plan().with_expired_end(end))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,248 @@
+//! What three replicas remove, and when.
+
+mod quorum;
+
+use super::CleanupMutant;
+use quorate_raft::Offset;
+use quorum::{Quorum, Seen};
+
+const COMPACT: &[&str] = &["cleanup.policy=compact", "delete.retention.ms=20000"];
+const DELETE: &[&str] = &["cleanup.policy=delete", "retention.ms=60000"];
+const HOUR_MS: i64 = 3_600_000;
+
+/// Appends 80 KiB, which is five segments.
+fn fill(quorum: &mut Quorum) {
+    for _ in 0..40 {
+        quorum.put("filler", 2048);
+    }
+}
+
+fn of_key(seen: &[Seen], key: &str) -> Vec<bool> {
+    let own = seen.iter().filter(|(_, other, _)| other == key);
+    own.map(|(.., has_value)| *has_value).collect()
+}
+
+fn earliest(quorum: &mut Quorum, node: usize) -> i64 {
+    quorum.replica(node).earliest_offset().0
+}
+
+/// Runs a case without a mistake and, where mutants work, with one.
+fn holds_without(mutant: CleanupMutant, case: impl Fn(Option<CleanupMutant>) -> bool) {
+    assert!(case(None));
+    assert!(!cfg!(feature = "mutants") || !case(Some(mutant)));
+}
+
+#[test]
+fn tombstone_stays_while_any_voter_could_serve_its_value() {
+    holds_without(CleanupMutant::DeletionsExpireAlone, |mutant| {
+        let mut quorum = Quorum::new(COMPACT);
+        let (leader, slow) = (quorum.leader(), quorum.follower());
+        quorum.replica(leader).cleaner.mutant = mutant;
+        quorum.nodes[slow].holds_snapshots = true;
+        let value = quorum.put("user", 10);
+        quorum.put("user", 0);
+        for _ in 0..3 {
+            fill(&mut quorum);
+            quorum.pass(25_000);
+        }
+        // A reader takes the value from one voter and the rest from another.
+        quorum.elect(slow);
+        assert_eq!(of_key(&quorum.read(None), "user"), [true, false]);
+        quorum.elect(leader);
+        of_key(&quorum.read(Some(value + 1)), "user") == [false]
+    });
+}
+
+#[test]
+fn quiet_log_compacts_and_keeps_tombstones_for_their_time_and_the_last_for_good() {
+    let mut quorum = Quorum::new(COMPACT);
+    for (key, bytes) in [
+        ("a", 10),
+        ("b", 10),
+        ("b", 10),
+        ("c", 10),
+        ("a", 0),
+        ("c", 0),
+    ] {
+        quorum.put(key, bytes);
+    }
+    let leader = quorum.leader();
+    let end = quorum.replica(leader).visible_end();
+    let mut seconds_until = |wanted: &[bool]| {
+        let is_reached = |_: &u32| {
+            quorum.pass(1_000);
+            of_key(&quorum.read(None), "a") == wanted
+        };
+        (1..100).find(is_reached).expect("it never happens")
+    };
+    seconds_until(&[false]);
+    assert!(seconds_until(&[]) > 20);
+    quorum.pass(100_000);
+    assert_eq!(quorum.replica(leader).visible_end(), end);
+    let committed = quorum.replica(leader).raft.high_watermark();
+    assert_eq!(committed, end.map(|end| Offset(end.0 + 1)), "one filler");
+    for node in 0..3 {
+        quorum.elect(node);
+        let seen = quorum.read(None);
+        let kept = ["a", "b", "c"].map(|key| of_key(&seen, key));
+        assert_eq!(kept, [vec![], vec![true], vec![false]], "node {node}");
+    }
+}
+
+#[test]
+fn tombstones_stay_beside_a_voter_of_an_older_release() {
+    let mut quorum = Quorum::new(COMPACT);
+    let old = quorum.follower();
+    quorum.nodes[old].is_old = true;
+    quorum.put("user", 0);
+    for _ in 0..3 {
+        fill(&mut quorum);
+        quorum.pass(30_000);
+    }
+    assert_eq!(of_key(&quorum.read(None), "user"), [false]);
+}
+
+/// Whether a node that was down during a policy still has all records when it leads.
+fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<CleanupMutant>) -> bool {
+    let mut quorum = Quorum::new(&[]);
+    let late = quorum.follower();
+    quorum.kill(late);
+    let leader = quorum.leader();
+    quorum.replica(leader).set_snapshot_interval(1 << 30);
+    quorum.set(policy);
+    (0..8).for_each(|_| fill(&mut quorum));
+    quorum.set(&["cleanup.policy=keep"]);
+    quorum.pass(70_000);
+    quorum.start(late);
+    quorum.replica(late).cleaner.mutant = mutant;
+    quorum.nodes[late].is_slow = true;
+    quorum.pass(30_000);
+    quorum.nodes[late].is_slow = false;
+    quorum.elect(late);
+    quorum.read(None).len() == 320
+}
+
+#[test]
+fn node_that_catches_up_deletes_nothing_by_a_replaced_policy() {
+    holds_without(CleanupMutant::FollowerExpires, |mutant| {
+        keeps_all_after_catching_up(DELETE, mutant)
+    });
+}
+
+#[test]
+fn node_that_catches_up_compacts_nothing_by_a_replaced_policy() {
+    holds_without(CleanupMutant::ReplacedPolicyUsed, |mutant| {
+        keeps_all_after_catching_up(COMPACT, mutant)
+    });
+}
+
+#[test]
+fn snapshot_for_a_policy_stops_when_that_is_replaced() {
+    let mut quorum = Quorum::new(&[]);
+    fill(&mut quorum);
+    let leader = quorum.leader();
+    quorum.nodes[leader].holds_snapshots = true;
+    quorum.set(&["cleanup.policy=delete", "retention.bytes=1"]);
+    quorum.pass(2_000);
+    assert!(
+        quorum
+            .replica(leader)
+            .log_keeping()
+            .making_percent
+            .is_some()
+    );
+    quorum.set(&["cleanup.policy=keep"]);
+    quorum.nodes[leader].holds_snapshots = false;
+    quorum.pass(2_000);
+    assert_eq!(quorum.read(None).len(), 40);
+}
+
+fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<CleanupMutant>) -> bool {
+    let mut quorum = Quorum::new(DELETE);
+    fill(&mut quorum);
+    let node = match of_leader {
+        true => quorum.leader(),
+        false => quorum.follower(),
+    };
+    quorum.replica(node).cleaner.mutant = mutant;
+    quorum.nodes[node].clock_ahead_ms = HOUR_MS;
+    quorum.pass(12_000);
+    (0..3).all(|node| earliest(&mut quorum, node) == 0)
+}
+
+#[test]
+fn clock_that_is_ahead_removes_nothing() {
+    holds_without(CleanupMutant::FollowerExpires, |mutant| {
+        nobody_removes_with_a_clock_ahead(false, mutant)
+    });
+    holds_without(CleanupMutant::ClockUnchecked, |mutant| {
+        nobody_removes_with_a_clock_ahead(true, mutant)
+    });
+}
+
+#[test]
+fn leader_with_a_wrong_clock_removes_nothing_by_age_until_it_is_set() {
+    let mut quorum = Quorum::new(DELETE);
+    let leader = quorum.leader();
+    quorum.nodes[leader].clock_ahead_ms = -HOUR_MS;
+    fill(&mut quorum);
+    quorum.pass(90_000);
+    assert_eq!(quorum.read(None).len(), 40);
+    quorum.nodes[leader].clock_ahead_ms = 0;
+    quorum.pass(2_000);
+    assert_eq!(quorum.read(None), []);
+}
+
+#[test]
+fn any_timestamp_expires_on_time_and_leaves_an_empty_log() {
+    for timestamp in [-1, 1_700_000_000_000_000, i64::MAX] {
+        let mut quorum = Quorum::new(DELETE);
+        quorum.pass(55_000);
+        for _ in 0..40 {
+            quorum.put_at(timestamp, "key", 2048);
+        }
+        quorum.pass(59_000);
+        assert_eq!(quorum.read(None).len(), 40, "{timestamp}");
+        quorum.pass(4_000);
+        for node in 0..3 {
+            let replica = quorum.replica(node);
+            let end = replica.raft.log_end_offset();
+            assert_eq!((replica.earliest_offset(), replica.index.bytes()), (end, 0));
+        }
+        // The record of a new leader does not count.
+        let next = quorum.follower();
+        quorum.elect(next);
+        let end = quorum.replica(next).visible_end().unwrap();
+        assert_eq!(quorum.replica(next).listed_earliest_offset(end), end);
+        let offset = quorum.put("new", 10);
+        (0..3).for_each(|node| quorum.kill(node));
+        (0..3).for_each(|node| quorum.start(node));
+        assert_eq!(quorum.read(None), [(offset, "new".into(), true)]);
+    }
+}
+
+#[test]
+fn restarts_do_not_stop_retention() {
+    let mut quorum = Quorum::new(DELETE);
+    quorum.put_at(i64::MAX, "key", 10);
+    for _ in 0..5 {
+        quorum.pass(20_000);
+        (0..3).for_each(|node| quorum.kill(node));
+        (0..3).for_each(|node| quorum.start(node));
+    }
+    assert_eq!(quorum.read(None), []);
+}
+
+#[test]
+fn follower_of_an_older_leader_removes_what_that_has_removed() {
+    let mut quorum = Quorum::new(&["cleanup.policy=delete", "retention.bytes=20000"]);
+    let (leader, follower) = (quorum.leader(), quorum.follower());
+    quorum.nodes[leader].is_old = true;
+    fill(&mut quorum);
+    quorum.pass(5_000);
+    assert!(earliest(&mut quorum, leader) > 20);
+    assert_eq!(
+        earliest(&mut quorum, follower),
+        earliest(&mut quorum, leader)
+    );
+}

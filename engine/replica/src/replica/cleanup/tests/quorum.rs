@@ -1,0 +1,373 @@
+//! Three replicas on simulated disks. Messages and disk operations take no time.
+
+use crate::now::Now;
+use crate::replica::{CommittedRead, Effect, Replica, SnapshotTask, WholeSnapshot, voters_record};
+use bytes::Bytes;
+use quorate_raft::{
+    Config, DirectoryId, ElectionState, Endpoint, Instant, LogState, NodeId, Offset, Outputs, Raft,
+    ReplicaKey, Request, RequestFailure, RequestId, RequestToken, Response, Role,
+};
+use quorate_storage::format::{
+    BatchBuilder, CleanupPolicy, Decompressor, LoggedVoter, LoggedVoters, NewRecord, VoterListener,
+    batches,
+};
+use quorate_storage::sim_disk::SimDisk;
+use quorate_storage::{
+    Io, LogCommand, LogConfig, LogWriter, LoggedSet, ProducerLimits, open_log, snapshot_producers,
+};
+use std::collections::HashMap;
+
+const LISTENER: &str = "CONTROLLER";
+const STEP_MS: u64 = 50;
+
+/// Offset and key of a record, and whether it has a value.
+pub type Seen = (i64, String, bool);
+
+#[derive(Default)]
+pub struct Node {
+    disk: SimDisk,
+    election: ElectionState,
+    running: Option<(Replica, LogWriter<SimDisk>)>,
+    pub clock_ahead_ms: i64,
+    /// It neither sends nor hears anything of cleanup, like a node of an older release.
+    pub is_old: bool,
+    /// Its Fetches bring one batch in each step.
+    pub is_slow: bool,
+    /// It does not get to its snapshots.
+    pub holds_snapshots: bool,
+    held: Vec<Effect>,
+}
+
+#[derive(Default)]
+pub struct Quorum {
+    pub nodes: [Node; 3],
+    ms: u64,
+    waiting: HashMap<RequestToken, (usize, RequestId)>,
+    tokens: u64,
+    consumed: Bytes,
+}
+
+fn id_of(node: usize) -> NodeId {
+    NodeId::try_from(node + 1).unwrap()
+}
+
+fn first_voters() -> LoggedSet {
+    let voter = |node: usize| LoggedVoter {
+        key: ReplicaKey {
+            id: id_of(node),
+            directory_id: DirectoryId([7 + node as u8; 16]),
+        },
+        listeners: vec![VoterListener {
+            name: LISTENER.into(),
+            endpoint: Endpoint {
+                host: format!("node-{node}").as_str().into(),
+                port: 9093,
+            },
+        }],
+        versions: (0, 1),
+    };
+    let voters = LoggedVoters {
+        voters: (0..3).map(voter).collect(),
+        ..LoggedVoters::default()
+    };
+    let offset = Offset(-1);
+    LoggedSet { offset, voters }
+}
+
+impl Quorum {
+    /// A quorum with a leader and these settings.
+    pub fn new(settings: &[&str]) -> Self {
+        let mut quorum = Self::default();
+        (0..3).for_each(|node| quorum.start(node));
+        quorum.set(settings);
+        quorum
+    }
+
+    pub fn start(&mut self, node: usize) {
+        let now = self.now(node);
+        let Node { disk, election, .. } = &self.nodes[node];
+        let mut config = LogConfig::new("/log-0".into(), [7; 16]);
+        config.segment_bytes = 16 * 1024;
+        let log = open_log(disk.clone(), config, election.epoch).unwrap();
+        let sets = match log.voters.is_empty() {
+            true => vec![first_voters()],
+            false => log.voters,
+        };
+        let record = |set| voters_record(LISTENER, set).unwrap();
+        let records: Vec<_> = sets.iter().map(record).collect();
+        let voters = records[0].voters.clone();
+        let own = voters.get(id_of(node)).unwrap().clone();
+        let mut config = Config::with_defaults(own.key, voters, own.endpoint);
+        config.seed = self.ms + node as u64;
+        let state = LogState {
+            start_offset: log.log_start,
+            end_offset: log.log_end,
+            epochs: log.epochs,
+        };
+        let mut out = Outputs::new();
+        let mut raft = Raft::with_voters(config, *election, state, records, now.instant, &mut out);
+        raft.know_start_epoch(log.start_epoch);
+        let limits = ProducerLimits::default();
+        let snapshot = log.snapshot.map(|info| WholeSnapshot {
+            producers: snapshot_producers(disk, log.index.dir(), &info, limits).unwrap(),
+            info,
+        });
+        let mut replica = Replica::new(raft, out, log.index, log.producers, 1 << 20, now);
+        replica.know_voters(LISTENER, &sets);
+        replica.know_snapshot(snapshot, limits);
+        replica.set_snapshot_interval(32 * 1024);
+        self.nodes[node].running = Some((replica, log.writer));
+    }
+
+    pub fn kill(&mut self, node: usize) {
+        self.nodes[node].running = None;
+        self.nodes[node].held.clear();
+        self.waiting.retain(|_, (from, _)| *from != node);
+    }
+
+    pub fn now(&self, node: usize) -> Now {
+        let ms = i64::try_from(self.ms).unwrap();
+        Now {
+            instant: Instant(1).plus_ms(self.ms),
+            wall_ms: 1_700_000_000_000 + ms + self.nodes[node].clock_ahead_ms,
+        }
+    }
+
+    pub fn replica(&mut self, node: usize) -> &mut Replica {
+        &mut self.nodes[node].running.as_mut().unwrap().0
+    }
+
+    /// Waits for a leader that has committed a record.
+    pub fn leader(&mut self) -> usize {
+        for _ in 0..1000 {
+            let leads = |node: &Node| {
+                let raft = node.running.as_ref().map(|(replica, _)| replica.raft());
+                raft.is_some_and(|raft| {
+                    raft.role() == Role::Leader && raft.high_watermark().is_some()
+                })
+            };
+            if let Some(leader) = self.nodes.iter().position(leads) {
+                return leader;
+            }
+            self.pass(STEP_MS);
+        }
+        panic!("no leader");
+    }
+
+    pub fn follower(&mut self) -> usize {
+        (self.leader() + 1) % 3
+    }
+
+    /// Restarts leaders until `node` leads.
+    pub fn elect(&mut self, node: usize) {
+        for _ in 0..50 {
+            let leader = self.leader();
+            if leader == node {
+                return;
+            }
+            self.kill(leader);
+            self.leader();
+            self.start(leader);
+            self.pass(1_000);
+        }
+        panic!("node {node} is never elected");
+    }
+
+    pub fn set(&mut self, settings: &[&str]) {
+        let mut policy = CleanupPolicy::default();
+        for (name, value) in settings.iter().filter_map(|one| one.split_once('=')) {
+            policy.set(name, Some(value)).unwrap();
+        }
+        let leader = self.leader();
+        self.pass(500);
+        let (now, replica) = (self.now(leader), self.replica(leader));
+        // These replicas do not introduce themselves, so `change_policy` would refuse.
+        replica.snapshots.wanted = Some(policy);
+        let written = (replica.raft).repeat_voters(now.instant, false, &mut replica.outputs);
+        written.unwrap();
+        replica.carry_out(now);
+        replica.snapshots.wanted = None;
+        self.pass(STEP_MS);
+    }
+
+    /// Commits a record with a value of so many bytes; 0: a tombstone. Returns its offset.
+    pub fn put_at(&mut self, timestamp: i64, key: &str, bytes: usize) -> i64 {
+        let (mut builder, value) = (BatchBuilder::produced(), vec![1; bytes]);
+        builder.push(NewRecord {
+            timestamp,
+            key: Some(key.as_bytes()),
+            value: (bytes > 0).then_some(&value[..]),
+            headers: &[],
+        });
+        let leader = self.leader();
+        let (now, replica) = (self.now(leader), self.replica(leader));
+        let placed = replica.append_as_leader(now, &builder.build(), 1).unwrap();
+        self.settle();
+        placed.start.0
+    }
+
+    pub fn put(&mut self, key: &str, bytes: usize) -> i64 {
+        let wall_ms = self.now(0).wall_ms - self.nodes[0].clock_ahead_ms;
+        self.put_at(wall_ms, key, bytes)
+    }
+
+    /// What a consumer gets from `from`, or the earliest offset, to the end.
+    pub fn read(&mut self, from: Option<i64>) -> Vec<Seen> {
+        let leader = self.leader();
+        let end = self.replica(leader).visible_end().unwrap();
+        let mut next = from.map_or(self.replica(leader).earliest_offset(), Offset);
+        let mut seen = Vec::new();
+        while next < end {
+            let bytes = match self.replica(leader).read_below(next, 4096, Some(end)) {
+                CommittedRead::Records(parts) => parts.concat(),
+                CommittedRead::Pending(_) => {
+                    self.settle();
+                    std::mem::take(&mut self.consumed).to_vec()
+                }
+                other => panic!("{other:?} at {next}"),
+            };
+            assert!(!bytes.is_empty(), "nothing at {next}, before {end}");
+            for (header, range) in batches(&bytes).flatten() {
+                next = header.end_offset();
+                let mut decompressor = Decompressor::new();
+                let records = decompressor.records(&bytes[range]).unwrap().flatten();
+                for record in records.filter(|_| !header.is_control()) {
+                    let key = String::from_utf8_lossy(record.key.unwrap()).into_owned();
+                    seen.push((record.offset.0, key, record.value.is_some()));
+                }
+            }
+        }
+        seen
+    }
+
+    pub fn pass(&mut self, ms: u64) {
+        for _ in 0..ms / STEP_MS {
+            self.ms += STEP_MS;
+            for node in 0..3 {
+                let now = self.now(node);
+                let Node { running, held, .. } = &mut self.nodes[node];
+                if let Some((replica, _)) = running {
+                    replica.on_tick(now);
+                    for effect in std::mem::take(held) {
+                        self.carry_out(node, effect, true);
+                    }
+                }
+            }
+            self.settle();
+        }
+    }
+
+    fn settle(&mut self) {
+        while (0..3).filter(|node| self.turn(*node)).count() > 0 {}
+    }
+
+    /// Whether there was anything to do.
+    fn turn(&mut self, node: usize) -> bool {
+        let now = self.now(node);
+        let Some((replica, writer)) = &mut self.nodes[node].running else {
+            return false;
+        };
+        while let Some(io) = writer.poll() {
+            let event = match io {
+                Io::Group(group) => {
+                    let result = group.run_blocking();
+                    writer.on_group_done(group, result)
+                }
+                Io::Job(job) => writer.on_job_done(job.run()),
+            };
+            if let Some(event) = event.unwrap() {
+                replica.on_log_event(now, &event);
+            }
+        }
+        replica.finish_turn(now);
+        let mut effects = Vec::new();
+        replica.take_effects(&mut effects);
+        let has_worked = !effects.is_empty();
+        for effect in effects {
+            self.carry_out(node, effect, false);
+        }
+        has_worked
+    }
+
+    fn carry_out(&mut self, node: usize, effect: Effect, was_held: bool) {
+        let now = self.now(node);
+        let own = &mut self.nodes[node];
+        let (replica, writer) = own.running.as_mut().unwrap();
+        match effect {
+            Effect::Send { .. } if own.is_slow && !was_held => own.held.push(effect),
+            Effect::Snapshot(SnapshotTask::Make { .. }) if own.holds_snapshots => {
+                own.held.push(effect)
+            }
+            Effect::Send { to, id, request } => self.send(node, to.id, id, request),
+            Effect::Respond {
+                token,
+                response,
+                records,
+            } => self.respond(node, token, response, &records),
+            Effect::Append(batch) => writer.append(batch),
+            Effect::Truncate {
+                end_offset,
+                generation,
+            } => writer.truncate(end_offset, generation),
+            Effect::Trim { start } => writer.trim(start),
+            Effect::Prove(producers) => writer.on_command(LogCommand::Prove(producers)),
+            Effect::ReplaceLog {
+                at,
+                generation,
+                names_voters,
+            } => writer.replace(at, generation, names_voters),
+            Effect::PersistElection { seq, election } => {
+                own.election = election;
+                replica.on_election_persisted(now, seq);
+            }
+            Effect::Read { id, plan } => replica.on_read(id, plan.run(&own.disk)),
+            Effect::ReadSnapshot { id, read } => replica.on_read(id, read.run(&own.disk)),
+            Effect::Snapshot(task) => {
+                replica.on_snapshot_done(now, task.run(&own.disk, &mut |_| true));
+            }
+            Effect::ConsumerRead { records, .. } => self.consumed = records.unwrap(),
+            Effect::ReadFault(error) => panic!("{error}"),
+            _ => {}
+        }
+    }
+
+    fn send(&mut self, from: usize, to: NodeId, id: RequestId, mut request: Request) {
+        let Some(node) =
+            (0..3).find(|node| id_of(*node) == to && self.nodes[*node].running.is_some())
+        else {
+            let (now, replica) = (self.now(from), self.replica(from));
+            return replica.on_request_failed(now, to, id, RequestFailure::Disconnected);
+        };
+        if let Request::Fetch(fetch) = &mut request {
+            fetch.session = None;
+            fetch.cleanup.take_if(|_| self.nodes[from].is_old);
+            if self.nodes[from].is_slow {
+                fetch.max_bytes = 1;
+            }
+        }
+        self.tokens += 1;
+        let (now, token) = (self.now(node), RequestToken(self.tokens));
+        self.waiting.insert(token, (from, id));
+        self.replica(node).on_request(now, token, &request);
+    }
+
+    fn respond(
+        &mut self,
+        from: usize,
+        token: RequestToken,
+        mut response: Response,
+        parts: &[Bytes],
+    ) {
+        let Some((node, id)) = self.waiting.remove(&token) else {
+            return;
+        };
+        let records = Bytes::from(parts.concat());
+        match &mut response {
+            Response::Fetch(fetch) if self.nodes[from].is_old => fetch.cleanup = None,
+            Response::FetchSnapshot(piece) => piece.bytes = records.len() as u64,
+            _ => {}
+        }
+        let (now, replica) = (self.now(node), self.replica(node));
+        replica.on_response(now, id_of(from), id, &response, &records);
+    }
+}

@@ -1,0 +1,94 @@
+//! Compares a leader's time of day with those that the other voters report in their Fetches.
+
+use crate::now::Now;
+use quorate_raft::{Instant, Raft};
+
+/// Two clocks agree if they differ by at most this.
+const TOLERANCE_MS: u64 = 5_000;
+
+/// An older report says nothing about a clock.
+const FRESH_MS: u64 = 6_000;
+
+/// A Fetch that was delayed looks like a slow clock. So the first warning waits for newer ones.
+const WARN_AFTER_MS: u64 = 1_000;
+const WARN_AGAIN_MS: u64 = 600_000;
+
+/// How the leader's time of day stands to that of the voters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClockCheck {
+    /// A majority agrees. The leader and a majority have reached this time, in ms since 1970.
+    Agreed(i64),
+    /// No majority agrees. The leader is ahead of a voter by so many ms; negative: behind.
+    Differs(i64),
+    /// Too few voters report their clocks. None of them disagrees.
+    Unknown,
+}
+
+impl ClockCheck {
+    pub(super) fn of(now: Now, raft: &Raft) -> Self {
+        let reports = raft.cleanup_reports();
+        let fresh = reports.filter(|(at, _)| now.instant.ms_since(*at) < FRESH_MS);
+        let leads = fresh.map(|(at, said)| now.wall_ms_of(at).saturating_sub(said.wall_ms));
+        judge(now.wall_ms, leads.collect(), raft.voters().majority())
+    }
+}
+
+/// Tells the operator of a clock that stops retention.
+#[derive(Debug, Default)]
+pub(super) struct ClockWarning {
+    /// When the next warning is due, while the clock differs.
+    warn_at: Option<Instant>,
+    has_warned: bool,
+}
+
+impl ClockWarning {
+    /// Says when the clock begins and ends to stop retention. `None`: the policy needs no clock.
+    pub(super) fn update(&mut self, now: Instant, clock: Option<ClockCheck>) {
+        let Some(ClockCheck::Differs(ahead_ms)) = clock else {
+            self.warn_at = None;
+            if std::mem::take(&mut self.has_warned) {
+                tracing::info!("the clock of this leader does not stop retention any more");
+            }
+            return;
+        };
+        if *self.warn_at.get_or_insert(now.plus_ms(WARN_AFTER_MS)) <= now {
+            (self.warn_at, self.has_warned) = (Some(now.plus_ms(WARN_AGAIN_MS)), true);
+            tracing::warn!(
+                ahead_ms,
+                "the clock of this leader disagrees with the majority of the voters, so it removes \
+                 no records by age. Set the right time of day on all voters"
+            );
+        }
+    }
+}
+
+/// `leads_ms`: how far the own clock is ahead of each other voter's.
+fn judge(wall_ms: i64, mut leads_ms: Vec<i64>, majority: usize) -> ClockCheck {
+    leads_ms.push(0);
+    leads_ms.sort_unstable();
+    let agrees = |lead: &&i64| lead.unsigned_abs() <= TOLERANCE_MS;
+    if leads_ms.iter().filter(agrees).count() >= majority {
+        return ClockCheck::Agreed(wall_ms - leads_ms[majority - 1].max(0));
+    }
+    let differing = leads_ms.iter().find(|lead| !agrees(lead));
+    differing.map_or(ClockCheck::Unknown, |lead| ClockCheck::Differs(*lead))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ClockCheck::{Agreed, Differs, Unknown};
+    use super::*;
+
+    #[test]
+    fn leader_uses_a_time_that_it_and_a_majority_have_reached() {
+        let of_three = |leads: &[i64]| judge(100_000, leads.to_vec(), 2);
+        assert_eq!(of_three(&[3_000, 4_000]), Agreed(97_000));
+        assert_eq!(of_three(&[-3_000, -4_000]), Agreed(100_000));
+        assert_eq!(of_three(&[10, i64::MAX]), Agreed(99_990));
+        assert_eq!(of_three(&[10, i64::MIN]), Agreed(100_000));
+        assert_eq!(of_three(&[60_000, 61_000]), Differs(60_000));
+        assert_eq!(of_three(&[-60_000]), Differs(-60_000));
+        assert_eq!(of_three(&[]), Unknown);
+        assert_eq!(judge(7, Vec::new(), 1), Agreed(7));
+    }
+}

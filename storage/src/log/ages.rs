@@ -1,0 +1,187 @@
+//! How long ago the log reached its offsets, in the file `quorate-ages`.
+//!
+//! Ages count the time for which the node has run, so no time of day and no timestamp of a client
+//! affects them. They are lower bounds: a lost or old file only keeps records for longer.
+//!
+//! | bytes | field |
+//! |---|---|
+//! | 4 | version 1 |
+//! | 8 | running time, in ms |
+//! | 4, 16 each | count of marks of committed records, then offset and running time of each |
+//! | 4, 16 each | the same for compacted records |
+//! | 4 | CRC-32C of all that |
+
+use crate::disk::reserve::write_file_atomically;
+use crate::disk::{Disk, read_file};
+use crate::format::crc32c;
+use bytes::{Buf, BufMut};
+use quorate_raft::Offset;
+use std::io;
+use std::path::Path;
+
+const AGES_NAME: &str = "quorate-ages";
+const VERSION: u32 = 1;
+const MARKS_MAX: usize = 1024;
+const BYTES_MAX: usize = 64 * 1024;
+
+/// An age is too low by at most this part of the age that is asked for.
+const RESOLUTION: u64 = 64;
+
+/// A rising offset, and the running time in ms at which it had each value.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Timeline {
+    marks: Vec<(Offset, u64)>,
+}
+
+impl Timeline {
+    /// The offset is `offset` at `now_ms`. `age_ms`: the age that will be asked for.
+    pub fn note(&mut self, offset: Offset, now_ms: u64, age_ms: u64) {
+        if offset <= self.newest() {
+            return;
+        }
+        let needless = self.count_older(now_ms, age_ms).saturating_sub(1);
+        self.marks.drain(..needless);
+        let is_close = matches!(self.marks[..], [.., (_, before_ms), _]
+            if now_ms.saturating_sub(before_ms) < age_ms / RESOLUTION);
+        if is_close || self.marks.len() >= MARKS_MAX {
+            self.marks.pop();
+        }
+        self.marks.push((offset, now_ms));
+    }
+
+    /// The value that the offset has had for at least `age_ms`.
+    #[must_use]
+    pub fn older_than(&self, now_ms: u64, age_ms: u64) -> Offset {
+        let last = self.count_older(now_ms, age_ms).checked_sub(1);
+        last.map_or(Offset(0), |at| self.marks[at].0)
+    }
+
+    /// The latest value of the offset.
+    #[must_use]
+    pub fn newest(&self) -> Offset {
+        self.marks.last().map_or(Offset(0), |(offset, _)| *offset)
+    }
+
+    fn count_older(&self, now_ms: u64, age_ms: u64) -> usize {
+        let is_older = |(_, at_ms): &(Offset, u64)| at_ms.saturating_add(age_ms) <= now_ms;
+        self.marks.partition_point(is_older)
+    }
+}
+
+/// See the module.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Ages {
+    /// The time for which the node has run, over all its starts.
+    pub running_ms: u64,
+    /// The end of the committed records.
+    pub committed: Timeline,
+    /// The offset before which all voters serve only compacted records.
+    pub compacted: Timeline,
+}
+
+impl Ages {
+    /// Reads the file, for a log that ends at `log_end`. Without a sound file all ages are zero.
+    pub(crate) fn read<D: Disk>(disk: &D, dir: &Path, log_end: Offset) -> Self {
+        let content = read_file(disk, &dir.join(AGES_NAME), BYTES_MAX).unwrap_or_default();
+        let mut ages = Self::decode(&content).unwrap_or_default();
+        for timeline in [&mut ages.committed, &mut ages.compacted] {
+            timeline.marks.retain(|(offset, _)| *offset <= log_end);
+        }
+        ages
+    }
+
+    /// Replaces the file, durably.
+    pub(crate) fn write<D: Disk>(&self, disk: &D, dir: &Path) -> io::Result<()> {
+        write_file_atomically(disk, dir, AGES_NAME, &self.encode())
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        out.put_u32(VERSION);
+        out.put_u64(self.running_ms);
+        for timeline in [&self.committed, &self.compacted] {
+            out.put_u32(u32::try_from(timeline.marks.len()).expect("few marks"));
+            for (offset, at_ms) in &timeline.marks {
+                out.put_i64(offset.0);
+                out.put_u64(*at_ms);
+            }
+        }
+        let sum = crc32c(&out);
+        out.put_u32(sum);
+        out
+    }
+
+    fn decode(content: &[u8]) -> Option<Self> {
+        let (mut rest, mut sum) = content.split_at_checked(content.len().checked_sub(4)?)?;
+        if sum.get_u32() != crc32c(rest) || rest.try_get_u32().ok()? != VERSION {
+            return None;
+        }
+        let running_ms = rest.try_get_u64().ok()?;
+        let mut timeline = || {
+            let mut marks = Vec::new();
+            for _ in 0..rest.try_get_u32().ok()? {
+                marks.push((Offset(rest.try_get_i64().ok()?), rest.try_get_u64().ok()?));
+            }
+            Some(Timeline { marks })
+        };
+        Some(Self {
+            running_ms,
+            committed: timeline()?,
+            compacted: timeline()?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim_disk::SimDisk;
+
+    #[test]
+    fn age_is_never_too_high_and_little_too_low() {
+        const AGE_MS: u64 = 6400;
+        let mut timeline = Timeline::default();
+        // The offset equals the time.
+        for now in 1..50_000_i64 {
+            timeline.note(Offset(now), now.unsigned_abs(), AGE_MS);
+            let old = timeline.older_than(now.unsigned_abs(), AGE_MS).0;
+            assert!(old <= (now - 6400).max(0), "{old} at {now}");
+            assert!(old >= now - 6500, "{old} at {now}");
+            assert!(timeline.marks.len() < 140);
+        }
+    }
+
+    #[test]
+    fn mark_after_a_long_pause_does_not_make_earlier_records_younger() {
+        let mut timeline = Timeline::default();
+        for (offset, now_ms) in [(1, 0), (2, 1), (3, 6000)] {
+            timeline.note(Offset(offset), now_ms, 6400);
+        }
+        assert_eq!(timeline.older_than(6401, 6400), Offset(2));
+    }
+
+    #[test]
+    fn file_comes_back_and_a_damaged_one_has_no_ages() {
+        let (disk, dir) = (SimDisk::new(), Path::new("/log"));
+        disk.create_dir_all(dir).unwrap();
+        let mut ages = Ages {
+            running_ms: 90,
+            ..Ages::default()
+        };
+        ages.committed.note(Offset(7), 20, 50);
+        ages.compacted.note(Offset(5), 30, 50);
+        ages.write(&disk, dir).unwrap();
+        assert_eq!(Ages::read(&disk, dir, Offset(7)), ages);
+        let shorter = Ages::read(&disk, dir, Offset(6));
+        assert_eq!(shorter.committed, Timeline::default());
+        for at in 0..ages.encode().len() {
+            let mut damaged = ages.encode();
+            damaged[at] ^= 1;
+            disk.put(&dir.join(AGES_NAME), &damaged);
+            assert_eq!(Ages::read(&disk, dir, Offset(7)), Ages::default());
+        }
+    }
+}
