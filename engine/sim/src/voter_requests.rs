@@ -2,30 +2,12 @@
 //! confirmation, so the request is repeated, as the client service does it.
 
 use crate::queue::{MS, Nanos};
+use crate::voter_sets::{Pending, Wish};
 use crate::world::{Event, World};
-use quorate_raft::{ReplicaKey, VoterChange, VoterChangeError};
+use quorate_raft::VoterChangeError;
 
 const RETRY: Nanos = 20 * MS;
 const RETRIES_MAX: u32 = 100;
-
-/// What the operator asks for.
-#[derive(Debug)]
-pub(crate) enum Wish {
-    Change(VoterChange),
-    Reassign(Vec<ReplicaKey>),
-    Cancel,
-}
-
-/// A request that the leader has not taken yet.
-#[derive(Debug)]
-pub(crate) struct Pending {
-    leader: usize,
-    what: &'static str,
-    wish: Wish,
-    retries: u32,
-    /// The operator gives the request up if a disk is lost meanwhile.
-    needs_calm: bool,
-}
 
 impl World {
     /// Sends a request, unless another one is still pending.

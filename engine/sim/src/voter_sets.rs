@@ -1,8 +1,7 @@
 //! The voters that each log names, for the checkers and the operator.
 
 use crate::checkers::Entry;
-use crate::voter_requests::Pending;
-use quorate_raft::{Offset, ReplicaKey};
+use quorate_raft::{Offset, ReplicaKey, VoterChange};
 use quorate_storage::voters_in;
 use std::collections::BTreeMap;
 
@@ -11,6 +10,25 @@ use std::collections::BTreeMap;
 pub(crate) struct Set {
     pub(crate) voters: Vec<ReplicaKey>,
     pub(crate) is_step: bool,
+}
+
+/// What the operator asks for.
+#[derive(Debug)]
+pub(crate) enum Wish {
+    Change(VoterChange),
+    Reassign(Vec<ReplicaKey>),
+    Cancel,
+}
+
+/// A request that the leader has not taken yet.
+#[derive(Debug)]
+pub(crate) struct Pending {
+    pub(crate) leader: usize,
+    pub(crate) what: &'static str,
+    pub(crate) wish: Wish,
+    pub(crate) retries: u32,
+    /// The operator gives the request up if a disk is lost meanwhile.
+    pub(crate) needs_calm: bool,
 }
 
 /// What logs say of voters.

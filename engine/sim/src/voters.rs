@@ -8,8 +8,7 @@ use crate::node::Loss;
 use crate::plan::Phase;
 use crate::queue::{MS, Nanos, S};
 use crate::setup::{endpoint, id_of};
-use crate::voter_requests::Wish;
-use crate::voter_sets::Set;
+use crate::voter_sets::{Set, Wish};
 use crate::world::{Event, World};
 use quorate_raft::{NodeId, Offset, ReplicaKey, Voter, VoterChange, VoterChangeError};
 
