@@ -8,7 +8,6 @@ use super::output::Output;
 use super::reassignment::{Watch, listed};
 use quorate_net::ListenerKind;
 use quorate_net::client::{Client, QuorumInfo, TargetInfo, TargetWait};
-use quorate_raft::NodeId;
 use std::time::Duration;
 
 /// How often a command that waits looks at the quorum.
