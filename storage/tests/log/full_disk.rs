@@ -98,6 +98,28 @@ fn appends_beyond_the_active_segment_wait_and_go_on_when_there_is_room() {
 }
 
 #[test]
+fn old_segments_are_removed_while_the_indexes_of_a_segment_wait_for_room() {
+    let (disk, mut driver) = nearly_full(0);
+    // Others also take the room that the sealed segment gives back.
+    disk.limit_room(Some(disk.used_room() - RESERVE / 2));
+    roll_once(&mut driver);
+    let why = driver.writer.why_full().map(StorageError::to_string);
+    assert!(why.unwrap().contains("index"));
+    let last = Offset(driver.writer.flushed_end().0 - 1);
+    let start = quorate_raft::OffsetAndEpoch {
+        offset: driver.index.segment_of(last).unwrap(),
+        epoch: Epoch(1),
+    };
+    driver.writer.trim(start);
+    let events = driver.settle().unwrap();
+    assert_eq!(count(&events, LogEvent::Trimmed { start }), 1);
+    disk.limit_room(None);
+    driver.writer.try_again();
+    assert_eq!(count(&driver.settle().unwrap(), LogEvent::DiskHasRoom), 1);
+    assert_eq!(disk.content(&log_path(0)), None);
+}
+
+#[test]
 fn a_new_epoch_begins_on_a_full_disk_by_the_reserve() {
     let (disk, mut driver) = nearly_full(0);
     assert_eq!(

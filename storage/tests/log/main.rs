@@ -8,6 +8,7 @@ mod clean_open;
 mod data_dir;
 mod decoders;
 mod full_disk;
+mod mending;
 mod reads;
 mod recovery;
 mod snapshots;

@@ -283,15 +283,16 @@ impl Replica {
 
     /// Takes note of what came of a snapshot: whether one was made, or why not.
     pub(super) fn note_snapshot(&mut self, now: Now, made: Result<bool, &SnapshotError>) {
+        let is_compacted = self.cleanup_policy().cleanup == Cleanup::Compact;
         let space = &mut self.space;
-        space.small_at = now.instant.plus_ms(SCARCE_PAUSE_MS);
         if !matches!(made, Ok(false)) {
+            space.small_at = now.instant.plus_ms(SCARCE_PAUSE_MS);
             space.on_room_taken();
             space.ask_at = now.instant;
         }
         match made {
             // A part of the log may hold no whole batch. The next part is another one.
-            Ok(false) if space.found_no_room => space.failed_in_a_row += 1,
+            Ok(false) if is_compacted => space.failed_in_a_row += u32::from(space.found_no_room),
             Ok(_) => space.forget_failures(),
             Err(SnapshotError::Stopped) => {}
             // A snapshot of the leader has replaced the log meanwhile.

@@ -90,8 +90,8 @@ impl<D: Disk> LogWriter<D> {
         if let Some(proof) = self.start_proof() {
             return Some(proof);
         }
-        // It gives room back.
-        if self.unfinished.is_none()
+        // It gives room back, so it does not wait for a segment whose indexes find none.
+        if (self.unfinished.is_none() || self.waits_for_room())
             && let Some(trim) = self.start_trim()
         {
             return Some(trim);

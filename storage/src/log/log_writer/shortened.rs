@@ -38,6 +38,8 @@ impl<D: Disk> LogWriter<D> {
 
     pub(super) fn on_trimmed(&mut self, start: OffsetAndEpoch) {
         self.segments.retain(|base| *base >= start.offset);
+        self.unfinished
+            .take_if(|segment| segment.indexes.base < start.offset);
         self.epochs = epochs_from(&self.epochs, start.offset, self.appended_end());
         // The next start passes over what the file has too much. A release that does not know how
         // to do that may still open a log whose voters are configured.

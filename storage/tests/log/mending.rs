@@ -1,0 +1,140 @@
+//! The repair of damage that a start finds, with the copy of another voter.
+
+use crate::common::{Driver, all_files, config, dir, log_path, open};
+use bytes::Bytes;
+use quorate_raft::{Offset, OffsetAndEpoch};
+use quorate_storage::format::{Cleanup, CleanupPolicy};
+use quorate_storage::sim_disk::SimDisk;
+use quorate_storage::{
+    Disk, Mended, OtherCopies, ProducerLimits, SnapshotInfo, SnapshotPlan, SnapshotRead, mend_log,
+};
+
+const SEGMENT: u64 = 16 * 1024;
+
+/// A voter that has the records from `start` on, and perhaps a snapshot.
+struct Other {
+    log: Driver<SimDisk>,
+    start: Offset,
+    snapshot: Option<SnapshotInfo>,
+}
+
+impl OtherCopies for Other {
+    fn records(&mut self, from: Offset) -> Option<Bytes> {
+        let plan = self.log.index.plan(from, 5_000, Offset(i64::MAX));
+        plan.filter(|_| from >= self.start)?
+            .run(&self.log.disk)
+            .ok()
+    }
+
+    fn has_removed(&self) -> bool {
+        self.start > Offset(0)
+    }
+
+    fn snapshot(&mut self, _: Offset, position: u64) -> Option<(OffsetAndEpoch, u64, Bytes)> {
+        let info = self.snapshot.as_ref()?;
+        let piece = SnapshotRead::part(&dir(), info, position, 3_000).run(&self.log.disk);
+        Some((info.id, info.bytes, piece.ok()?))
+    }
+}
+
+/// A killed log with `count` batches of this epoch. Five of them fill a segment.
+fn log_of(epoch: i32, count: usize) -> Driver<SimDisk> {
+    let mut driver = open(&SimDisk::new(), config(SEGMENT)).unwrap();
+    driver.fill(epoch, count, 3_000);
+    driver
+}
+
+fn other(epoch: i32, count: usize) -> Other {
+    Other {
+        log: log_of(epoch, count),
+        start: Offset(0),
+        snapshot: None,
+    }
+}
+
+/// Starts as a node does. The error is what the last repair said.
+fn start(disk: &SimDisk, other: &mut Other) -> Result<Driver<SimDisk>, Mended> {
+    for _ in 0..5 {
+        match open(disk, config(SEGMENT)) {
+            Ok(driver) => return Ok(driver),
+            Err(damage) => match mend_log(disk, &dir(), &damage, other).unwrap() {
+                Mended::Done => {}
+                refused => return Err(refused),
+            },
+        }
+    }
+    panic!("the repairs do not end");
+}
+
+#[test]
+fn changed_bytes_in_every_batch_come_back_and_no_record_is_lost() {
+    let (own, mut other) = (log_of(1, 13), other(1, 13));
+    let records = own.read_all();
+    for offset in 0..13 {
+        for byte in [7, 15, 1_000] {
+            let disk = own.disk.duplicate();
+            disk.flip(
+                &log_path(offset / 5 * 5),
+                offset as usize % 5 * 3_000 + byte,
+                0x10,
+            );
+            let mended = start(&disk, &mut other).unwrap();
+            assert_eq!(mended.read_all(), records, "byte {byte} of batch {offset}");
+        }
+    }
+}
+
+#[test]
+fn missing_and_short_segments_come_back_after_a_clean_stop() {
+    let (own, mut other) = (log_of(1, 13), other(1, 13));
+    let (disk, records) = (own.disk.clone(), own.read_all());
+    own.close();
+    disk.remove(&log_path(0)).unwrap();
+    disk.edit(&log_path(5), |content| content.truncate(4_000));
+    disk.edit(&log_path(10), |content| content.truncate(3_000));
+    assert_eq!(start(&disk, &mut other).unwrap().read_all(), records);
+}
+
+#[test]
+fn records_of_another_epoch_and_a_lost_end_change_nothing() {
+    let disk = log_of(1, 13).disk;
+    disk.flip(&log_path(5), 1_000, 0x10);
+    let files = all_files(&disk, &dir());
+    assert_eq!(start(&disk, &mut other(2, 13)).err(), Some(Mended::Lacking));
+    assert_eq!(start(&disk, &mut other(1, 5)).err(), Some(Mended::Lacking));
+    assert_eq!(all_files(&disk, &dir()), files);
+
+    let disk = log_of(1, 13).disk;
+    disk.edit(&log_path(10), |content| content.truncate(4_000));
+    assert_eq!(start(&disk, &mut other(1, 13)).err(), Some(Mended::Unsafe));
+}
+
+#[test]
+fn records_that_the_others_have_removed_are_replaced_only_by_a_snapshot_that_covers_them() {
+    let compacted = |count| {
+        let mut other = other(1, count);
+        let policy = CleanupPolicy {
+            cleanup: Cleanup::Compact,
+            ..CleanupPolicy::default()
+        };
+        let (index, limits) = (&other.log.index, ProducerLimits::default());
+        other.start = index.flushed_end();
+        let plan = SnapshotPlan::new(index, None, other.start, policy, None, limits, 0);
+        other.snapshot = plan.run(&other.log.disk, &mut |_| true).unwrap();
+        other
+    };
+    // The damaged segment, the end of the snapshot, and the offsets of the log afterwards.
+    for (segment, end, expected) in [
+        (5, 8, None),
+        (5, 11, Some((10, 13))),
+        (5, 20, Some((20, 20))),
+        (10, 12, None),
+        (10, 13, Some((13, 13))),
+    ] {
+        let disk = log_of(1, 13).disk;
+        disk.flip(&log_path(segment), 1_000, 0x10);
+        let opened = start(&disk, &mut compacted(end)).ok().map(|log| log.opened);
+        let found = opened.map(|opened| (opened.log_start.0, opened.log_end.0));
+        assert_eq!(found, expected, "segment {segment}, snapshot to {end}");
+    }
+}
