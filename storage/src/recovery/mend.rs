@@ -100,7 +100,7 @@ pub fn mend_log<D: Disk>(
         names,
     };
     match place {
-        Place::Segment { base, position } => log.mend_segment(base, position, others),
+        Place::Segment(base) => log.mend_segment(base, others),
         Place::Snapshot => {
             let start = LogStart::read(disk, dir)?.map(|start| start.at.offset);
             let start = start.or(log.segments.first().copied()).unwrap_or_default();
@@ -149,36 +149,30 @@ pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
 /// Where a start has found damage.
 enum Place {
     /// The segment may be missing.
-    Segment {
-        base: Offset,
-        position: u64,
-    },
+    Segment(Offset),
     Snapshot,
 }
 
 fn place_of(damage: &RecoveryError) -> Option<Place> {
-    let in_file = |path: &Path, position| {
+    let in_file = |path: &Path| {
         let name = path.file_name()?.to_str()?;
         match parse_segment_name(name) {
-            Some((base, SegmentFile::Log)) => Some(Place::Segment { base, position }),
+            Some((base, SegmentFile::Log)) => Some(Place::Segment(base)),
             _ => parse_snapshot_id(name)
                 .filter(|_| !is_first_snapshot(name))
                 .map(|_| Place::Snapshot),
         }
     };
-    let missing = |base: Offset| Some(Place::Segment { base, position: 0 });
     match damage {
-        RecoveryError::Corrupt {
-            segment, position, ..
-        } => in_file(segment, *position),
-        RecoveryError::Storage(error) if error.is_damage() => in_file(&error.path, error.position),
+        RecoveryError::Corrupt { segment, .. } => in_file(segment),
+        RecoveryError::Storage(error) if error.is_damage() => in_file(&error.path),
         RecoveryError::MissingSnapshot { .. } => Some(Place::Snapshot),
-        RecoveryError::MissingSegment { from, .. } => missing(*from),
+        RecoveryError::MissingSegment { from, .. } => Some(Place::Segment(*from)),
         RecoveryError::EndMismatch {
             closed_end,
             found_end,
             ..
-        } if found_end < closed_end => missing(*found_end),
+        } if found_end < closed_end => Some(Place::Segment(*found_end)),
         _ => None,
     }
 }
@@ -197,7 +191,6 @@ impl<D: Disk> Damaged<'_, D> {
     fn mend_segment(
         &self,
         base: Offset,
-        position: u64,
         others: &mut dyn OtherCopies,
     ) -> Result<Mended, RecoveryError> {
         let path = segment_path(self.dir, base, SegmentFile::Log);
@@ -209,27 +202,30 @@ impl<D: Disk> Damaged<'_, D> {
         let closed = read_clean_shutdown(self.disk, self.dir)?.map(|clean| clean.log_end_offset);
         let end = match (next.or(closed), &marks) {
             (Some(end), _) => end,
-            // The newest groups may be torn, and then nobody has them. The next start judges them.
-            (None, Some((mark, _))) if position < mark.durable_position => mark.durable_offset,
             (None, Some((mark, _))) => mark.end_offset,
             (None, None) => return Ok(Mended::Unsafe),
         };
         let data_bytes = marks.as_ref().map(|(_, data_bytes)| *data_bytes);
-        let mended = self.rewrite(file.as_ref(), base..end, data_bytes, others)?;
+        let active = marks.as_ref().filter(|_| next.is_none());
+        // The newest groups may be torn, and then nobody has them. So older damage is repaired
+        // alone, and the next start judges them.
+        let mut mended = Mended::Unsafe;
+        if let Some((mark, _)) = active {
+            mended = self.rewrite(file.as_ref(), base..mark.durable_offset, data_bytes, others)?;
+        }
+        if mended == Mended::Unsafe {
+            mended = self.rewrite(file.as_ref(), base..end, data_bytes, others)?;
+        }
         if mended != Mended::Lacking {
             return Ok(mended);
         }
-        let end = match (next, &marks, &file) {
-            (None, Some((mark, data_bytes)), Some(file)) => {
-                let more = any_byte(file, mark.end_position, *data_bytes);
-                // Perhaps only the mark of these batches is lost.
-                if more.during(Operation::Read, &path)? {
-                    return Ok(Mended::Lacking);
-                }
-                mark.end_offset
+        if let (Some((mark, data_bytes)), Some(file)) = (active, &file) {
+            let more = any_byte(file, mark.end_position, *data_bytes);
+            // Perhaps only the mark of these batches is lost.
+            if more.during(Operation::Read, &path)? {
+                return Ok(Mended::Lacking);
             }
-            _ => end,
-        };
+        }
         self.replace_by_snapshot(end, next.is_none(), others)
     }
 

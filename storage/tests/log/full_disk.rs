@@ -110,7 +110,11 @@ fn old_segments_are_removed_while_the_indexes_of_a_segment_wait_for_room() {
         offset: driver.index.segment_of(last).unwrap(),
         epoch: Epoch(1),
     };
-    driver.writer.trim(start);
+    // The active segment cannot go yet: there is no room for the next one.
+    let offset = driver.writer.flushed_end();
+    driver
+        .writer
+        .trim(quorate_raft::OffsetAndEpoch { offset, ..start });
     let events = driver.settle().unwrap();
     assert_eq!(count(&events, LogEvent::Trimmed { start }), 1);
     disk.limit_room(None);

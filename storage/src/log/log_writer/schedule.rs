@@ -90,6 +90,9 @@ impl<D: Disk> LogWriter<D> {
         if let Some(proof) = self.start_proof() {
             return Some(proof);
         }
+        if self.waits_for_room() {
+            self.trim_without_roll();
+        }
         // It gives room back, so it does not wait for a segment whose indexes find none.
         if (self.unfinished.is_none() || self.waits_for_room())
             && let Some(trim) = self.start_trim()
@@ -118,6 +121,19 @@ impl<D: Disk> LogWriter<D> {
                 self.spare = other;
                 None
             }
+        }
+    }
+
+    /// The active segment can go only when there is room for the next one. The segments before it
+    /// give that room.
+    fn trim_without_roll(&mut self) {
+        let offset = self.active.base;
+        let last = self.epochs.iter().rfind(|one| one.start_offset < offset);
+        if let Some(last) = last.filter(|_| self.segments.len() > 1)
+            && let Some(wanted) = &mut self.wanted_start
+            && wanted.offset > offset
+        {
+            (wanted.offset, wanted.epoch) = (offset, last.epoch);
         }
     }
 
