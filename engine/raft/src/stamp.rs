@@ -11,13 +11,16 @@ use crate::identity::{Introduction, RefusalReason};
 use crate::message::{BatchMeta, Request, Response};
 use crate::mutant::Mutant;
 use crate::output::{Outputs, RequestId, RequestToken};
-use crate::raft::Raft;
+use crate::raft::{Raft, State};
 use crate::types::{Endpoint, Instant, NodeId, Offset};
 use crate::voters::VotersRecord;
 use alloc::vec::Vec;
 
 /// Rejected processes that are remembered.
 const REJECTED_MAX: usize = 16;
+
+/// An only voter leads again after so many fetch timeouts without a call of another history.
+const YIELD_FETCH_TIMEOUTS: u64 = 5;
 
 /// The facts that a Quorate node adds to each request and response. Kafka's nodes add none.
 #[doc(hidden)]
@@ -142,6 +145,9 @@ impl Raft {
         let too_old = || self.too_old_to_serve(stamp).filter(|_| wants_records);
         if let Some(mismatch) = self.other_history(stamp).or_else(too_old) {
             self.reject(now, id, endpoint.cloned(), mismatch, out);
+            if !wants_records {
+                self.yield_to_older_quorum(now, out);
+            }
             // This response names no leader, so the sender does not join by it either.
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.settle(now, out);
@@ -188,6 +194,23 @@ impl Raft {
             own: own.history,
             other: other.history,
         })
+    }
+
+    /// Voters of another history count this node among them. If it is alone in a history that began
+    /// empty, somebody has most likely formatted their first voter again. It does not lead while
+    /// they call, so that their clients do not append to it.
+    fn yield_to_older_quorum(&mut self, now: Instant, out: &mut Outputs) {
+        if self.history().origin != 0 || self.other_voters().next().is_some() {
+            return;
+        }
+        if let State::Leader(_) = self.state {
+            let reason = "voters with another history count this node among them";
+            self.resign(now, reason, out);
+        }
+        let later = now.plus_ms(YIELD_FETCH_TIMEOUTS * self.config.fetch_timeout_ms);
+        if let State::Resigned(resigned) = &mut self.state {
+            resigned.election_deadline = later;
+        }
     }
 
     /// Rejects the process that responds where `peer` is expected.

@@ -248,3 +248,28 @@ fn voter_says_that_it_has_a_version_only_after_the_write() {
     assert_eq!(store(&mut follower).expect("a retry").log_version, Some(1));
     assert_eq!(stored(&follower), 1);
 }
+
+#[test]
+fn only_voter_of_a_new_history_does_not_lead_while_former_peers_call() {
+    for (origin, role) in [(0, Role::Resigned), (9, Role::Leader)] {
+        let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
+        let stored = StoredHistory {
+            history: HistoryId { origin, id: 6 },
+            ..StoredHistory::default()
+        };
+        alone.raft.know_history(stored, 1, DRAWN);
+        // An observer of another history stops nothing.
+        fetch(&mut alone, 4, Some(stamp(5)));
+        assert_eq!(alone.raft.role(), Role::Leader);
+        for _ in 0..20 {
+            let vote = Request::Vote(pre_vote_request(2, 1, at(60, 1)));
+            send(&mut alone, Some(stamp(5)), &vote);
+            alone.elapse(1_000);
+            assert_eq!(alone.raft.role(), role);
+        }
+        for _ in 0..20 {
+            alone.elapse(1_000);
+        }
+        assert_eq!(alone.raft.role(), Role::Leader);
+    }
+}

@@ -66,7 +66,10 @@ fn first_voter_that_is_formatted_again_is_not_followed() -> TestResult {
     for id in 1..=3 {
         wait_for_log(&voters, id, &["another history", &old, &new, "format them"]);
     }
-    let problems = get(&voters.admin_address(1), "/readyz?verbose")?.body;
+    let problems = wait_for("node 1 gives way to its former peers", s(30), || {
+        let ready = get(&voters.admin_address(1), "/readyz?verbose").ok()?;
+        (ready.status == 503).then_some(ready.body)
+    });
     assert!(problems.contains("another history"), "{problems}");
     voters.kill(1)?;
     let records = read_all(&voters.bootstrap());
