@@ -402,6 +402,8 @@ impl RaftLoop {
     }
 
     fn serve_peers(&mut self, now: Now) {
+        let stamp = self.member.replica.raft().stamp();
+        self.raft_service.set_stamp(stamp);
         for _ in 0..PEER_REQUESTS_PER_TURN {
             let Some((origin, request)) = self.controllers.next_request() else {
                 return;

@@ -126,7 +126,7 @@ impl RaftService {
         self.stamps.get(&connection).copied()
     }
 
-    /// Puts this stamp on all further responses to Quorate nodes.
+    /// Puts this stamp on all further responses to Quorate nodes, and compares repairs with it.
     pub(crate) fn set_stamp(&mut self, stamp: Option<Stamp>) {
         self.own_stamp = stamp;
     }
