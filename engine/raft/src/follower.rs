@@ -156,8 +156,7 @@ impl Raft {
                     follower.early.deadline = Some(now);
                 }
             }
-            // It led, was restarted, and chose no successor. One that was chosen goes first.
-            State::Resigned(resigned) if resigned.preferred.is_empty() => {
+            State::Resigned(resigned) if !resigned.gives_way => {
                 resigned.election_deadline = resigned.election_deadline.min(now);
                 resigned.is_hurried = true;
             }

@@ -21,6 +21,9 @@ pub(crate) struct Resigned {
     pub(crate) preferred: Vec<ReplicaKey>,
     /// It gave up because its disk is slower than the others'.
     pub(crate) has_slow_disk: bool,
+    /// It handed over on purpose, so it leaves the next election to its successors. A leader that
+    /// lost its majority or restarted may have records that no successor has.
+    pub(crate) gives_way: bool,
     /// Nobody can win without it: it is to stand as soon as it has left this epoch.
     pub(crate) is_hurried: bool,
 }
@@ -37,7 +40,9 @@ impl Raft {
         let is_finished = leader.is_finished(self.log.end());
         let heir = transfer.filter(|transfer| transfer.cause == Cause::Priority && is_finished);
         self.heir = heir.map(|transfer| transfer.successor);
+        let gives_way = transfer.is_some() || self.is_disk_full;
         let mut resigned = self.new_resigned(now, preferred);
+        resigned.gives_way = gives_way;
         resigned.has_slow_disk = has_slow_disk;
         if has_slow_disk {
             self.demote(now, self.local_id());
@@ -53,6 +58,7 @@ impl Raft {
             unacknowledged: self.other_voters().collect(),
             preferred,
             has_slow_disk: false,
+            gives_way: false,
             is_hurried: false,
         }
     }

@@ -295,6 +295,20 @@ fn restarted_leader_names_no_successor_and_all_stand_within_the_jitter() {
     assert_eq!(replica.raft.role(), Role::Prospective);
 }
 
+/// With a bare majority nobody else can win, so two election timers would run out in vain.
+#[test]
+fn leader_that_lost_its_majority_stands_at_once_when_a_shorter_log_asks() {
+    for (asking, role) in [(at(3, 1), Role::Prospective), (at(4, 2), Role::Resigned)] {
+        let mut replica = Replica::leader();
+        replica.elapse(3_000);
+        assert_eq!(replica.raft.role(), Role::Resigned);
+        replica.vote(pre_vote_request(2, 2, asking));
+        replica.elapse(1);
+        replica.elapse(1);
+        assert_eq!(replica.raft.role(), role, "{asking:?}");
+    }
+}
+
 #[test]
 fn successor_with_another_directory_is_somebody_else() {
     let mut replica = Replica::voter(2, Some(2), 3);
