@@ -328,7 +328,7 @@ impl Replica {
             if header.is_control()
                 && let Some(set) = voters_in(&records[range.clone()])
             {
-                let Some(record) = self.fetched_voters(&set) else {
+                let Some(record) = voters_record(self.voters_listener(), &set) else {
                     is_damaged = true;
                     break;
                 };
@@ -594,6 +594,10 @@ impl Replica {
                 );
                 let fetched = std::mem::take(&mut self.fetched);
                 for (meta, bytes) in fetched.iter().take(count) {
+                    // Only now: a response that the core drops may come from a replaced leader.
+                    if let Some(set) = voters_in(bytes) {
+                        self.note_set(&set);
+                    }
                     let batch = StampedBatch {
                         bytes: bytes.clone(),
                         base_offset: meta.base_offset,

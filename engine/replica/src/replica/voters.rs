@@ -109,15 +109,6 @@ impl Replica {
         known.drain(..surplus);
     }
 
-    /// The core's word for what a fetched record says. `None` if that makes no sense.
-    pub(super) fn fetched_voters(&mut self, set: &LoggedSet) -> Option<VotersRecord> {
-        let record = voters_record(&self.voter_details.listener, set);
-        if record.is_some() {
-            self.note_set(set);
-        }
-        record
-    }
-
     /// As [`Raft::on_change_requested`](quorate_raft::Raft::on_change_requested).
     #[doc(hidden)]
     pub fn on_change_requested(&mut self) {
