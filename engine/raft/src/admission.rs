@@ -181,7 +181,7 @@ impl Raft {
             _ => false,
         };
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let hears_copies = self.is_mutant(Mutant::CopyHeard);
+        let (hears_copies, is_voter) = (self.is_mutant(Mutant::CopyHeard), self.is_voter());
         let identities = self.identities.as_mut().filter(|_| !hears_copies)?;
         let copy = Some((RefusalReason::CopiedDirectory, replica));
         if replica == identities.own.replica {
@@ -199,7 +199,7 @@ impl Raft {
         if !counts {
             return None;
         }
-        if !is_same || is_other_start {
+        if is_voter && (!is_same || is_other_start) {
             identities.change(replica.id, now, replica.directory_id, sender.start);
         }
         identities.on_seen(replica.id, now, Some(&sender.endpoint));
@@ -422,7 +422,8 @@ impl Raft {
         let is_voter = self.voters().contains(answering.replica);
         let is_emptied = is_voter && self.is_emptied(answering.replica, answering.start);
         if self.has_voters_in_log() && !is_emptied {
-            if let Some(identities) = self.identities.as_mut().filter(|_| is_voter) {
+            let are_voters = is_voter && self.is_voter();
+            if let Some(identities) = self.identities.as_mut().filter(|_| are_voters) {
                 let known = identities.held.get(&id).map(|held| held.holder.start);
                 if id != identities.own.replica.id && known != Some(answering.start) {
                     identities.change(id, now, directory_id, answering.start);

@@ -315,6 +315,7 @@ impl Raft {
             latest: now,
             refused: Vec::new(),
         });
+        self.forget_holders_as_observer();
         self.start_discovery(now);
     }
 
@@ -411,6 +412,18 @@ impl Raft {
         let identities = self.identities.iter();
         let held = identities.flat_map(|identities| identities.held.values());
         held.map(|held| held.holder).collect()
+    }
+
+    /// An observer keeps no holders. No leader tells it of a replaced disk, so as a new voter it
+    /// would refuse a voter that counts.
+    pub(crate) fn forget_holders_as_observer(&mut self) {
+        let is_observer = self.has_voters_in_log() && !self.is_voter();
+        if let Some(identities) = self.identities.as_mut().filter(|_| is_observer)
+            && !identities.held.is_empty()
+        {
+            identities.held.clear();
+            identities.version += 1;
+        }
     }
 
     /// The holders of `version` are on stable storage.

@@ -694,6 +694,7 @@ impl Raft {
 
     /// What was noted of voters says nothing of those that are none any more.
     pub(crate) fn forget_former_voters(&mut self) {
+        self.forget_holders_as_observer();
         let voters = self.voters.current();
         self.gone.retain(|id| voters.get(*id).is_some());
         self.demoted.retain(|(id, _)| voters.get(*id).is_some());

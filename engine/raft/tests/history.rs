@@ -273,3 +273,49 @@ fn only_voter_of_a_new_history_does_not_lead_while_former_peers_call() {
         assert_eq!(alone.raft.role(), Role::Leader);
     }
 }
+
+/// Node 1 may be a voter in the logs of others. No leader has told it of the new disk of voter 2.
+#[test]
+fn observer_votes_for_a_voter_whose_disk_was_replaced() {
+    let process = |id, disk| Introduction {
+        replica: key(id),
+        start: start_id(disk, 1),
+        voters: Vec::new(),
+        endpoint: endpoint(id),
+        client_endpoint: None,
+        kraft_version: 1,
+        loads_snapshots: true,
+    };
+    let voter = |id| Voter {
+        key: key(id),
+        endpoint: endpoint(id),
+    };
+    let record = VotersRecord {
+        offset: Offset(1),
+        voters: VoterSet::new([2, 3, 4].map(voter).into()),
+        order: vec![2, 3, 4],
+        reassignment: None,
+    };
+    let mut replica = Replica::voter(1, None, 3);
+    replica.act(|raft, now, out| {
+        let (election, log) = (ElectionState::default(), log_state(&[(1, 0)], 3));
+        *raft = Raft::with_voters(config(1, &[]), election, log, vec![record], now, out);
+        let stored = Holder {
+            id: 2,
+            directory_id: key(2).directory_id,
+            start: process(2, 7).start,
+        };
+        raft.identify(now, process(1, 1), &[stored]);
+        raft.on_introduced(now, 2, &process(2, 7));
+    });
+    let mut vote = pre_vote_request(2, 1, at(3, 1));
+    vote.replica = key(2);
+    let (token, request) = (RequestToken(9), Request::Vote(vote));
+    let sender = process(2, 8);
+    replica.act(|raft, now, out| raft.on_request_from(now, token, Some(&sender), &request, out));
+    let response = replica.answer(token);
+    assert!(
+        matches!(&response, Some(Response::Vote(vote)) if vote.granted),
+        "{response:?}"
+    );
+}
