@@ -1,5 +1,6 @@
 //! The stages of a member, from its start to its end.
 
+mod dropped_responses;
 mod final_errors;
 
 use super::*;

@@ -1,0 +1,45 @@
+//! A response that the core drops changes nothing in the replica either.
+
+use super::*;
+use quorate_raft::FetchResponse;
+use quorate_storage::format::{
+    Cleanup, CleanupPolicy, LoggedVoter, LoggedVoters, VoterListener, voters_batch,
+};
+
+/// A replaced leader may answer an old Fetch with a record that is never committed.
+#[test]
+fn policy_in_a_dropped_response_does_not_count() {
+    let mut driven = Driven::leader(3);
+    let voter = LoggedVoter {
+        key: introduction(2).replica,
+        listeners: vec![VoterListener {
+            name: "CONTROLLER".to_owned(),
+            endpoint: endpoint(),
+        }],
+        versions: (0, 1),
+    };
+    let voters = LoggedVoters {
+        voters: vec![voter],
+        policy: Some(CleanupPolicy {
+            cleanup: Cleanup::Delete,
+            ..CleanupPolicy::default()
+        }),
+        ..LoggedVoters::default()
+    };
+    let records = voters_batch(Offset(1), Epoch(1), 0, false, &voters).into();
+    let response = Response::Fetch(FetchResponse {
+        error: ErrorCode::NONE,
+        leader: LeaderInfo::default(),
+        high_watermark: None,
+        log_start_offset: Offset(0),
+        diverging: None,
+        records_from: None,
+        cleanup: None,
+        lag: None,
+        next_offset: None,
+        snapshot: None,
+    });
+    let replica = &mut driven.member.replica;
+    replica.on_response(driven.now, 2, RequestId(u64::MAX), &response, &records);
+    assert_eq!(replica.cleanup_policy().cleanup, Cleanup::Keep);
+}
