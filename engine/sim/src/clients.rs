@@ -5,6 +5,7 @@
 //! pause before they send again.
 
 use crate::checkers::OpId;
+use crate::clocks::true_wall_ms;
 use crate::node::Input;
 use crate::queue::{MS, Nanos, S};
 use crate::rng::Rng;
@@ -65,13 +66,20 @@ impl World {
         }
     }
 
+    /// A client sends one batch to `node`, and never sends it again.
+    pub(crate) fn send_one_batch(&mut self, node: usize) {
+        let produced = self.batches.next(self.nobody(), self.wall_ms());
+        self.on_sent(&produced);
+        self.give(node, Input::Produce(produced));
+    }
+
     /// Stands for a client that does not listen.
     fn nobody(&self) -> usize {
         self.clients.len() + self.idempotent.len()
     }
 
     pub(crate) fn wall_ms(&self) -> i64 {
-        self.nodes[0].clocks(self.now).wall_ms
+        true_wall_ms(self.now)
     }
 
     fn on_sent(&mut self, produced: &Produced) {
@@ -109,6 +117,10 @@ impl World {
         }
         self.sweep_idempotent();
         self.sweep_readers();
+        self.ask_for_latest();
+        if let Some(leader) = self.leader() {
+            self.follow_policy(leader);
+        }
         self.queue.push(self.now + SWEEP_INTERVAL, Event::Sweep);
     }
 

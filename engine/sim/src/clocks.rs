@@ -8,6 +8,11 @@ use quorate_replica::Now;
 /// Wall clock at the beginning of a run, in ms since the Unix epoch.
 const WALL_MS: i64 = 1_700_000_000_000;
 
+/// The true time of day at `now`, in ms since the Unix epoch.
+pub(crate) fn true_wall_ms(now: Nanos) -> i64 {
+    WALL_MS + (now / MS).cast_signed()
+}
+
 /// The clocks of a node. They agree with nobody's.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clocks {
@@ -30,11 +35,10 @@ impl Clocks {
 
     /// What they say at `now`.
     pub(crate) fn read(self, now: Nanos) -> Now {
-        let wall_ms = i64::try_from(now / MS).unwrap_or(i64::MAX);
         let elapsed = now / MS * self.ns_per_ms + now % MS * self.ns_per_ms / MS;
         Now {
             instant: Instant(self.ahead + elapsed),
-            wall_ms: WALL_MS + wall_ms + self.wall_ahead_ms,
+            wall_ms: true_wall_ms(now) + self.wall_ahead_ms,
         }
     }
 
@@ -48,7 +52,17 @@ impl Clocks {
     /// Both jump by so many milliseconds, the monotonic one only ahead.
     pub(crate) fn jump(&mut self, ms: i64) {
         self.ahead += u64::try_from(ms).unwrap_or(0) * MS;
+        self.jump_wall(ms);
+    }
+
+    /// Only the wall clock jumps.
+    pub(crate) fn jump_wall(&mut self, ms: i64) {
         self.wall_ahead_ms += ms;
+    }
+
+    /// The wall clock is set to the true time.
+    pub(crate) fn set_wall(&mut self) {
+        self.wall_ahead_ms = 0;
     }
 }
 

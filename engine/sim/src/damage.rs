@@ -2,15 +2,16 @@
 
 use crate::checkers::{Violation, entries_in};
 use crate::mutant::Mutant;
-use crate::node::{Flipped, Input};
+use crate::node::{Flipped, Input, Loss, Node};
 use crate::rng::Rng;
 use crate::setup::{id_of, log_dir};
 use crate::world::World;
 use bytes::Bytes;
 use quorate_raft::Offset;
-use quorate_storage::format::{BatchHeader, batches, stamp};
+use quorate_storage::format::{BatchHeader, batches, crc32c, stamp};
 use quorate_storage::sim_disk::SimDisk;
-use quorate_storage::{Disk, SegmentRepair};
+use quorate_storage::{Disk, SegmentRepair, open_snapshot};
+use std::path::PathBuf;
 
 const MASK: u8 = 0x10;
 
@@ -18,7 +19,12 @@ impl World {
     /// A byte of an old segment of a node changes. One node has such damage at a time, so that the
     /// others have its records.
     pub(crate) fn damage(&mut self, node: usize, rng: &mut Rng) {
-        if self.nodes.iter().any(|other| other.flipped.is_some()) {
+        let is_out = |other: &Node| other.outage.is_some() || other.loss != Loss::Nothing;
+        if self
+            .own_nodes()
+            .iter()
+            .any(|other| other.is_damaged() || is_out(other))
+        {
             return;
         }
         let disk = self.nodes[node].disk.clone();
@@ -30,15 +36,32 @@ impl World {
         let Some(name) = (!segments.is_empty()).then(|| segments[rng.index(segments.len())]) else {
             return;
         };
-        let path = log_dir().join(name);
+        self.stats.damaged += u64::from(self.flip(node, log_dir().join(name), rng));
+    }
+
+    /// A byte of the newest snapshot of a node changes, if a majority is sound without this node.
+    pub(crate) fn damage_snapshot(&mut self, node: usize, rng: &mut Rng) -> bool {
+        let Some(path) = self.nodes[node].snapshot_path() else {
+            return false;
+        };
+        let is_damaged = !self.own_nodes().iter().any(Node::is_damaged)
+            && self.are_voters_settled()
+            && self.can_do_without(node)
+            && self.flip(node, path, rng);
+        self.stats.damaged_snapshots += u64::from(is_damaged);
+        is_damaged
+    }
+
+    /// Changes a byte of a file, unless the file is empty or the node is down.
+    fn flip(&mut self, node: usize, path: PathBuf, rng: &mut Rng) -> bool {
+        let disk = self.nodes[node].disk.clone();
         let bytes = disk.content(&path).map_or(0, |content| content.len());
         if bytes == 0 || self.nodes[node].running.is_none() {
-            return;
+            return false;
         }
         let position = rng.index(bytes);
         disk.flip(&path, position, MASK);
-        let value = disk.content(&path).map_or(0, |content| content[position]);
-        self.stats.damaged += 1;
+        let checksum = crc32c(&disk.content(&path).unwrap_or_default());
         self.trace.say(
             self.now,
             node,
@@ -47,15 +70,22 @@ impl World {
         self.nodes[node].flipped = Some(Flipped {
             path,
             position,
-            value,
+            checksum,
         });
+        true
     }
 
-    /// A node stopped before its damage was repaired: somebody puts the file back, or the node
-    /// would refuse to start.
+    /// A node stopped before its damage was repaired. Somebody puts the file back if the start
+    /// could find the damage: the repair at a start needs sockets, so only real nodes have it.
     pub(crate) fn undo_damage(&mut self, node: usize) {
-        if let Some(flipped) = &self.nodes[node].flipped {
-            flipped.undo_on(&self.nodes[node].disk);
+        let place = &mut self.nodes[node];
+        let is_found = |flipped: &mut Flipped| {
+            let image = place.disk.duplicate();
+            image.revive();
+            !flipped.is_in_snapshot() || open_snapshot(&image, &flipped.path).is_err()
+        };
+        if let Some(flipped) = place.flipped.take_if(is_found) {
+            flipped.undo_on(&place.disk);
         }
     }
 
@@ -118,12 +148,42 @@ impl World {
     }
 }
 
+impl Node {
+    fn snapshot_path(&self) -> Option<PathBuf> {
+        let newest = self.running.as_ref()?.member.replica.snapshot()?;
+        Some(newest.path(&log_dir()))
+    }
+
+    /// Whether a file that the node needs has a changed byte.
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.flipped.as_ref().is_some_and(|flipped| {
+            let is_replaced = self
+                .snapshot_path()
+                .is_some_and(|path| path != flipped.path);
+            !(flipped.is_in_snapshot() && is_replaced) && flipped.is_on(&self.disk)
+        })
+    }
+
+    pub(crate) fn has_damaged_snapshot(&self) -> bool {
+        self.flipped.as_ref().is_some_and(Flipped::is_in_snapshot) && self.is_damaged()
+    }
+}
+
 impl Flipped {
+    fn is_in_snapshot(&self) -> bool {
+        self.path.extension().is_some_and(|end| end == "checkpoint")
+    }
+
+    /// Whether `disk` still has the changed byte. A snapshot of another node may have taken the
+    /// name of the file, so the other bytes count too.
+    fn is_on(&self, disk: &SimDisk) -> bool {
+        let found = disk.content(&self.path);
+        found.is_some_and(|content| crc32c(&content) == self.checksum)
+    }
+
     /// Puts the byte back on `disk`, unless a repair has done so.
     pub(crate) fn undo_on(&self, disk: &SimDisk) {
-        let found = disk.content(&self.path);
-        let found = found.and_then(|content| content.get(self.position).copied());
-        if found == Some(self.value) {
+        if self.is_on(disk) {
             disk.flip(&self.path, self.position, MASK);
         }
     }

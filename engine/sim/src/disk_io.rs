@@ -7,6 +7,7 @@ use crate::disk::{is_blank, newest_segment, recycle};
 use crate::mutant::Mutant;
 use crate::node::GroupStep;
 use crate::node::{GroupInFlight, Input, ROLL, Running, Task};
+use crate::plan::Phase;
 use crate::queue::{MS, Nanos};
 use crate::setup::{id_of, log_dir};
 use crate::world::{Event, World};
@@ -41,7 +42,10 @@ impl Running {
 
 impl World {
     fn disk_delay(&mut self, node: usize) -> Nanos {
-        let delay = self.scenario.disk.next(&mut self.rng);
+        let delay = match self.phase {
+            Phase::Faults => self.scenario.disk.next(&mut self.rng),
+            _ => self.scenario.disk.healthy().next(&mut self.rng),
+        };
         let disk = &mut self.nodes[node];
         if disk.slow_until <= self.now {
             return delay;

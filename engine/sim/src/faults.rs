@@ -3,13 +3,13 @@
 
 use crate::disk::{arm_crash, arm_failure};
 use crate::network::NOBODY;
-use crate::node::Input;
-use crate::plan::{Fault, Planned};
+use crate::node::{Input, Outage};
+use crate::plan::{Fault, Phase, Planned, WAITING_INTERVAL};
 use crate::queue::{MS, Nanos, S};
 use crate::rng::Rng;
 use crate::setup::id_of;
 use crate::trace::Who;
-use crate::world::{Event, World};
+use crate::world::{Event, Sequel, World};
 use quorate_raft::{
     EndQuorumEpochRequest, Epoch, Offset, OffsetAndEpoch, ReplicaKey, Request, VoteRequest,
 };
@@ -21,6 +21,11 @@ const JUMP_MAX_MS: u64 = 24 * 3600 * 1000;
 impl World {
     pub(crate) fn fault(&mut self, planned: Planned) {
         let rng = &mut Rng::new(planned.seed);
+        match self.phase {
+            Phase::Faults => {}
+            Phase::Lull { .. } => return self.put_off(planned, rng),
+            _ => return,
+        }
         let any = rng.index(self.scenario.nodes());
         let leader = self.leader();
         let text = format_args!(
@@ -30,12 +35,24 @@ impl World {
             leader.map(|leader| leader + 1)
         );
         self.trace.say(self.now, Who::World, text);
-        self.stats.faults += 1;
         self.end_copy();
-        self.carry_out_fault(planned.fault, any, leader.unwrap_or(any), rng);
+        if self.carry_out_fault(planned.fault, any, leader.unwrap_or(any), rng) {
+            self.stats.faults += 1;
+        } else if self.now < planned.at + 2 * WAITING_INTERVAL {
+            let text = format_args!("fault {} has to wait", planned.number);
+            self.trace.say(self.now, Who::World, text);
+            self.put_off(planned, rng);
+        }
     }
 
-    fn carry_out_fault(&mut self, fault: Fault, any: usize, leader: usize, rng: &mut Rng) {
+    fn put_off(&mut self, planned: Planned, rng: &mut Rng) {
+        let (seed, delay) = (rng.next_u64(), rng.between(100 * MS, 500 * MS));
+        let event = Event::Fault(Planned { seed, ..planned });
+        self.queue.push(self.now + delay, event);
+    }
+
+    /// Returns false if the fault has to wait for a better moment.
+    fn carry_out_fault(&mut self, fault: Fault, any: usize, leader: usize, rng: &mut Rng) -> bool {
         match fault {
             Fault::Crash => self.crash_and_restart(any, rng),
             Fault::CrashLeader => self.crash_and_restart(leader, rng),
@@ -85,11 +102,27 @@ impl World {
             Fault::Transfer => self.transfer(leader, any),
             Fault::Stray => self.start_stray(any, leader, rng),
             Fault::Overload => self.overload(leader, rng),
+            Fault::Hang => return self.begin_outage(any, Outage::Hung, rng),
+            Fault::HangLeader => return self.begin_outage(leader, Outage::Hung, rng),
+            Fault::HangAtChange => return self.hang_at_change(any),
+            Fault::KillLeader => return self.begin_outage(leader, Outage::Dead, rng),
+            Fault::RefusePort => {
+                return self.refuse_connections(rng.pick(&[leader, leader, any]), rng);
+            }
+            Fault::DamageSnapshot => return self.damage_snapshot(any, rng),
+            Fault::OlderRelease => return self.roll_back(any, rng),
+            Fault::Move => return self.move_nodes(any, rng),
+            Fault::WrongAddress => return self.advertise_wrongly(any, rng),
+            Fault::Wipe => return self.prepare_wipe(any, rng),
+            Fault::ChangeAfterFault => return self.change_after_fault(any, rng),
+            Fault::MissPolicy => return self.change_policy_twice(any, rng),
+            Fault::WallClockAhead => return self.wall_clock_ahead(rng.pick(&[leader, any]), rng),
         }
+        true
     }
 
     /// How long a fault lasts: up to several fetch timeouts.
-    fn some_time(&self, rng: &mut Rng) -> Nanos {
+    pub(crate) fn some_time(&self, rng: &mut Rng) -> Nanos {
         let fetch_timeout = self.scenario.fetch_timeout_ms() * MS;
         let longest = rng.pick(&[fetch_timeout / 2, fetch_timeout, 4 * fetch_timeout]);
         rng.between(10 * MS, longest.min(5 * S))
@@ -147,7 +180,10 @@ impl World {
         if is_ahead && (node < self.scenario.voters || self.voters.are_logged) {
             self.break_leases();
         }
-        self.nodes[node].jump_clocks(if is_ahead { ms } else { -ms });
+        self.nodes[node]
+            .clocks
+            .jump(if is_ahead { ms } else { -ms });
+        self.later(rng.between(S, 20 * S), Sequel::SetClock(node));
         if let Some(running) = &mut self.nodes[node].running {
             running.deadline = None;
         }

@@ -5,6 +5,8 @@
 //! [`checkers`] look at it from outside. It opens no file and no socket, and reads no clock.
 #![forbid(unsafe_code)]
 
+mod addresses;
+mod change;
 pub mod checkers;
 mod clients;
 mod clocks;
@@ -13,30 +15,38 @@ mod disk;
 mod disk_io;
 mod faults;
 mod idempotent;
+mod latest;
 mod lives;
+mod lulls;
 mod messages;
 mod mutant;
 mod network;
 mod node;
+mod operator;
+mod outages;
 mod phases;
 mod plan;
+mod policies;
 mod queue;
 mod readers;
+mod releases;
 mod rng;
 mod run;
 mod scenario;
+mod sequels;
 mod service;
 mod setup;
 mod shrink;
+mod slow_reader;
 mod snapshots;
 mod stats;
 mod strays;
 mod thin_links;
 mod trace;
 mod turn;
-mod voter_requests;
 mod voter_sets;
 mod voters;
+mod wipes;
 mod workload;
 mod world;
 
@@ -45,7 +55,9 @@ pub use plan::{Fault, Planned, plan_of};
 pub use queue::{MS, Nanos, S, US};
 pub use rng::Rng;
 pub use run::{Outcome, run};
-pub use scenario::{COMMITS_PER_S_MIN, Cut, Delays, FULL_LOAD, LEADER_CHANGES_MIN, Scenario};
+pub use scenario::{
+    COMMITS_PER_S_MIN, Cut, Delays, FULL_LOAD, FirstCommand, LEADER_CHANGES_MIN, Scenario,
+};
 pub use shrink::shrink;
 pub use stats::Stats;
 pub use workload::{Batches, Produced};

@@ -8,9 +8,10 @@ use crate::node::{Input, Loss, Node, StartError};
 use crate::plan::Phase;
 use crate::queue::{MS, Nanos, S};
 use crate::rng::Rng;
-use crate::setup::{Claim, format_disk, id_of};
+use crate::setup::{Claim, empty_disk, id_of};
 use crate::world::{Event, World};
 use quorate_raft::{ReplicaDescription, ReplicaKey, RequestFailure};
+use quorate_storage::Disk;
 use quorate_storage::sim_disk::SimDisk;
 use std::sync::Arc;
 
@@ -28,16 +29,23 @@ impl World {
 
     pub(crate) fn start(&mut self, node: usize) -> Result<(), Violation> {
         self.nodes[node].is_starting = false;
-        if self.nodes[node].running.is_some() || self.nodes[node].loss == Loss::Disk {
+        let place = &self.nodes[node];
+        let is_replaced = self.scenario.lone_voter() == Some(node) && self.is_stray_lasting();
+        if place.running.is_some()
+            || place.loss == Loss::Disk
+            || place.outage.is_some()
+            || is_replaced
+        {
             return Ok(());
         }
         self.undo_damage(node);
-        self.nodes[node].flipped = None;
         self.maybe_fail_while_starting(node);
         // Once the log names the voters, somebody takes them out of the configuration.
         if self.voters.are_logged && self.has_voters_in_log(node) && self.rng.chance(300) {
             self.nodes[node].claim.voters.clear();
         }
+        self.read_addresses(node);
+        self.check_release(node);
         let seed = self.rng.next_u64();
         let id = id_of(node);
         let known = self.checkers.logs[node].read_back();
@@ -114,7 +122,7 @@ impl World {
     }
 
     /// A node is gone: its memory, and its connections.
-    fn crash(&mut self, node: usize) {
+    pub(crate) fn crash(&mut self, node: usize) {
         if self.nodes[node].running.is_some() {
             self.stats.crashes += 1;
             self.trace.note(self.now, node, "crashes", 0, 0);
@@ -175,28 +183,29 @@ impl World {
         }
     }
 
-    /// A node is gone with its disk, unless that would take more than the manual allows for: a
-    /// quorum of one or two has no majority without it, and one disk at a time is enough.
+    /// A node is gone with its disk, if a majority is left without it. One at a time is enough.
     pub(crate) fn lose_disk(&mut self, node: usize) {
         let is_whole = |node: &Node| node.loss == Loss::Nothing;
-        if self.are_voters_moving()
-            && !(self.can_do_without(node) && self.own_nodes().iter().all(is_whole))
-        {
-            return;
+        let is_needed = node < self.scenario.voters || self.are_voters_moving();
+        let can_lose = match is_needed {
+            true => {
+                self.scenario.lone_voter().is_none()
+                    && self.own_nodes().iter().all(is_whole)
+                    && self.can_do_without(node)
+            }
+            false => is_whole(&self.nodes[node]) && !self.has_second_history,
+        };
+        if can_lose {
+            self.take_disk(node);
         }
-        let voters = &self.nodes[..self.scenario.voters];
-        let others_are_whole = self.scenario.lone_voter().is_none()
-            && voters.iter().all(|node| node.loss == Loss::Nothing);
-        let is_voter = node < self.scenario.voters;
-        if is_voter && !(others_are_whole && self.scenario.voters >= 3) && !self.are_voters_moving()
-            || self.nodes[node].loss != Loss::Nothing
-        {
-            return;
-        }
+    }
+
+    pub(crate) fn take_disk(&mut self, node: usize) {
         self.crash(node);
         self.trace.note(self.now, node, "loses its disk", 0, 0);
         self.stats.lost_disks += 1;
         self.nodes[node].loss = Loss::Disk;
+        self.nodes[node].older_release = None;
         self.queue
             .push(self.now + OPERATOR_INTERVAL, Event::Operator(node));
     }
@@ -206,6 +215,11 @@ impl World {
     /// had promised is known to all of them; and notes when it has caught up.
     pub(crate) fn operate(&mut self, node: usize) -> Result<(), Violation> {
         let is_voter = node < self.scenario.voters;
+        if matches!(self.phase, Phase::Lull { .. }) || self.has_second_history {
+            self.queue
+                .push(self.now + OPERATOR_INTERVAL, Event::Operator(node));
+            return Ok(());
+        }
         if self.are_voters_moving() {
             return self.operate_in_log(node);
         }
@@ -236,7 +250,9 @@ impl World {
         match loss {
             Loss::Nothing => return Ok(()),
             Loss::Disk => self.replace_disk(node)?,
-            Loss::Refilling if self.is_some_voter(old) => self.ask_to_replace(node),
+            // Its first command gave it the old directory id. It counts once it has caught up.
+            Loss::Refilling if old == key && !self.has_caught_up(node) => {}
+            Loss::Refilling if old != key && self.is_some_voter(old) => self.ask_to_replace(),
             Loss::Refilling => {
                 self.nodes[node].loss = Loss::Nothing;
                 return Ok(());
@@ -247,21 +263,44 @@ impl World {
         Ok(())
     }
 
+    fn has_caught_up(&self, node: usize) -> bool {
+        self.checkers.logs[node].flushed().end() >= self.checkers.committed.log().end()
+    }
+
     fn replace_disk(&mut self, node: usize) -> Result<(), Violation> {
-        let id = id_of(node);
-        let disk = SimDisk::new();
-        format_disk(&disk).expect("a new disk works");
-        let place = &mut self.nodes[node];
         let is_named = !self.scenario.has_nameless_processes();
-        let disks = place.claim.replica.directory_id.0[15] + u8::from(is_named);
-        place.lost_directory = place.claim.replica.directory_id;
-        place.claim = Claim::rightful(&self.scenario, id, disks);
+        let disks = self.nodes[node].disks + u8::from(is_named);
+        let mut claim = Claim::rightful(&self.scenario, id_of(node), disks);
         if self.voters.are_logged {
-            place.claim.voters.clear();
+            claim.voters.clear();
         }
+        self.insert_disk(node, claim, empty_disk())
+    }
+
+    /// Every simulated disk counts its ids from 1. A new one must not repeat those of a lost one.
+    pub(crate) fn make_unique(&self, disk: &SimDisk) {
+        const IDS_PER_DISK: u64 = 100;
+        for _ in 0..self.stats.lost_disks * IDS_PER_DISK {
+            disk.unique_id().expect("a new disk works");
+        }
+    }
+
+    /// A node that lost its disk starts with this one.
+    pub(crate) fn insert_disk(
+        &mut self,
+        node: usize,
+        claim: Claim,
+        disk: SimDisk,
+    ) -> Result<(), Violation> {
+        let id = id_of(node);
+        self.make_unique(&disk);
+        let place = &mut self.nodes[node];
+        place.disks = place.disks.max(claim.replica.directory_id.0[15]);
+        place.lost_directory = place.claim.replica.directory_id;
+        place.claim = claim;
         place.disk = disk;
         place.flipped = None;
-        place.flipped = None;
+        self.voters.on_found(node, &[]);
         self.nodes[node].loss = Loss::Refilling;
         self.trace.note(self.now, node, "gets a new disk", 0, 0);
         let voters = (0..self.scenario.voters).map(id_of);
@@ -285,7 +324,8 @@ impl World {
         };
         let now = self.nodes[leader].clocks(self.now).instant;
         // One that stands still does not answer, and one that answers has read what came before.
-        let is_paused = self.nodes[leader].paused_until > self.now;
+        let place = &self.nodes[leader];
+        let is_paused = place.paused_until > self.now || place.outage.is_some();
         let running = self.nodes[leader].running.as_ref();
         let running = running.filter(|running| !is_paused && running.inbox.is_empty());
         let Some(quorum) = running.and_then(|running| running.member.replica.raft().describe(now))

@@ -1,6 +1,7 @@
 //! Messages on their way from node to node: what a node says is checked against its disk before it
 //! leaves, and arrives late, never, or at a node that is down.
 
+use crate::addresses::Reach;
 use crate::checkers::Violation;
 use crate::mutant::Mutant;
 use crate::network::{Crossing, Exchange, ExchangeId};
@@ -68,6 +69,15 @@ impl World {
             connection,
         };
         let mut crossing = self.network.cross(self.now, node, target);
+        let reach = self.reach(target, &to.endpoint);
+        if reach != Reach::Node {
+            let token = self.network.open(exchange);
+            if let (Reach::Refused, Crossing::Arrives(at)) = (reach, crossing) {
+                let event = Event::Broken(token, RequestFailure::Refused);
+                self.queue.push(at, event);
+            }
+            return Ok(());
+        }
         if let Crossing::Arrives(at) = &mut crossing
             && continues_session
         {
@@ -236,7 +246,8 @@ impl World {
             return;
         };
         let is_pre_vote = matches!(&request, Request::Vote(vote) if vote.pre_vote);
-        let failure = if self.nodes[to].running.is_none() {
+        let refuses = self.nodes[to].running.is_none() || self.nodes[to].refuses_until > self.now;
+        let failure = if refuses {
             RequestFailure::Refused
         } else if is_pre_vote && self.scenario.without_pre_vote == Some(to) {
             RequestFailure::UnsupportedVersion

@@ -3,6 +3,7 @@
 //! its feature `mutants`.
 
 use quorate_raft::Mutant as CoreMutant;
+use quorate_replica::replica::CleanupMutant;
 use quorate_storage::SnapshotMutant;
 
 /// A mistake. What names the checker that finds it is the test's to say.
@@ -78,11 +79,35 @@ pub enum Mutant {
     SnapshotRewritten,
     /// Damaged records are replaced by what another node has above the high watermark.
     RepairedUncommitted,
+    /// A leader reports the latest offset without a confirmation by a majority.
+    ReadNotConfirmed,
+    /// A replica tells no histories apart, and forgets at a start what is committed.
+    HistoryIgnored,
+    /// An emptied voter counts under its old directory id.
+    EmptiedVoterHeard,
+    /// A leader switches the format before every voter has stored the new version.
+    GateSkipped,
+    /// A leader changes the voters because of recent Fetches, without a confirmation.
+    ChangeNotConfirmed,
+    /// An observer waits for a hung leader for ever, and grants no pre-vote.
+    ObserverWaitsForEver,
+    /// Without a leader, nobody finds a voter that has moved.
+    MovedVotersLost,
+    /// An advertised address counts although nobody has reached it.
+    UnreachedAddressCounts,
+    /// Each node removes tombstones by the age of its own snapshots.
+    DeletionsExpireAlone,
+    /// A follower removes old records by its own policy and clock.
+    FollowerExpires,
+    /// A leader removes old records by its own clock alone.
+    ClockUnchecked,
+    /// A damaged snapshot is neither reported nor replaced.
+    SnapshotNeverRepaired,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 47] = [
         Self::VoteNotPersisted,
         Self::VoteBeforeFlush,
         Self::CommitsOldEpoch,
@@ -118,6 +143,18 @@ impl Mutant {
         Self::ProducersForgotten,
         Self::SnapshotRewritten,
         Self::RepairedUncommitted,
+        Self::ReadNotConfirmed,
+        Self::HistoryIgnored,
+        Self::EmptiedVoterHeard,
+        Self::GateSkipped,
+        Self::ChangeNotConfirmed,
+        Self::ObserverWaitsForEver,
+        Self::MovedVotersLost,
+        Self::UnreachedAddressCounts,
+        Self::DeletionsExpireAlone,
+        Self::FollowerExpires,
+        Self::ClockUnchecked,
+        Self::SnapshotNeverRepaired,
     ];
 
     /// Whether it can only be made where Fetches are pipelined.
@@ -156,6 +193,16 @@ impl Mutant {
         }
     }
 
+    /// The mistake that replicas make when they decide which records go.
+    pub(crate) fn in_cleanup(self) -> Option<CleanupMutant> {
+        match self {
+            Self::DeletionsExpireAlone => Some(CleanupMutant::DeletionsExpireAlone),
+            Self::FollowerExpires => Some(CleanupMutant::FollowerExpires),
+            Self::ClockUnchecked => Some(CleanupMutant::ClockUnchecked),
+            _ => None,
+        }
+    }
+
     /// The mistake that the core has to make for it, if it is the core's.
     pub(crate) fn in_core(self) -> Option<CoreMutant> {
         match self {
@@ -177,7 +224,16 @@ impl Mutant {
             Self::CopyHeard => Some(CoreMutant::CopyHeard),
             Self::OtherVotersHeard => Some(CoreMutant::OtherVotersHeard),
             Self::EpochLeapTaken => Some(CoreMutant::EpochLeapTaken),
+            Self::ReadNotConfirmed => Some(CoreMutant::ReadNotConfirmed),
             Self::SlowVotesIgnored => Some(CoreMutant::SlowVotesIgnored),
+            Self::HistoryIgnored => Some(CoreMutant::HistoryIgnored),
+            Self::EmptiedVoterHeard => Some(CoreMutant::EmptiedVoterHeard),
+            Self::GateSkipped => Some(CoreMutant::GateSkipped),
+            Self::ChangeNotConfirmed => Some(CoreMutant::ChangeNotConfirmed),
+            Self::ObserverWaitsForEver => Some(CoreMutant::ObserverWaitsForEver),
+            Self::MovedVotersLost => Some(CoreMutant::MovedVotersLost),
+            Self::UnreachedAddressCounts => Some(CoreMutant::UnreachedAddressCounts),
+            Self::SnapshotNeverRepaired => Some(CoreMutant::SnapshotNeverRepaired),
             _ => None,
         }
     }

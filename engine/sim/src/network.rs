@@ -77,6 +77,8 @@ pub(crate) struct Network {
     delays: Delays,
     breaks_per_mille: u64,
     copies_per_mille: u64,
+    /// No message is late, lost or copied.
+    is_calm: bool,
     /// By sender and receiver.
     links: Vec<Vec<Link>>,
     /// By who made the connection and to whom: what is sent on it vanishes, either way, until it is
@@ -119,6 +121,7 @@ impl Network {
                 Some(Mutant::EndedSessionCounts) => 200,
                 _ => scenario.copies_per_mille,
             },
+            is_calm: false,
             links: vec![vec![Link::default(); nodes]; nodes],
             is_half_open: vec![vec![false; nodes]; nodes],
             made: vec![vec![0; nodes]; nodes],
@@ -130,7 +133,10 @@ impl Network {
 
     /// How long something takes on a link.
     pub(crate) fn delay(&mut self) -> Nanos {
-        self.delays.next(&mut self.rng)
+        match self.is_calm {
+            true => self.delays.healthy().next(&mut self.rng),
+            false => self.delays.next(&mut self.rng),
+        }
     }
 
     /// Sends a request from `asker` to `asked`.
@@ -150,7 +156,7 @@ impl Network {
         }
         let is_slow = link.slow_until > now;
         let at = now + self.delay() * if is_slow { SLOW_FACTOR } else { 1 };
-        if self.rng.chance(self.breaks_per_mille) {
+        if !self.is_calm && self.rng.chance(self.breaks_per_mille) {
             return Crossing::Breaks(at);
         }
         Crossing::Arrives(at)
@@ -168,7 +174,7 @@ impl Network {
 
     /// Whether what arrives comes a second time, and when.
     pub(crate) fn copy(&mut self, at: Nanos) -> Option<Nanos> {
-        let is_copied = self.rng.chance(self.copies_per_mille);
+        let is_copied = !self.is_calm && self.rng.chance(self.copies_per_mille);
         is_copied.then(|| at + self.delay() * self.rng.below(SLOW_FACTOR))
     }
 
@@ -232,9 +238,12 @@ impl Network {
         for links in &mut self.links {
             links.fill(Link::default());
         }
-        self.delays = self.delays.healthy();
-        self.breaks_per_mille = 0;
-        self.copies_per_mille = 0;
+        self.is_calm = true;
+    }
+
+    /// Messages are late, lost and copied again.
+    pub(crate) fn disturb(&mut self) {
+        self.is_calm = false;
     }
 
     /// Names the connection on which `asker` asks now. It has the answers to all that it asked on
@@ -272,7 +281,10 @@ impl Network {
         asked: usize,
         addressed: NodeId,
     ) -> Vec<(ExchangeId, Box<Exchange>)> {
-        self.last_in_order[asker][asked] = [0; 2];
+        // Bootstrap servers and probes have connections of their own, without sessions.
+        if addressed >= 0 {
+            self.last_in_order[asker][asked] = [0; 2];
+        }
         let ids = self.ids_where(|e| e.from == asker && e.addressed == addressed && !e.is_copy);
         if ids.is_empty() {
             return Vec::new();

@@ -3,6 +3,7 @@
 //!
 //! Starting one does what the server does at its start; what a running one does is `turn.rs`.
 
+use crate::change::Change;
 use crate::checkers::{LogCopy, OpId, Violation, entries_in_checked};
 use crate::clocks::Clocks;
 use crate::mutant::Mutant;
@@ -13,9 +14,9 @@ use crate::setup::{Claim, LISTENER, client_service, log_config, log_dir, raft_co
 use crate::workload::Produced;
 use bytes::Bytes;
 use quorate_raft::{
-    DirectoryId, ElectionSeq, ElectionState, HistoryWrite, Holder, Instant, Introduction, LogState,
-    NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId, Stamp, VotersRecord,
-    start_id,
+    DirectoryId, ElectionSeq, ElectionState, Endpoint, HistoryWrite, Holder, Instant, Introduction,
+    LogState, NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId, Stamp,
+    VotersRecord, start_id,
 };
 use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
@@ -81,6 +82,18 @@ pub(crate) struct Node {
     pub(crate) loss: Loss,
     /// The directory on the disk before.
     pub(crate) lost_directory: DirectoryId,
+    /// Disks that it got after its first one.
+    pub(crate) disks: u8,
+    /// It runs an older release, which reads log versions up to this one.
+    pub(crate) older_release: Option<u8>,
+    /// Where it listens.
+    pub(crate) address: Endpoint,
+    /// Its configuration advertises an address that nobody reaches.
+    pub(crate) advertises_wrongly: bool,
+    /// It takes no part until the next lull ends.
+    pub(crate) outage: Option<Outage>,
+    /// Its port refuses other nodes until then.
+    pub(crate) refuses_until: Nanos,
     /// It does nothing until then, as if the process were stopped.
     pub(crate) paused_until: Nanos,
     /// Its disk takes this many times as long until then.
@@ -89,7 +102,16 @@ pub(crate) struct Node {
     pub(crate) slow_ends: Nanos,
     /// What is damaged on its disk.
     pub(crate) flipped: Option<Flipped>,
-    clocks: Clocks,
+    pub(crate) clocks: Clocks,
+}
+
+/// Why a node takes no part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outage {
+    /// Its process takes no turn. Its connections stay open.
+    Hung,
+    /// Its process is gone, and nobody starts it.
+    Dead,
 }
 
 /// Whether a node has all that it ever wrote.
@@ -119,6 +141,10 @@ pub(crate) struct Running {
     pub(crate) asked: BTreeMap<OpId, Asked>,
     /// What consumers do, by the number of the question.
     pub(crate) reads: BTreeMap<u64, Reading>,
+    /// Requests for the latest offset, and how much of the log clients knew before each.
+    pub(crate) latest: BTreeMap<u64, Offset>,
+    /// Requests of the operator without a response.
+    pub(crate) changes: BTreeMap<u64, Change>,
     /// When to try again what found no room on the disk.
     pub(crate) room_again_at: Option<Nanos>,
 }
@@ -260,6 +286,10 @@ pub(crate) enum Input {
         reader: (usize, u64),
         from: Offset,
     },
+    /// The request for the latest offset with this number.
+    Latest(u64),
+    /// The operator's request with this number.
+    Change(u64),
     /// A client waits no longer.
     HangUp {
         lane: Lane,
@@ -306,6 +336,12 @@ impl Node {
         Self {
             id: claim.replica.id,
             process: Arc::new(claim.introduction(0)),
+            address: claim.endpoint.clone(),
+            advertises_wrongly: false,
+            outage: None,
+            older_release: None,
+            refuses_until: 0,
+            disks: 0,
             claim,
             disk,
             life: 0,
@@ -331,11 +367,6 @@ impl Node {
     /// What its clocks say at `now`.
     pub(crate) fn clocks(&self, now: Nanos) -> Now {
         self.clocks.read(now)
-    }
-
-    /// Its clocks jump by so many milliseconds, the monotonic one only ahead.
-    pub(crate) fn jump_clocks(&mut self, ms: i64) {
-        self.clocks.jump(ms);
     }
 
     /// When its monotonic clock says `instant`.
@@ -425,11 +456,18 @@ impl Node {
             }
             Err(error) => return Err(self.refused(&error)),
         };
-        raft.know_history(history, log_version, seed);
-        let start = start_id(disk_id, seed);
-        self.process = Arc::new(claim.introduction(start));
+        let mut process = claim.introduction(start_id(disk_id, seed));
+        match self.older_release {
+            None => raft.know_history(history, log_version, seed),
+            Some(version) => {
+                raft.act_as_older_release(version);
+                process = claim.introduction(seed);
+                (process.kraft_version, process.loads_snapshots) = (version.into(), version > 0);
+            }
+        }
+        self.process = Arc::new(process.clone());
         if !scenario.has_nameless_processes() {
-            raft.identify(now.instant, claim.introduction(start), &holders);
+            raft.identify(now.instant, process, &holders);
         }
         if is_mistaken {
             raft.stand_again(now.instant, &mut outputs);
@@ -438,6 +476,9 @@ impl Node {
             raft.mutate(mutant);
         }
         let mut replica = Replica::new(raft, outputs, index, producers, scenario.tail_bytes, now);
+        if let Some(mutant) = scenario.mutant.and_then(Mutant::in_cleanup) {
+            replica.make_cleanup_mistake(mutant);
+        }
         replica.know_voters(LISTENER, &voters);
         replica.know_snapshot(snapshot, limits);
         replica.set_snapshot_interval(scenario.snapshot_interval);
@@ -532,6 +573,8 @@ impl Running {
             background: Background::default(),
             asked: BTreeMap::new(),
             reads: BTreeMap::new(),
+            latest: BTreeMap::new(),
+            changes: BTreeMap::new(),
             room_again_at: None,
         }
     }
@@ -547,6 +590,6 @@ impl Running {
 pub(crate) struct Flipped {
     pub(crate) path: PathBuf,
     pub(crate) position: usize,
-    /// What it is now.
-    pub(crate) value: u8,
+    /// Of the whole file with the changed byte.
+    pub(crate) checksum: u32,
 }

@@ -2,7 +2,7 @@
 //! have the same log. Says when the quorum takes too long in good conditions.
 
 use crate::checkers::{LogCopy, Violation};
-use crate::disk::{cut_power, disarm};
+use crate::disk::cut_power;
 use crate::node::{Loss, Node};
 use crate::plan::Phase;
 use crate::queue::{MS, Nanos, S};
@@ -21,12 +21,21 @@ const RECOVERY_MAX: Nanos = 10 * S;
 /// Within so many election timeouts after the last fault a leader has to commit, and within so many
 /// again every node has to catch up.
 const PATIENCE_ELECTION_TIMEOUTS: u64 = 10;
+/// A leader holds a request of the operator at most so long.
+const CHANGE_MAX: Nanos = 10 * S;
+/// A node checks a small snapshot every 25 s, and retries a repair every 10 s.
+const REPAIR_MAX: Nanos = 40 * S;
 /// How much longer than the run should last clients may take to get enough done.
 const CALM_MAX: Nanos = 120 * S;
 
 impl World {
-    pub(crate) fn heal(&mut self) {
+    /// The time for faults is over. A last lull comes before everything heals.
+    pub(crate) fn end_faults(&mut self) {
         let is_sick = !self.scenario.faults.is_empty() && self.scenario.ends_at > 0;
+        if self.phase != Phase::Faults {
+            self.queue.push(self.now + 100 * MS, Event::Heal);
+            return;
+        }
         if is_sick && self.stats.leader_changes <= LEADER_CHANGES_MIN {
             // Too quiet: one more leader goes.
             if let Some(leader) = self.leader() {
@@ -37,20 +46,16 @@ impl World {
             self.queue.push(later, Event::Heal);
             return;
         }
+        self.is_last_lull = true;
+        self.begin_lull();
+    }
+
+    pub(crate) fn heal(&mut self) {
         self.trace
             .note(self.now, Who::World, "everything heals", 0, 0);
-        self.network.heal();
-        self.scenario.disk = self.scenario.disk.healthy();
-        self.stop_stray();
-        for node in 0..self.scenario.nodes() {
-            disarm(&self.nodes[node].disk);
-            self.nodes[node].paused_until = 0;
-            self.nodes[node].slow_until = 0;
-            self.wake(node, self.now);
-            let at = self.now + self.rng.between(MS, 100 * MS);
-            self.queue.push(at, Event::Start(node));
-        }
         self.phase = Phase::Recovering { since: self.now };
+        (0..self.scenario.nodes()).for_each(|node| self.install_new_release(node));
+        self.end_passing_faults();
         self.queue.push(self.now + WATCH_INTERVAL, Event::Watch);
     }
 
@@ -81,7 +86,8 @@ impl World {
                 Some(epoch)
                     if self.stats.acknowledged > acknowledged
                         && self.is_established()
-                        && self.are_voters_settled() =>
+                        && self.are_voters_settled()
+                        && !self.has_damaged_snapshot() =>
                 {
                     self.trace.note(self.now, Who::World, "all is well", 0, 0);
                     self.phase = Phase::Calm {
@@ -90,7 +96,25 @@ impl World {
                         is_preferred: self.is_preferred_leading(),
                     };
                 }
-                _ => self.check_patience(since, "no batch of any client was committed")?,
+                _ if self.stats.acknowledged == acknowledged => {
+                    self.check_patience(since, 0, "no batch of any client was committed")?;
+                }
+                _ if self.has_damaged_snapshot() => {
+                    self.changed_at = self.now;
+                    let what = "a damaged snapshot was not repaired";
+                    self.check_patience(since, REPAIR_MAX, what)?;
+                }
+                // Each voter may need a step, and the leader a successor.
+                Some(_) if !self.are_voters_settled() => {
+                    self.changed_at = self.now;
+                    let steps = self.scenario.nodes() as u64;
+                    let more = steps * self.patience() + CHANGE_MAX;
+                    self.check_patience(since, more, "a change of the voters did not end")?;
+                }
+                _ => {
+                    let since = since.max(self.changed_at);
+                    self.check_patience(since, 0, "not all voters follow one leader")?;
+                }
             },
             Phase::Calm {
                 since,
@@ -110,10 +134,10 @@ impl World {
                 if self.is_settled() {
                     self.phase = Phase::Over;
                 } else {
-                    self.check_patience(since, "not all nodes caught up")?;
+                    self.check_patience(since, 0, "not all nodes caught up")?;
                 }
             }
-            Phase::Faults | Phase::Over => {}
+            Phase::Faults | Phase::Lull { .. } | Phase::Over => {}
         }
         self.queue.push(self.now + WATCH_INTERVAL, Event::Watch);
         Ok(())
@@ -140,12 +164,16 @@ impl World {
             .any(|node| node.loss != Loss::Nothing)
         {
             // A new directory counts only after its predecessor was silent for as long as that.
-            let silence = PATIENCE_ELECTION_TIMEOUTS * self.scenario.election_timeout_ms * MS;
-            return self.check_patience(since + silence, "a lost disk could not be replaced");
+            let silence = self.patience();
+            return self.check_patience(since, silence, "a lost disk could not be replaced");
         }
         self.stop_clients();
         self.phase = Phase::Settling { since: self.now };
         Ok(())
+    }
+
+    fn has_damaged_snapshot(&self) -> bool {
+        self.own_nodes().iter().any(Node::has_damaged_snapshot)
     }
 
     fn newest_epoch(&self) -> Epoch {
@@ -188,9 +216,13 @@ impl World {
         epoch_of(&self.nodes[self.leader()?])
     }
 
-    fn check_patience(&self, since: Nanos, what: &str) -> Result<(), Violation> {
-        let patience = PATIENCE_ELECTION_TIMEOUTS * self.scenario.election_timeout_ms * MS;
-        if self.now <= since + patience {
+    fn patience(&self) -> Nanos {
+        PATIENCE_ELECTION_TIMEOUTS * self.scenario.election_timeout_ms * MS
+    }
+
+    /// Fails when the usual time and `more` have passed.
+    fn check_patience(&self, since: Nanos, more: Nanos, what: &str) -> Result<(), Violation> {
+        if self.now <= since + self.patience() + more {
             Ok(())
         } else {
             Err(self.stuck(since, what))
@@ -199,11 +231,15 @@ impl World {
 
     fn stuck(&self, since: Nanos, what: &str) -> Violation {
         let waited_ms = self.now.saturating_sub(since) / MS;
-        let nodes: Vec<String> = self.own_nodes().iter().map(describe).collect();
         Violation::Stuck {
             waited_ms,
-            what: format!("{what}; {}", nodes.join("; ")),
+            what: format!("{what}; {}", self.describe_nodes()),
         }
+    }
+
+    pub(crate) fn describe_nodes(&self) -> String {
+        let nodes: Vec<String> = self.own_nodes().iter().map(describe).collect();
+        nodes.join("; ")
     }
 
     /// Whether all nodes have the same log and know that it is committed.
@@ -281,6 +317,9 @@ fn epoch_of(node: &Node) -> Option<Epoch> {
 }
 
 fn describe(node: &Node) -> String {
+    if let Some(outage) = node.outage {
+        return format!("{} is {outage:?}", node.id);
+    }
     let Some(running) = &node.running else {
         return format!("{} is down", node.id);
     };

@@ -1,6 +1,7 @@
 //! What goes wrong in a run, and when. Decided before the run begins, and each fault by itself, so
 //! that a run can be repeated with some of its faults left out.
 
+use crate::checkers::OpId;
 use crate::queue::{MS, Nanos, S};
 use crate::rng::Rng;
 use quorate_raft::Epoch;
@@ -10,6 +11,8 @@ use quorate_raft::Epoch;
 pub(crate) enum Phase {
     /// Things go wrong.
     Faults,
+    /// Only lasting faults are left for now. A batch from `first` on has to be committed.
+    Lull { since: Nanos, first: OpId },
     /// They do not any more: nodes that are down or on their way down come back, and slow disks end
     /// what they began.
     Recovering { since: Nanos },
@@ -85,7 +88,58 @@ pub enum Fault {
     /// Another process runs with a voter's id: by a copied configuration, with a copy of its disk,
     /// or with another list of voters.
     Stray,
+    /// A process hangs until the others have committed without it.
+    Hang,
+    /// That of the leader.
+    HangLeader,
+    /// The leader hangs just after it has added a voter.
+    HangAtChange,
+    /// The leader dies, and stays dead until the others have committed without it.
+    KillLeader,
+    /// The port of a running node refuses other nodes; mostly the leader's.
+    RefusePort,
+    /// Nodes restart at other addresses.
+    Move,
+    /// A node advertises an address that nobody reaches.
+    WrongAddress,
+    /// Somebody empties a disk and runs the node's first command again.
+    Wipe,
+    /// A node fails, and the operator asks at once for voters that need it.
+    ChangeAfterFault,
+    /// A policy that removes records is replaced while a node is down.
+    MissPolicy,
+    /// A wall clock is far ahead for some seconds.
+    WallClockAhead,
+    /// A byte of a snapshot changes.
+    DamageSnapshot,
+    /// A node runs an older release for some seconds.
+    OlderRelease,
 }
+
+/// Faults that wait for their moment, as often as they stand here.
+const WAITING: [Fault; 18] = [
+    Fault::Hang,
+    Fault::HangLeader,
+    Fault::HangAtChange,
+    Fault::HangAtChange,
+    Fault::KillLeader,
+    Fault::RefusePort,
+    Fault::Move,
+    Fault::WrongAddress,
+    Fault::Wipe,
+    Fault::Wipe,
+    Fault::Wipe,
+    Fault::ChangeAfterFault,
+    Fault::ChangeAfterFault,
+    Fault::MissPolicy,
+    Fault::WallClockAhead,
+    Fault::DamageSnapshot,
+    Fault::OlderRelease,
+    Fault::OlderRelease,
+];
+
+/// A run has one of them in each such time.
+pub(crate) const WAITING_INTERVAL: Nanos = 4 * S;
 
 /// As often as they stand here.
 const ANY: [Fault; 39] = [
@@ -163,7 +217,20 @@ pub struct Planned {
 /// All faults of a simulated run, in order of time.
 #[must_use]
 pub fn plan(rng: &mut Rng, until: Nanos) -> Vec<Planned> {
-    plan_of(&ANY, &OF_LEADER, rng, until)
+    let mut all = plan_of(&ANY, &OF_LEADER, rng, until);
+    for index in 0..(until - S) / WAITING_INTERVAL {
+        all.push(Planned {
+            number: 0,
+            at: S + index * WAITING_INTERVAL + rng.below(WAITING_INTERVAL),
+            fault: rng.pick(&WAITING),
+            seed: rng.next_u64(),
+        });
+    }
+    all.sort_by_key(|planned| planned.at);
+    for (number, planned) in all.iter_mut().enumerate() {
+        planned.number = number;
+    }
+    all
 }
 
 /// The same with other faults to choose from, every third one of the second kind.
@@ -202,7 +269,7 @@ mod tests {
             assert!(plan.is_sorted_by_key(|planned| planned.at));
             kinds.extend(plan.iter().map(|planned| planned.fault));
         }
-        let all: BTreeSet<Fault> = ANY.into_iter().chain(OF_LEADER).collect();
+        let all: BTreeSet<Fault> = ANY.into_iter().chain(OF_LEADER).chain(WAITING).collect();
         assert_eq!(kinds, all);
     }
 }

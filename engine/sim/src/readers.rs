@@ -6,6 +6,7 @@ use crate::node::Input;
 use crate::queue::{MS, Nanos};
 use crate::service::CONSUMERS;
 use crate::setup::id_of;
+use crate::slow_reader::SLOW_READER;
 use crate::workload::Reader;
 use crate::workload::ReaderTold;
 use crate::world::{Event, World};
@@ -50,7 +51,7 @@ impl World {
     }
 
     pub(crate) fn on_reader_timer(&mut self, reader: usize) {
-        if self.rng.chance(3) {
+        if reader != SLOW_READER && self.rng.chance(3) {
             self.jump(reader);
         }
         self.questions += 1;
@@ -75,20 +76,48 @@ impl World {
         self.readers[reader].position = Offset(offset);
     }
 
+    /// Whether a reader still waits for the response to this question.
+    pub(crate) fn is_waiting(&self, reader: usize, question: u64) -> bool {
+        self.readers[reader].question == question && self.readers[reader].asked_at.is_some()
+    }
+
+    /// A node says that its log begins at `start`, behind the offset `from` of a reader. The reader
+    /// begins again there.
+    pub(crate) fn throw_out(
+        &mut self,
+        node: usize,
+        (reader, question): (usize, u64),
+        from: Offset,
+        start: Offset,
+    ) -> Result<(), Violation> {
+        if from >= start || start > self.checkers.kept.removable() {
+            let node = id_of(node);
+            return Err(Violation::ReaderThrownOut { node, offset: from });
+        }
+        if reader == SLOW_READER && self.is_waiting(reader, question) {
+            self.begin_pass(start);
+        }
+        self.tell_reader(reader, question, ReaderTold::Records(start, None));
+        Ok(())
+    }
+
     /// A reader is answered, unless it has given up waiting.
     pub(crate) fn tell_reader(&mut self, reader: usize, question: u64, told: ReaderTold) {
-        let is_late = self.readers[reader].question != question;
-        if is_late || self.readers[reader].asked_at.take().is_none() {
+        if !self.is_waiting(reader, question) {
             return;
         }
+        self.readers[reader].asked_at = None;
+        let mut pause = self.rng.between(READ_PAUSE.0, READ_PAUSE.1);
         match told {
-            ReaderTold::Records(end) => self.readers[reader].position = end,
+            ReaderTold::Records(end, other) => {
+                self.readers[reader].position = end;
+                pause = other.unwrap_or(pause);
+            }
             ReaderTold::Nothing => {}
             ReaderTold::NotLeader(leader) => {
                 self.readers[reader].target = self.next_target(leader);
             }
         }
-        let pause = self.rng.between(READ_PAUSE.0, READ_PAUSE.1);
         self.queue.push(self.now + pause, Event::Reader(reader));
     }
 
@@ -109,7 +138,7 @@ impl World {
             if entry.end > end
                 && (entry.base > end || whole != Some(*entry))
                 && let Ok((header, range)) = found
-                && self.stats.policy_changes > 0
+                && self.checkers.kept.is_compacted()
             {
                 // Out of a snapshot, or the first behind one.
                 let states = &self.checkers.states;
@@ -144,7 +173,9 @@ impl World {
             numbers.0,
             numbers.1,
         );
-        self.tell_reader(reader, question, ReaderTold::Records(end));
+        let is_slow = reader == SLOW_READER && self.is_waiting(reader, question);
+        let pause = is_slow.then(|| self.apply(from, end, records)).flatten();
+        self.tell_reader(reader, question, ReaderTold::Records(end, pause));
         Ok(())
     }
 }

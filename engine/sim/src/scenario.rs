@@ -21,6 +21,8 @@ pub struct Scenario {
     pub voters: usize,
     /// Observers: ids behind the voters'.
     pub observers: usize,
+    /// How the first voters are formatted.
+    pub first_command: FirstCommand,
     /// Nodes look for a leader at nameless bootstrap servers instead of the voters they know.
     pub bootstrap: bool,
     /// What goes wrong, in order of time.
@@ -75,12 +77,23 @@ pub struct Scenario {
     /// Batches that all producers together want committed in a second. What they could not send
     /// while there was no leader they send as soon as there is one.
     pub commits_per_s: u64,
-    /// Consumers.
+    /// Consumers. The first one is slow.
     pub readers: usize,
     /// When the voters move into the log and begin to change. `None`: never.
     pub voters_change_at: Option<Nanos>,
     /// What the world does wrong on purpose.
     pub mutant: Option<Mutant>,
+}
+
+/// How the first voters of a quorum are formatted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FirstCommand {
+    /// The configuration lists them.
+    FixedVoters,
+    /// `--standalone` on node 1. The operator adds the others.
+    Standalone,
+    /// `--initial-controllers`, which names each directory id.
+    InitialControllers,
 }
 
 /// How long something takes: mostly `usual`, now and then up to `long`.
@@ -163,7 +176,7 @@ impl Scenario {
             tail_bytes: rng.pick(&[1, 8, 1024]) * 1024,
             clients: rng.pick(&[1, 2, 4]),
             commits_per_s: rng.pick(&[52, 53, 55]),
-            readers: rng.pick(&[1, 2]),
+            readers: rng.pick(&[2, 3]),
             idempotent_clients: rng.pick(&[1, 2, 3]),
             fetch_pipeline_depth: rng.pick(&[1, 1, 2, 4, 8]),
             hand_over: hand_over(&mut rng),
@@ -172,7 +185,13 @@ impl Scenario {
             has_slow_votes: rng.chance(200),
             voters_change_at: Some(rng.between(1, 20) * S),
             snapshot_interval: rng.pick(&[8, 32, 128]) * 1024,
-            deletions_ms: rng.pick(&[0, 5_000, 60_000]),
+            deletions_ms: rng.pick(&[0, 2_000, 5_000, 60_000]),
+            first_command: rng.pick(&[
+                FirstCommand::FixedVoters,
+                FirstCommand::FixedVoters,
+                FirstCommand::Standalone,
+                FirstCommand::InitialControllers,
+            ]),
             mutant: None,
         }
     }
@@ -206,6 +225,7 @@ impl Scenario {
             without_pre_vote: None,
             lone_voter: None,
             voters_change_at: None,
+            first_command: FirstCommand::FixedVoters,
             network: sick.network.healthy(),
             breaks_per_mille: 0,
             copies_per_mille: 0,
@@ -236,6 +256,35 @@ impl Scenario {
     pub(crate) fn lone_voter(&self) -> Option<usize> {
         self.lone_voter
             .filter(|_| self.voters >= 3 && !self.has_nameless_processes())
+    }
+
+    /// Whether the configuration must name the voters for the whole run. A lone voter knows no
+    /// others, and they cannot tell it.
+    fn needs_fixed_voters(&self) -> bool {
+        self.lone_voter().is_some() || self.mutant.is_some_and(Mutant::needs_fixed_voters)
+    }
+
+    pub(crate) fn first_command(&self) -> FirstCommand {
+        match self.needs_fixed_voters() || self.has_nameless_processes() {
+            true => FirstCommand::FixedVoters,
+            false => self.first_command,
+        }
+    }
+
+    /// When the operator begins to change voters and policies.
+    pub(crate) fn voters_change_at(&self) -> Option<Nanos> {
+        let at = self
+            .voters_change_at
+            .filter(|_| !self.needs_fixed_voters())?;
+        Some(match self.first_command() {
+            FirstCommand::FixedVoters => at,
+            FirstCommand::Standalone | FirstCommand::InitialControllers => 500 * MS,
+        })
+    }
+
+    /// How long tombstones must stay in true time. Clocks run fast by up to a hundredth.
+    pub(crate) fn promised_deletions_ms(&self) -> i64 {
+        self.deletions_ms * 98 / 100
     }
 
     /// Whether only ids count, not even directories. There are no strays then.

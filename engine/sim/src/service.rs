@@ -6,8 +6,8 @@ use crate::mutant::Mutant;
 use crate::node::Asked;
 use crate::node::Reading;
 use crate::node::Running;
-use crate::setup::TOPIC_ID;
-use crate::setup::id_of;
+use crate::setup::{TOPIC_ID, id_of};
+use crate::slow_reader::SLOW_READER;
 use crate::trace::Who;
 use crate::workload::{Produced, ReaderTold, Told};
 use crate::world::World;
@@ -29,6 +29,8 @@ use quorate_storage::format::CommittedOffset;
 pub(crate) const PRODUCERS: Lane = Lane::Clients;
 /// Consumers' connections, one for each question.
 pub(crate) const CONSUMERS: Lane = Lane::Loop(0);
+/// The operator's connections, one for each request.
+pub(crate) const OPERATOR: Lane = Lane::Controllers;
 
 /// Requests name the topic by its id in it.
 const VERSION: i16 = 13;
@@ -40,11 +42,11 @@ const FETCH_BYTES: i32 = 4096;
 /// Bytes that are appended and not flushed above which a node takes nothing more.
 const UNFLUSHED_BYTES_MAX: usize = 64 * 1024;
 
-fn origin(number: u64, api: ApiKey, now: Now) -> Origin {
+pub(crate) fn origin(number: u64, api: ApiKey, version: i16, now: Now) -> Origin {
     Origin {
         connection: ConnectionId::of_number(number),
-        slot: Slot::nowhere(api, VERSION),
-        version: VERSION,
+        slot: Slot::nowhere(api, version),
+        version,
         frame_bytes: 0,
         received: now.instant,
     }
@@ -69,10 +71,10 @@ fn produce_request(batch: Bytes) -> ApiRequest {
     request.into()
 }
 
-fn fetch_request(from: Offset) -> ApiRequest {
+fn fetch_request(from: Offset, bytes: i32) -> ApiRequest {
     let partition = FetchPartition {
         fetch_offset: from,
-        partition_max_bytes: FETCH_BYTES,
+        partition_max_bytes: bytes,
         ..Default::default()
     };
     let topic = FetchTopic {
@@ -83,7 +85,7 @@ fn fetch_request(from: Offset) -> ApiRequest {
     let request = FetchRequest {
         max_wait_ms: FETCH_WAIT_MS,
         min_bytes: 1,
-        max_bytes: FETCH_BYTES,
+        max_bytes: bytes,
         topics: vec![topic],
         ..Default::default()
     };
@@ -139,7 +141,7 @@ impl World {
         commit_group_offset(&mut member.replica, now, op);
         let end = member.replica.raft().log_end_offset();
         let waiting = member.service.waiting_appends();
-        let origin = origin(op.0, ApiKey::Produce, now);
+        let origin = origin(op.0, ApiKey::Produce, VERSION, now);
         member.on_client_request(now, PRODUCERS, origin, produce_request(batch));
         if member.service.waiting_appends() > waiting {
             return self.acknowledge_too_early(node, running, op, end);
@@ -189,14 +191,15 @@ impl World {
         let reading = Reading {
             reader,
             from,
-            known: self.known_end,
+            known: self.checkers.reads.known(),
         };
         running.reads.insert(question, reading);
         let now = self.nodes[node].clocks(self.now);
-        let origin = origin(question, ApiKey::Fetch, now);
+        let origin = origin(question, ApiKey::Fetch, VERSION, now);
+        let bytes = self.hurried_bytes(reader).unwrap_or(FETCH_BYTES);
         running
             .member
-            .on_client_request(now, CONSUMERS, origin, fetch_request(from));
+            .on_client_request(now, CONSUMERS, origin, fetch_request(from, bytes));
         Ok(())
     }
 
@@ -214,6 +217,7 @@ impl World {
     pub(crate) fn hang_up(running: &mut Running, lane: Lane, number: u64) {
         match lane {
             PRODUCERS => drop(running.asked.remove(&OpId(number))),
+            OPERATOR => drop(running.changes.remove(&number)),
             _ => drop(running.reads.remove(&number)),
         }
         let gone = [ConnectionId::of_number(number)];
@@ -234,6 +238,13 @@ impl World {
             }
             Reply::Response(ApiResponse::Fetch(response)) => {
                 self.on_fetch_answer(node, running, number, response)
+            }
+            Reply::Response(ApiResponse::ListOffsets(response)) => {
+                self.on_latest_answer(node, running, number, &response)
+            }
+            Reply::Response(response) => {
+                self.on_change_answer(node, running, number, &response);
+                Ok(())
             }
             reply => unreachable!("never asked for: {reply:?}"),
         }
@@ -306,6 +317,7 @@ impl World {
         base: Option<Offset>,
     ) -> Result<(), Violation> {
         self.stats.acknowledged += 1;
+        self.newest_acknowledged = self.newest_acknowledged.max(Some(op));
         let committed = self.checkers.committed.log();
         let offset = base.or_else(|| committed.offset_of(asked.content));
         let offset = offset.ok_or(Violation::AcknowledgedNowhere { op })?;
@@ -323,7 +335,7 @@ impl World {
     /// A client knows of a committed batch.
     pub(crate) fn on_known(&mut self, base: Offset, end: Offset) {
         self.checkers.history.on_known(self.now, base);
-        self.known_end = self.known_end.max(end);
+        self.checkers.reads.on_known(end);
     }
 
     fn on_fetch_answer(
@@ -341,15 +353,19 @@ impl World {
         let told = match answer.error_code {
             ErrorCode::NONE => {
                 self.check_end(node, reading, &answer)?;
-                if !answer.records.is_empty() {
-                    let records = answer.records.concat().into();
-                    return self.show(node, (reader, question), from, &records);
+                let is_slow = reader == SLOW_READER && self.is_waiting(reader, question);
+                let records = answer.records.concat().into();
+                match answer.records.is_empty() {
+                    true => self.tell_reader(reader, question, ReaderTold::Nothing),
+                    false => self.show(node, (reader, question), from, &records)?,
                 }
-                ReaderTold::Nothing
+                return match is_slow {
+                    true => self.maybe_finish_pass(answer.high_watermark),
+                    false => Ok(()),
+                };
             }
             ErrorCode::OFFSET_OUT_OF_RANGE => {
-                let node = id_of(node);
-                return Err(Violation::ReaderThrownOut { node, offset: from });
+                return self.throw_out(node, (reader, question), from, answer.log_start_offset);
             }
             ErrorCode::NOT_LEADER_OR_FOLLOWER => {
                 ReaderTold::NotLeader(known_id(answer.current_leader.leader_id))
@@ -357,6 +373,7 @@ impl World {
             ErrorCode::OFFSET_NOT_AVAILABLE
             | ErrorCode::KAFKA_STORAGE_ERROR
             | ErrorCode::UNKNOWN_SERVER_ERROR => ReaderTold::Nothing,
+            ErrorCode::CORRUPT_MESSAGE if self.nodes[node].flipped.is_some() => ReaderTold::Nothing,
             error => {
                 let node = id_of(node);
                 return Err(Violation::WronglyRefused { node, error });

@@ -1,16 +1,20 @@
 //! How simulated nodes are set up: their disks, who the voters are, and what the scenario says of
 //! the core and the log.
 
-use crate::scenario::{RATE_MIN, Scenario};
+use crate::scenario::{FirstCommand, RATE_MIN, Scenario};
 use quorate_net::raft_wire::Identity;
 use quorate_raft::{
-    Config, DirectoryId, Endpoint, Introduction, NodeId, Offset, Peer, ReplicaKey, Voter, VoterSet,
+    Config, DirectoryId, Endpoint, Epoch, Introduction, NodeId, Offset, Peer, ReplicaKey, Voter,
+    VoterSet,
 };
 use quorate_replica::client_service::{BatchRules, ClientService, ProducerIds};
 use quorate_replica::directory::Directory;
+use quorate_storage::format::{
+    BatchHeader, LoggedVoter, LoggedVoters, VoterListener, snapshot_footer_batch,
+    snapshot_header_batch, stamp, voters_batch,
+};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, LogConfig, ProducerLimits, open_log, read_quorum_state};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -21,21 +25,61 @@ const NO_EXPIRATION_MS: u64 = 365 * 24 * 3600 * 1000;
 pub(crate) const LISTENER: &str = "CONTROLLER";
 
 /// The topic of the log.
+pub(crate) const TOPIC: &str = "__cluster_metadata";
 pub(crate) const TOPIC_ID: [u8; 16] = [7; 16];
+
+/// The host of the names that lead to the nodes wherever they are. The port is the id.
+pub(crate) const NAMES_HOST: &str = "name";
+
+/// The snapshot of nothing that names the first voters.
+const FIRST_SNAPSHOT: &str = "00000000000000000000-0000000000.checkpoint";
 
 /// Where every simulated disk keeps its log.
 pub(crate) fn log_dir() -> PathBuf {
     PathBuf::from("/data/log-0")
 }
 
-/// Makes a fresh disk ready for its first start.
-///
-/// # Errors
-/// What the disk says.
-pub(crate) fn format_disk(disk: &SimDisk) -> io::Result<()> {
-    let dir = log_dir();
-    disk.create_dir_all(&dir)?;
-    disk.sync_dir(dir.parent().unwrap_or(Path::new("/")))
+/// A disk for a node that joins a quorum, or has fixed voters.
+pub(crate) fn empty_disk() -> SimDisk {
+    let (disk, dir) = (SimDisk::new(), log_dir());
+    let parent = dir.parent().unwrap_or(Path::new("/"));
+    let made = disk.create_dir_all(&dir);
+    made.and_then(|()| disk.sync_dir(parent))
+        .expect("a new disk works");
+    disk
+}
+
+/// The disk that the first command of a node makes.
+pub(crate) fn formatted_disk(scenario: &Scenario, claim: &Claim) -> SimDisk {
+    let disk = empty_disk();
+    let first = first_voters(scenario);
+    let keys = match scenario.first_command() {
+        _ if first.iter().all(|key| key.id != claim.replica.id) => return disk,
+        FirstCommand::FixedVoters => return disk,
+        FirstCommand::Standalone => vec![claim.replica],
+        FirstCommand::InitialControllers => first,
+    };
+    let logged = |key: ReplicaKey| LoggedVoter {
+        key,
+        listeners: vec![VoterListener {
+            name: LISTENER.to_owned(),
+            endpoint: endpoint(key.id),
+        }],
+        versions: (0, 1),
+    };
+    let voters = LoggedVoters {
+        voters: keys.into_iter().map(logged).collect(),
+        ..Default::default()
+    };
+    let (mut content, mut next) = (Vec::new(), Offset(0));
+    let named = voters_batch(next, Epoch(0), 0, true, &voters);
+    for mut batch in [snapshot_header_batch(0), named, snapshot_footer_batch(0)] {
+        stamp(&mut batch, next, Epoch(0));
+        next = BatchHeader::parse(&batch).expect("a batch").end_offset();
+        content.extend(batch);
+    }
+    disk.put(&log_dir().join(FIRST_SNAPSHOT), &content);
+    disk
 }
 
 /// Opens a log on a disk that nobody uses, and says where it ends.
@@ -65,7 +109,7 @@ pub(crate) fn log_config(scenario: &Scenario) -> LogConfig {
     }
 }
 
-/// Where a node listens; its index is the port.
+/// Where a node listens until it moves. Its id is the port.
 pub(crate) fn endpoint(id: NodeId) -> Endpoint {
     let port = u16::try_from(id).expect("a small id");
     Endpoint {
@@ -90,14 +134,38 @@ fn bootstrap_servers(count: usize) -> Vec<Peer> {
         .collect()
 }
 
+fn names_of_others(scenario: &Scenario, own: NodeId) -> Vec<Peer> {
+    let mut servers = bootstrap_servers(scenario.nodes());
+    servers.retain(|server| server.id != -1 - own);
+    for server in &mut servers {
+        server.endpoint.host = NAMES_HOST.into();
+    }
+    servers
+}
+
+/// The voters before any change.
+pub(crate) fn first_voters(scenario: &Scenario) -> Vec<ReplicaKey> {
+    let first_key = |id| Claim::rightful(scenario, id, 0).replica;
+    let ids = voter_ids(scenario).into_iter();
+    match scenario.first_command() {
+        FirstCommand::FixedVoters => ids.map(ReplicaKey::of).collect(),
+        FirstCommand::Standalone => vec![first_key(1)],
+        FirstCommand::InitialControllers => ids.map(first_key).collect(),
+    }
+}
+
 /// Who a node says it is.
 #[derive(Clone, Debug)]
 pub(crate) struct Claim {
     pub(crate) replica: ReplicaKey,
     /// The voter ids of its configuration.
     pub(crate) voters: Vec<NodeId>,
-    /// Where it listens.
+    /// The address that it advertises.
     pub(crate) endpoint: Endpoint,
+    /// The addresses of all nodes when it read its configuration.
+    pub(crate) addresses: Vec<Endpoint>,
+    /// Its bootstrap servers are the names of all nodes.
+    pub(crate) has_names: bool,
 }
 
 impl Claim {
@@ -110,8 +178,13 @@ impl Claim {
                 id,
                 directory_id: DirectoryId(directory_id),
             },
-            voters: voter_ids(scenario),
+            voters: match scenario.first_command() {
+                FirstCommand::FixedVoters => voter_ids(scenario),
+                FirstCommand::Standalone | FirstCommand::InitialControllers => Vec::new(),
+            },
             endpoint: endpoint(id),
+            addresses: Vec::new(),
+            has_names: false,
         }
     }
 
@@ -131,13 +204,14 @@ impl Claim {
 
 /// All voters, as every node is told of them.
 pub(crate) fn voters(scenario: &Scenario) -> VoterSet {
-    voter_set(&voter_ids(scenario))
+    voter_set(&voter_ids(scenario), &[])
 }
 
-fn voter_set(ids: &[NodeId]) -> VoterSet {
+fn voter_set(ids: &[NodeId], addresses: &[Endpoint]) -> VoterSet {
+    let address = |id: NodeId| addresses.get(usize::try_from(id - 1).ok()?).cloned();
     let voter = |id: NodeId| Voter {
         key: ReplicaKey::of(id),
-        endpoint: endpoint(id),
+        endpoint: address(id).unwrap_or_else(|| endpoint(id)),
     };
     VoterSet::new(ids.iter().copied().map(voter).collect())
 }
@@ -145,9 +219,9 @@ fn voter_set(ids: &[NodeId]) -> VoterSet {
 pub(crate) fn raft_config(scenario: &Scenario, claim: &Claim, seed: u64) -> Config {
     Config {
         local: claim.replica,
-        voters: voter_set(&claim.voters),
-        bootstrap: if claim.voters.is_empty() {
-            bootstrap_servers(scenario.nodes())
+        voters: voter_set(&claim.voters, &claim.addresses),
+        bootstrap: if claim.has_names {
+            names_of_others(scenario, claim.replica.id)
         } else if scenario.bootstrap {
             bootstrap_servers(scenario.voters)
         } else {
@@ -187,7 +261,7 @@ pub(crate) fn client_service(scenario: &Scenario, id: NodeId, seed: u64) -> Clie
         directory_id: DirectoryId([id.unsigned_abs() as u8; 16]),
         cluster_id: "simulated".to_owned(),
         cluster_id_strict: false,
-        topic_name: "__cluster_metadata".to_owned(),
+        topic_name: TOPIC.to_owned(),
         topic_id: TOPIC_ID,
         listener_name: LISTENER.to_owned(),
         voters: voters(scenario),

@@ -2,40 +2,16 @@
 //! the whole committed log as soon as they are there.
 
 use crate::checkers::{States, Violation};
+use crate::clocks::true_wall_ms;
 use crate::mutant::Mutant;
 use crate::node::Input;
 use crate::setup::{id_of, log_dir};
 use crate::world::World;
-use quorate_raft::{Offset, VoterChangeError};
+use quorate_raft::Offset;
 use quorate_replica::replica::{SnapshotDone, SnapshotTask};
-use quorate_storage::format::{Cleanup, CleanupPolicy};
 use quorate_storage::{SnapshotInfo, SnapshotRead};
 
 impl World {
-    /// The operator has the quorum keep less of its log, or everything again.
-    pub(crate) fn change_policy(
-        &mut self,
-        leader: usize,
-    ) -> Option<(&'static str, Result<Offset, VoterChangeError>)> {
-        let now = self.nodes[leader].clocks(self.now);
-        let delete_retention_ms = self.scenario.deletions_ms;
-        let keeps = self.rng.chance(100);
-        let running = self.nodes[leader].running.as_mut()?;
-        let replica = &mut running.member.replica;
-        let policy = CleanupPolicy {
-            cleanup: if keeps {
-                Cleanup::Keep
-            } else {
-                Cleanup::Compact
-            },
-            delete_retention_ms,
-            ..CleanupPolicy::default()
-        };
-        let written = replica.change_policy(now, policy);
-        self.stats.policy_changes += u64::from(written.is_ok());
-        Some(("changes the policy", written))
-    }
-
     pub(crate) fn carry_out_snapshot(
         &mut self,
         node: usize,
@@ -46,11 +22,8 @@ impl World {
         {
             plan.make_mistake(mutant);
         }
-        // When a leader made what a node loads is not known.
-        let (is_made, made_ms) = match &task {
-            SnapshotTask::Make { .. } => (true, (self.now / crate::queue::MS).cast_signed()),
-            _ => (false, i64::MAX),
-        };
+        let is_made = matches!(task, SnapshotTask::Make { .. });
+        let made_ms = true_wall_ms(self.now);
         let disk = &self.nodes[node].disk;
         let done = task.run(disk, &mut |_| true);
         let whole = match &done {
@@ -83,6 +56,10 @@ impl World {
             }
             let states = &self.checkers.states;
             states.check_producers(id_of(node), info.id.offset, &whole.producers)?;
+            let first = info.readable_from.unwrap_or(info.id.offset);
+            self.stats.expiries += u64::from(is_made && first == info.id.offset);
+            let kept = &self.checkers.kept;
+            kept.on_snapshot(id_of(node), first, info.id.offset)?;
             self.check_snapshot(node, &info, made_ms)?;
         }
         Ok(Input::SnapshotDone(Box::new(done)))
@@ -102,9 +79,10 @@ impl World {
             return Ok(());
         };
         let found = States::state_in(&bytes);
-        let (id, deletions_ms) = (id_of(node), self.scenario.deletions_ms);
+        let (id, deletions_ms) = (id_of(node), self.scenario.promised_deletions_ms());
         let states = &self.checkers.states;
-        states.check_snapshot(id, end, &found, made_ms, deletions_ms)
+        let first = info.readable_from.unwrap_or(end);
+        states.check_snapshot(id, (first, end), &found, made_ms, deletions_ms)
     }
 
     /// What a node has in the end: its snapshot and its log stand for what all records do.
@@ -122,9 +100,15 @@ impl World {
         }
         // The log itself was compared batch by batch.
         let end = self.checkers.committed.log().end();
-        let start = replica.raft().log_start_offset();
+        let start = replica
+            .raft()
+            .log_start_offset()
+            .max(replica.earliest_offset());
         found.extend(self.checkers.states.state_between(start, end));
-        let mut expected = self.checkers.states.state_before(end);
+        let mut expected = self
+            .checkers
+            .states
+            .state_between(replica.earliest_offset(), end);
         for state in [&mut found, &mut expected] {
             state.retain(|_, (_, value)| value.is_some());
         }

@@ -55,6 +55,36 @@ counts! {
     copies: "messages that came twice",
     /// Processes that were paused, disks and links that were slowed down.
     pauses: "pauses",
+    /// Processes that hung until the others had committed without them.
+    hangs: "hung processes",
+    /// Processes that stayed dead for as long.
+    deaths: "dead processes",
+    /// Running nodes whose port refused connections.
+    refusing_ports: "refusing ports",
+    /// Times that nodes moved to other addresses.
+    moves: "moves",
+    /// Nodes that advertised an address that nobody reaches.
+    wrong_addresses: "wrong addresses",
+    /// Emptied disks that were formatted with `--standalone` again.
+    wipes_standalone: "emptied disks with --standalone",
+    /// The same with `--initial-controllers`.
+    wipes_initial: "emptied disks with --initial-controllers",
+    /// The same with fixed voters.
+    wipes_fixed: "emptied disks with fixed voters",
+    /// Starts of an older release.
+    older_releases: "starts of an older release",
+    /// Nodes that were down when a policy was to be replaced.
+    missed_policies: "policies replaced while a node was down",
+    /// Changes that the operator asked for right after a lasting fault.
+    changes_after_faults: "changes right after a fault",
+    /// Lulls, each with its commit.
+    lulls: "commits after faults",
+    /// Latest offsets that were reported and checked.
+    latest_offsets: "latest offsets",
+    /// Final maps of the slow reader that were checked.
+    maps: "maps of slow readers",
+    /// Snapshots that removed records by age or size.
+    expiries: "removals by age or size",
     /// Clocks that jumped.
     clock_jumps: "clock jumps",
     /// Disks that failed an operation.
@@ -73,6 +103,8 @@ counts! {
     damaged: "damaged segments",
     /// Those that were repaired.
     repairs: "repaired segments",
+    /// Damaged snapshots.
+    damaged_snapshots: "damaged snapshots",
     /// Client batches that were refused because the disk was full.
     disk_full: "batches refused by full disks",
     /// Client batches that were refused because too much was not flushed yet.
@@ -101,8 +133,8 @@ counts! {
     images_opened: "images opened",
     /// Changes of the voters that a leader wrote for the operator.
     voter_changes: "changes of voters",
-    /// Those that no leader could take then.
-    refused_voter_changes: "refused changes of voters",
+    /// Changes of the voters or the policy that a leader refused.
+    refused_changes: "refused changes",
     /// Processes that ran with the id of a voter.
     strays: "strays",
     /// Messages that a replica found to conflict with what it knew.

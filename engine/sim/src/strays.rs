@@ -7,12 +7,12 @@
 
 use crate::checkers::{DurableLog, LogCopy, Violation};
 use crate::node::{Node, StartError};
+use crate::plan::Phase;
 use crate::queue::MS;
 use crate::rng::Rng;
-use crate::setup::{Claim, endpoint, format_disk, id_of, voter_ids};
+use crate::setup::{Claim, empty_disk, endpoint, id_of, voter_ids};
 use crate::world::{Event, World};
-use quorate_raft::{DirectoryId, Endpoint, Epoch, ReplicaKey};
-use quorate_storage::sim_disk::SimDisk;
+use quorate_raft::{DirectoryId, Epoch, ReplicaKey};
 
 /// What somebody did by mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl World {
         let voter = any % self.scenario.voters;
         // Its voter is not silent for longer than a fetch timeout until the stray ends.
         let longest_ms = self.scenario.fetch_timeout_ms() / if is_copy { 2 } else { 1 };
-        if self.scenario.lone_voter().is_some() || self.scenario.has_nameless_processes() {
+        if self.is_stray_lasting() || self.scenario.has_nameless_processes() {
             return;
         }
         self.stop_stray();
@@ -59,9 +59,7 @@ impl World {
         let disk = if is_copy {
             self.nodes[voter].disk.durable_only()
         } else {
-            let disk = SimDisk::new();
-            format_disk(&disk).expect("a new disk works");
-            disk
+            empty_disk()
         };
         disk.limit_room(None);
         let mut voters = voter_ids(&self.scenario);
@@ -81,8 +79,9 @@ impl World {
         self.nodes[place].claim = Claim {
             replica: ReplicaKey { id, directory_id },
             voters,
-            endpoint: endpoint(id_of(place)),
+            ..self.nodes[voter].claim.clone()
         };
+        self.nodes[place].address = endpoint(id_of(place));
         self.nodes[place].disk = disk;
         let flipped = self.nodes[voter].flipped.clone();
         self.nodes[place].flipped = flipped.filter(|_| is_copy);
@@ -108,23 +107,21 @@ impl World {
             voters: vec![id_of(voter)],
             ..self.nodes[voter].claim.clone()
         };
+        self.nodes[place].address = self.nodes[voter].address.clone();
         let seed = self.rng.next_u64();
         self.begin_stray(seed);
     }
 
-    /// Where somebody listens.
-    pub(crate) fn place_of(&self, endpoint: &Endpoint) -> usize {
-        let stray = self.scenario.nodes();
-        let is_stray = self.nodes[stray].claim.endpoint == *endpoint;
-        if is_stray && self.nodes[stray].running.is_some() {
-            return stray;
-        }
-        usize::from(endpoint.port) - 1
+    /// Whether the stray has taken the address of a node, and stays through a lull.
+    pub(crate) fn is_stray_lasting(&self) -> bool {
+        let has_faults = matches!(self.phase, Phase::Faults | Phase::Lull { .. });
+        self.has_second_history || self.scenario.lone_voter().is_some() && has_faults
     }
 
     /// Whether the stray runs now.
-    fn begin_stray(&mut self, seed: u64) -> bool {
+    pub(crate) fn begin_stray(&mut self, seed: u64) -> bool {
         let place = self.scenario.nodes();
+        self.read_addresses(place);
         let nothing = LogCopy::default();
         let committed = self.checkers.committed.log();
         match self.nodes[place].start(self.now, &self.scenario, seed, nothing, committed) {
@@ -165,7 +162,7 @@ impl World {
             let seen = seen.and_then(|voter| voter.last_fetch);
             seen.is_some_and(|at| now.ms_since(at) < within_ms)
         });
-        all_know && is_heard && self.nodes[voter].is_up()
+        all_know && is_heard && self.nodes[voter].is_up() && self.nodes[voter].outage.is_none()
     }
 
     /// The stray of this life has had its time.
@@ -194,8 +191,7 @@ impl World {
     pub(crate) fn end_copy(&mut self) {
         let stray = self.stray_replica();
         let mut own = self.own_nodes().iter();
-        let is_lone = self.scenario.lone_voter().is_some();
-        if !is_lone && own.any(|node| node.claim.replica == stray) {
+        if !self.is_stray_lasting() && own.any(|node| node.claim.replica == stray) {
             self.stop_stray();
         }
     }
@@ -203,7 +199,8 @@ impl World {
     /// A stray may lead a quorum of its own, and no other.
     pub(crate) fn check_stray_leader(&self, node: usize, epoch: Epoch) -> Result<(), Violation> {
         let claim = &self.nodes[node].claim;
-        if claim.voters != voter_ids(&self.scenario) && claim.voters.len() == 1 {
+        let is_alone = claim.voters != voter_ids(&self.scenario) && claim.voters.len() == 1;
+        if is_alone || self.has_second_history {
             return Ok(());
         }
         Err(Violation::StrayLeads {

@@ -1,19 +1,24 @@
 //! A node's turn: its inbox into the member, the member's actions into the world. How messages
 //! travel between turns is `messages.rs`.
 
+use crate::addresses::check_addresses;
 use crate::checkers::{DurableLog, Entry, Violation};
 use crate::mutant::Mutant;
 use crate::node::{Input, Running, Task};
 use crate::queue::{MS, Nanos};
 use crate::setup::id_of;
+use crate::voters::place_of_id;
 use crate::world::{NEVER, World};
 use quorate_raft::{Epoch, NodeId, Offset, ReplicaKey, Request, RequestToken, Role};
 use quorate_replica::member::{Action, Stage};
 use quorate_storage::format::BatchHeader;
-use quorate_storage::{LogCommand, LogEvent, StampedBatch, StorageError};
+use quorate_storage::{LogCommand, LogEvent, StampedBatch, StorageError, voters_in};
 
 impl World {
     pub(crate) fn turn(&mut self, node: usize) -> Result<(), Violation> {
+        if self.nodes[node].outage.is_some() {
+            return Ok(());
+        }
         let paused_until = self.nodes[node].paused_until;
         if paused_until > self.now {
             self.wake(node, paused_until);
@@ -131,7 +136,10 @@ impl World {
                 stamp,
                 request,
             } => {
-                if let Request::Fetch(fetch) = &request {
+                // A Fetch of epoch 0 only asks who is there.
+                if let Request::Fetch(fetch) = &request
+                    && fetch.current_leader_epoch > Epoch(0)
+                {
                     let offices = &mut self.checkers.offices;
                     offices.on_fetch(now.instant, id_of(node), fetch.replica.id);
                 }
@@ -198,6 +206,8 @@ impl World {
             Input::SnapshotDone(done) => replica.on_snapshot_done(now, *done),
             Input::Produce(produced) => return self.produce(node, running, produced),
             Input::Consume { reader, from } => return self.consume(node, running, reader, from),
+            Input::Latest(question) => self.list_latest(node, running, question),
+            Input::Change(number) => self.take_change(node, running, number),
             Input::HangUp { lane, number } => Self::hang_up(running, lane, number),
             Input::Shutdown => {
                 if running.member.stage() == Stage::Running {
@@ -331,6 +341,7 @@ impl World {
                 running.background.tasks.push_back(task);
             }
             Action::Snapshot(task) => {
+                self.follow_policy(node);
                 running.background.tasks.push_back(Task::Snapshot(task));
             }
             Action::Repair(repair, _) => {
@@ -419,8 +430,17 @@ impl World {
         if !self.is_stray(node) {
             self.checkers.contents.on_batch(id_of(node), entry)?;
         }
+        let set = voters_in(&batch.bytes).map(|set| set.voters);
+        self.note_for_policy(entry, &header, set.as_ref().and_then(|set| set.policy));
+        if let Some(set) = set.filter(|_| !self.is_stray(node)) {
+            check_addresses(node, &set)?;
+            self.check_releases(node, &set)?;
+            self.voters.on_append(node, entry, &set);
+            if running.member.replica.raft().role() == Role::Leader {
+                self.on_voters_written(node);
+            }
+        }
         if entry.is_control {
-            self.voters.on_append(node, entry, &batch.bytes);
             self.checkers.states.on_control(entry.content, &batch.bytes);
         }
         self.checkers.logs[node].on_append(entry, batch.bytes.clone())?;
@@ -449,18 +469,17 @@ impl World {
         let checkers = &mut self.checkers;
         let nothing = DurableLog::new(0);
         let disk_of = |key: &ReplicaKey| {
-            let place = usize::try_from(key.id).expect("a node") - 1;
+            let place = place_of_id(key.id);
+            let (own, lost) = (&checkers.logs[place], checkers.lost.get(key));
             match key.matches(self.nodes[place].claim.replica) {
-                true => &checkers.logs[place],
-                false => checkers.lost.get(key).unwrap_or(&nothing),
+                // An emptied disk may have the directory id of the lost one.
+                true if own.flushed().end() < high_watermark => lost.unwrap_or(own),
+                true => own,
+                false => lost.unwrap_or(&nothing),
             }
         };
         // The core may be a step ahead.
-        let configured: Vec<ReplicaKey> = (0..self.scenario.voters)
-            .map(id_of)
-            .map(ReplicaKey::of)
-            .collect();
-        let voters = self.voters.of(node).unwrap_or(&configured);
+        let voters = self.voters.of(node);
         checkers.committed.on_commit(
             id_of(node),
             raft.epoch(),
@@ -475,6 +494,7 @@ impl World {
             checkers
                 .leaders
                 .on_commit(id_of(node), raft.epoch(), last)?;
+            self.follow_policy(node);
         }
         Ok(())
     }

@@ -1,34 +1,14 @@
 //! The voters that each log names, for the checkers and the operator.
 
 use crate::checkers::Entry;
-use quorate_raft::{Offset, ReplicaKey, VoterChange};
-use quorate_storage::voters_in;
+use quorate_raft::{Offset, ReplicaKey};
+use quorate_storage::format::LoggedVoters;
 use std::collections::BTreeMap;
 
 /// A set of voters that some log names.
 #[derive(Clone, Debug)]
 pub(crate) struct Set {
     pub(crate) voters: Vec<ReplicaKey>,
-    pub(crate) is_step: bool,
-}
-
-/// What the operator asks for.
-#[derive(Debug)]
-pub(crate) enum Wish {
-    Change(VoterChange),
-    Reassign(Vec<ReplicaKey>),
-    Cancel,
-}
-
-/// A request that the leader has not taken yet.
-#[derive(Debug)]
-pub(crate) struct Pending {
-    pub(crate) leader: usize,
-    pub(crate) what: &'static str,
-    pub(crate) wish: Wish,
-    pub(crate) retries: u32,
-    /// The operator gives the request up if a disk is lost meanwhile.
-    pub(crate) needs_calm: bool,
 }
 
 /// What logs say of voters.
@@ -39,26 +19,19 @@ pub(crate) struct VoterSets {
     /// Of each log, ascending, as far as its node has appended it: where they stand, and their
     /// contents.
     by_log: BTreeMap<usize, Vec<(Offset, u64)>>,
+    /// The voters before any record names them.
+    pub(crate) first: Vec<ReplicaKey>,
     /// The quorum has agreed that its log names the voters.
     pub(crate) are_logged: bool,
-    pub(crate) pending: Option<Pending>,
 }
 
 impl VoterSets {
-    /// A node appends a control batch.
-    pub(crate) fn on_append(&mut self, node: usize, entry: Entry, batch: &[u8]) {
-        if let Some(set) = voters_in(batch) {
-            let content = entry.content;
-            self.by_log
-                .entry(node)
-                .or_default()
-                .push((entry.base, content));
-            let set = Set {
-                voters: set.voters.voters.iter().map(|voter| voter.key).collect(),
-                is_step: !set.voters.target.is_empty(),
-            };
-            self.by_content.insert(content, set);
-        }
+    /// A node appends a batch that names voters.
+    pub(crate) fn on_append(&mut self, node: usize, entry: Entry, set: &LoggedVoters) {
+        let sets = self.by_log.entry(node).or_default();
+        sets.push((entry.base, entry.content));
+        let voters = set.voters.iter().map(|voter| voter.key).collect();
+        self.by_content.insert(entry.content, Set { voters });
     }
 
     /// A node cuts its log.
@@ -76,9 +49,17 @@ impl VoterSets {
         self.by_log.insert(node, sets);
     }
 
-    /// The voters that count for a node by what it has appended; `None`: the configured ones.
-    pub(crate) fn of(&self, node: usize) -> Option<&[ReplicaKey]> {
-        let (_, content) = self.by_log.get(&node)?.last()?;
-        self.by_content.get(content).map(|set| &*set.voters)
+    /// The sets of one log, from its end back to the first one before `committed`.
+    pub(crate) fn newest_of(&self, node: usize, committed: Offset) -> impl Iterator<Item = &Set> {
+        let sets = self.by_log.get(&node).map_or(&[][..], |sets| sets);
+        let older = sets.partition_point(|(base, _)| *base < committed);
+        let newest = sets[older.saturating_sub(1)..].iter();
+        newest.map(|(_, content)| &self.by_content[content])
+    }
+
+    /// The voters that count for a node by what it has appended.
+    pub(crate) fn of(&self, node: usize) -> &[ReplicaKey] {
+        let newest = self.by_log.get(&node).and_then(|sets| sets.last());
+        newest.map_or(&self.first, |(_, content)| &self.by_content[content].voters)
     }
 }

@@ -4,7 +4,7 @@
 //! wants to send at a certain pace, and catches up with it when it was held up. A consumer reads on
 //! from where it was, and starts again at a random place now and then.
 
-use crate::checkers::{OpId, content_of};
+use crate::checkers::{OpId, ReaderMap, content_of};
 use crate::queue::{MS, Nanos, US};
 use crate::rng::Rng;
 use bytes::Bytes;
@@ -42,8 +42,8 @@ pub(crate) enum Told {
 /// What a reader is told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReaderTold {
-    /// Records up to here (exclusive).
-    Records(Offset),
+    /// Records up to here (exclusive), and the pause after them if it is not the usual one.
+    Records(Offset, Option<Nanos>),
     /// Nothing there (yet).
     Nothing,
     /// Ask another node, this one if known.
@@ -127,21 +127,57 @@ pub(crate) struct Reader {
     pub(crate) asked_at: Option<Nanos>,
 }
 
-/// Keys of all records.
+/// One pass of the slow reader through the log.
+#[derive(Debug, Default)]
+pub(crate) struct Pass {
+    pub(crate) map: ReaderMap,
+    /// Responses with records that are left before the stall.
+    pub(crate) before_stall: u64,
+    /// Compaction may have removed records for the sake of later ones up to here.
+    pub(crate) must_reach: Offset,
+}
+
+/// Keys that are written again and again.
 const KEYS: u64 = 60;
+/// Other keys get one value, and later a tombstone that nothing replaces. So many have a value.
+const PASSING_KEYS: usize = 16;
 
 /// Makes batches, no two with the same content.
 #[derive(Debug)]
 pub struct Batches {
     rng: Rng,
     made: u64,
+    /// The passing keys that have a value.
+    passing: Vec<u64>,
 }
 
 impl Batches {
     /// None yet.
     #[must_use]
     pub fn new(rng: Rng) -> Self {
-        Self { rng, made: 0 }
+        Self {
+            rng,
+            made: 0,
+            passing: Vec::new(),
+        }
+    }
+
+    /// The name of the next batch.
+    pub(crate) fn next_op(&self) -> OpId {
+        OpId(self.made)
+    }
+
+    /// The key of record `index` of a batch, and whether the record is a tombstone.
+    fn key(&mut self, op: OpId, index: u64) -> (u64, bool) {
+        // The first has a value in any case, or the batch might be like another.
+        if index != 1 || !self.rng.chance(250) {
+            return (self.rng.below(KEYS), index > 0 && self.rng.chance(200));
+        }
+        if self.passing.len() < PASSING_KEYS {
+            self.passing.push(KEYS + op.0);
+            return (KEYS + op.0, false);
+        }
+        (self.passing.swap_remove(self.rng.index(PASSING_KEYS)), true)
     }
 
     /// The next batch of a producer; `timestamp` in ms.
@@ -181,9 +217,8 @@ impl Batches {
         for index in 0..records {
             let padding = usize::try_from(self.rng.below(padding_max)).expect("small");
             value.resize(8 + padding, b'x');
-            let key = self.rng.below(KEYS).to_be_bytes();
-            // The first has a value in any case, or the batch might be like another.
-            let deletes = index > 0 && self.rng.chance(200);
+            let (key, deletes) = self.key(op, index);
+            let key = key.to_be_bytes();
             builder.push(NewRecord {
                 key: Some(&key),
                 value: (!deletes).then_some(&value),

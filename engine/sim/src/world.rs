@@ -5,26 +5,24 @@
 //! each other `messages.rs`, what their disks do `disk_io.rs`, what clients do `clients.rs`, what
 //! goes wrong `faults.rs`, and what has to become of it in the end `phases.rs`.
 
+use crate::change::Change;
 use crate::checkers::{
-    Acknowledged, Committed, Contents, DurableLog, History, Leaders, Offices, States, Violation,
-    Votes,
+    Acknowledged, Committed, Contents, DurableLog, History, Kept, Leaders, Offices, OpId, Reads,
+    States, Violation, Votes,
 };
 use crate::clocks::Clocks;
-use crate::mutant::Mutant;
 use crate::network::{ExchangeId, Network};
 use crate::node::{GroupStep, Input, Node};
 use crate::plan::{Phase, Planned};
 use crate::queue::{MS, Nanos, Queue, S};
 use crate::rng::Rng;
-use crate::scenario::Scenario;
-use crate::setup::id_of;
-use crate::setup::{Claim, format_disk};
+use crate::scenario::{FirstCommand, Scenario};
+use crate::setup::{Claim, first_voters, formatted_disk, id_of};
 use crate::stats::Stats;
 use crate::trace::Trace;
 use crate::voter_sets::VoterSets;
-use crate::workload::{Batches, Client, Idempotent, Reader};
-use quorate_raft::{Offset, ReplicaKey, RequestFailure, Role};
-use quorate_storage::sim_disk::SimDisk;
+use crate::workload::{Batches, Client, Idempotent, Pass, Reader};
+use quorate_raft::{ReplicaKey, RequestFailure, Role};
 use std::collections::BTreeMap;
 
 /// Something that happens at a time.
@@ -71,14 +69,35 @@ pub(crate) enum Event {
     Operator(usize),
     /// The operator changes the voters.
     Voters,
-    /// The operator repeats a request that the leader has not taken yet.
-    VotersAgain,
     /// Something goes wrong.
     Fault(Planned),
+    /// The next step of a fault.
+    Sequel(Sequel),
     /// Nothing goes wrong any more.
     Heal,
     /// Looks whether the quorum got on since.
     Watch,
+}
+
+/// A later step of a fault. Numbers are nodes.
+#[derive(Clone, Debug)]
+pub(crate) enum Sequel {
+    /// A lull begins.
+    Lull,
+    /// Looks whether the quorum has committed in the lull.
+    Probe,
+    /// The operator asks for a change.
+    Change(Change),
+    /// The process hangs.
+    Hang(usize),
+    /// The node stops, and misses a change of the policy.
+    MissPolicy(usize),
+    /// Somebody empties the disk and runs the first command again.
+    Wipe(usize),
+    /// The node gets the current release again.
+    NewRelease(usize),
+    /// The wall clock is corrected.
+    SetClock(usize),
 }
 
 /// All checkers.
@@ -91,6 +110,8 @@ pub(crate) struct Checkers {
     pub(crate) history: History,
     pub(crate) offices: Offices,
     pub(crate) states: States,
+    pub(crate) reads: Reads,
+    pub(crate) kept: Kept,
     /// By node.
     pub(crate) logs: Vec<DurableLog>,
     /// Of disks that were lost and replaced. What a voter had acknowledged counts until it is
@@ -115,10 +136,20 @@ pub(crate) struct World {
     pub(crate) clients: Vec<Client>,
     pub(crate) idempotent: Vec<Idempotent>,
     pub(crate) readers: Vec<Reader>,
-    /// What readers have asked so far.
+    /// The slow reader's way through the log, once the log is compacted.
+    pub(crate) pass: Option<Pass>,
+    /// Requests of readers and of the operator so far.
     pub(crate) questions: u64,
-    /// End of what some client knows to be committed (exclusive).
-    pub(crate) known_end: Offset,
+    /// The newest batch that a client knows to be committed.
+    pub(crate) newest_acknowledged: Option<OpId>,
+    /// The leader is to hang when it has added this node to the voters.
+    pub(crate) joining: Option<usize>,
+    /// The stray is a node that was formatted again and leads a quorum of its own.
+    pub(crate) has_second_history: bool,
+    /// When a change of the voters or a repair was last seen under way after the faults.
+    pub(crate) changed_at: Nanos,
+    /// Everything heals at the end of this lull.
+    pub(crate) is_last_lull: bool,
     /// Until then a leader may not know that another was elected.
     pub(crate) leases_hold_from: Nanos,
     pub(crate) checkers: Checkers,
@@ -156,6 +187,8 @@ impl World {
             history: History::default(),
             offices: Offices::default(),
             states: States::default(),
+            reads: Reads::default(),
+            kept: Kept::default(),
             lost: BTreeMap::new(),
             logs: (0..=scenario.nodes())
                 .map(|index| DurableLog::new(id_of(index)))
@@ -173,7 +206,12 @@ impl World {
             idempotent: Vec::new(),
             readers: Vec::new(),
             questions: 0,
-            known_end: Offset(0),
+            pass: None,
+            newest_acknowledged: None,
+            joining: None,
+            changed_at: 0,
+            has_second_history: false,
+            is_last_lull: false,
             leases_hold_from: 0,
             checkers,
             voters: VoterSets::default(),
@@ -191,6 +229,8 @@ impl World {
     }
 
     fn begin(&mut self) {
+        self.voters.first = first_voters(&self.scenario);
+        self.voters.are_logged = self.scenario.first_command() != FirstCommand::FixedVoters;
         for node in 0..self.scenario.nodes() {
             if self.scenario.lone_voter() != Some(node) {
                 self.start_later(node, 0, 20 * MS);
@@ -202,10 +242,7 @@ impl World {
             self.queue.push(planned.at, Event::Fault(*planned));
         }
         self.queue.push(self.scenario.faults_until, Event::Heal);
-        // It knows no other voters, and they cannot tell it.
-        let are_fixed = self.scenario.lone_voter().is_some()
-            || self.scenario.mutant.is_some_and(Mutant::needs_fixed_voters);
-        if let Some(at) = self.scenario.voters_change_at.filter(|_| !are_fixed) {
+        if let Some(at) = self.scenario.voters_change_at() {
             self.queue.push(at, Event::Voters);
         }
     }
@@ -274,13 +311,9 @@ impl World {
             Event::MakeRoom(node) => self.nodes[node].disk.limit_room(None),
             Event::Operator(node) => return self.operate(node),
             Event::Voters => self.operate_voters(),
-            Event::VotersAgain => self.retry_voters(),
-            Event::Fault(planned) => {
-                if self.phase == Phase::Faults {
-                    self.fault(planned);
-                }
-            }
-            Event::Heal => self.heal(),
+            Event::Fault(planned) => self.fault(planned),
+            Event::Sequel(sequel) => return self.on_sequel(sequel),
+            Event::Heal => self.end_faults(),
             Event::Watch => return self.watch(),
         }
         Ok(())
@@ -315,7 +348,7 @@ impl World {
     /// another one at once.
     pub(crate) fn break_leases(&mut self) {
         let lease = self.scenario.fetch_timeout_ms() * MS;
-        self.leases_hold_from = self.now + lease;
+        self.leases_hold_from = self.leases_hold_from.max(self.now + lease);
     }
 
     /// Whether a leader must know whether it is replaced. Not where a voter knows no pre-votes: it
@@ -338,8 +371,7 @@ impl World {
 }
 
 fn new_node(index: usize, scenario: &Scenario, rng: &mut Rng) -> Node {
-    let disk = SimDisk::new();
-    format_disk(&disk).expect("a new disk works");
     let claim = Claim::rightful(scenario, id_of(index), 0);
+    let disk = formatted_disk(scenario, &claim);
     Node::new(claim, disk, Clocks::new(rng, scenario.clock_drift_max))
 }

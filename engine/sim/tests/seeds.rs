@@ -1,17 +1,24 @@
 //! Seeds that must pass, and mistakes that must be found.
 
+use quorate_sim::checkers::Violation;
 use quorate_sim::{
-    COMMITS_PER_S_MIN, Cut, LEADER_CHANGES_MIN, Mutant, S, Scenario, Stats, run, shrink,
+    COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, S, Scenario, Stats,
+    run, shrink,
 };
 
 /// Bounds the time of a test run; more seeds: `cargo run --release -p quorate-sim -- --seeds N`.
 const SEEDS: u64 = 16;
+/// More seeds run only while a fault was not reached.
+const SEEDS_MAX: u64 = 80;
 
 /// Conformance 308, 309, 310, 311, 313, 316, 317, 318, 319, 320, 323, 324.
 #[test]
 fn seeds_do_enough_and_break_no_promise() {
     let mut totals = Stats::default();
-    for seed in 0..SEEDS {
+    for seed in 0..SEEDS_MAX {
+        if seed >= SEEDS && unreached(&totals).is_empty() {
+            break;
+        }
         let outcome = run(Scenario::of(seed), false);
         if let Some(violation) = outcome.violation {
             panic!("cargo run --release -p quorate-sim -- --seed {seed} --trace: {violation}");
@@ -26,19 +33,25 @@ fn seeds_do_enough_and_break_no_promise() {
         );
         let commits_wanted = COMMITS_PER_S_MIN * (stats.simulated / S);
         assert!(stats.acknowledged >= commits_wanted, "seed {seed}: {stats}");
+        assert!(stats.lulls > 0, "seed {seed}: {stats}");
+        assert!(stats.latest_offsets > 0, "seed {seed}: {stats}");
         totals += stats;
     }
     println!("{totals}");
-    // These need more seeds, or somebody who is wrong.
+    assert_eq!(unreached(&totals), [""; 0], "{totals}");
+}
+
+/// The faults and other events of the statistics that did not occur.
+fn unreached(totals: &Stats) -> Vec<&'static str> {
+    // These need more seeds.
     let rare = [
         "batches refused by full disks",
         "batches that came too early",
-        "conflicts",
         "repaired segments",
     ];
-    for (name, count) in totals.counts() {
-        assert!(count > 0 || rare.contains(&name), "no {name}: {totals}");
-    }
+    let counts = totals.counts().into_iter();
+    let missing = counts.filter(|(name, count)| *count == 0 && !rare.contains(name));
+    missing.map(|(name, _)| name).collect()
 }
 
 #[test]
@@ -83,9 +96,122 @@ const RARE: [Mutant; 4] = [
     Mutant::RepairedUncommitted,
 ];
 
+/// A mistake, the fault that shows it, and the checkers that must report it.
+type Pair = (Mutant, Fault, fn(&Violation) -> bool);
+
+const PAIRS: [Pair; 14] = [
+    (Mutant::NoCheckQuorum, Fault::CutOffLeader, is_alone),
+    (Mutant::ReadNotConfirmed, Fault::RefusePort, is_stale),
+    (
+        Mutant::ChangeNotConfirmed,
+        Fault::ChangeAfterFault,
+        is_no_commit,
+    ),
+    (
+        Mutant::ObserverWaitsForEver,
+        Fault::HangAtChange,
+        is_no_commit,
+    ),
+    (Mutant::MovedVotersLost, Fault::Move, is_no_commit),
+    (
+        Mutant::UnreachedAddressCounts,
+        Fault::WrongAddress,
+        is_unreachable,
+    ),
+    (Mutant::HistoryIgnored, Fault::Wipe, is_loss),
+    (Mutant::EmptiedVoterHeard, Fault::Wipe, is_loss),
+    (Mutant::GateSkipped, Fault::OlderRelease, is_too_new),
+    (
+        Mutant::DeletionsExpireAlone,
+        Fault::Transfer,
+        is_missed_tombstone,
+    ),
+    (Mutant::FollowerExpires, Fault::MissPolicy, is_removed),
+    (Mutant::FollowerExpires, Fault::WallClockAhead, is_removed),
+    (Mutant::ClockUnchecked, Fault::WallClockAhead, is_removed),
+    (
+        Mutant::SnapshotNeverRepaired,
+        Fault::DamageSnapshot,
+        is_unrepaired,
+    ),
+];
+
+fn is_alone(found: &Violation) -> bool {
+    matches!(found, Violation::LeadsAlone { .. })
+}
+
+fn is_stale(found: &Violation) -> bool {
+    matches!(found, Violation::StaleLatestOffset { .. })
+}
+
+fn is_no_commit(found: &Violation) -> bool {
+    matches!(found, Violation::NoCommit { .. })
+}
+
+fn is_unreachable(found: &Violation) -> bool {
+    matches!(found, Violation::UnreachableAddress { .. })
+}
+
+fn is_loss(found: &Violation) -> bool {
+    use Violation::{CommittedDiffers, CommittedWithoutMajority, CutCommitted};
+    matches!(
+        found,
+        CutCommitted { .. } | CommittedDiffers { .. } | CommittedWithoutMajority { .. }
+    )
+}
+
+fn is_too_new(found: &Violation) -> bool {
+    matches!(found, Violation::FormatTooNew { .. })
+}
+
+fn is_missed_tombstone(found: &Violation) -> bool {
+    matches!(found, Violation::MissedTombstone { .. })
+}
+
+fn is_removed(found: &Violation) -> bool {
+    matches!(found, Violation::RemovedKept { .. })
+}
+
+fn is_unrepaired(found: &Violation) -> bool {
+    matches!(found, Violation::Stuck { what, .. } if what.contains("damaged snapshot"))
+}
+
+/// The fault comes more often than usual here, to save time. `--mutants` uses unchanged seeds.
+#[test]
+fn each_fault_shows_its_mistake_to_the_right_checker() {
+    for (mutant, fault, is_expected) in PAIRS {
+        let is_found = |seed: &u64| {
+            let mut scenario = Scenario {
+                mutant: Some(mutant),
+                voters: 3,
+                observers: 1,
+                deletions_ms: 5_000,
+                snapshot_interval: 8 * 1024,
+                ..Scenario::of(*seed)
+            };
+            scenario.first_command = match mutant {
+                Mutant::HistoryIgnored => FirstCommand::Standalone,
+                Mutant::GateSkipped => FirstCommand::FixedVoters,
+                _ => FirstCommand::InitialControllers,
+            };
+            for planned in scenario.faults.iter_mut().step_by(2) {
+                planned.fault = fault;
+            }
+            run(scenario, false)
+                .violation
+                .as_ref()
+                .is_some_and(is_expected)
+        };
+        let found = (0..60).find(is_found);
+        assert!(found.is_some(), "{mutant:?} was not found");
+        println!("{mutant:?}: seed {}", found.unwrap_or_default());
+    }
+}
+
 #[test]
 fn mistakes_made_on_purpose_are_found() {
-    for mutant in Mutant::ALL.into_iter().filter(|one| !RARE.contains(one)) {
+    let is_left_out = |one: &Mutant| RARE.contains(one) || PAIRS.iter().any(|pair| pair.0 == *one);
+    for mutant in Mutant::ALL.into_iter().filter(|one| !is_left_out(one)) {
         let is_found = |seed: &u64| {
             let scenario = Scenario {
                 mutant: Some(mutant),

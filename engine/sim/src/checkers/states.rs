@@ -10,7 +10,7 @@ use quorate_storage::{ProducerBatch, ProducerStates, SequenceCheck};
 use std::collections::BTreeMap;
 
 /// A record without its place: its key, and a sum of its value. `None` deletes the key.
-type Record = (Vec<u8>, Option<u64>);
+pub(super) type Record = (Vec<u8>, Option<u64>);
 
 /// The latest record of each key, and where it stands.
 pub type State = BTreeMap<Vec<u8>, (Offset, Option<u64>)>;
@@ -28,7 +28,7 @@ pub struct States {
     committed: Vec<Option<Record>>,
     /// The latest record of each key among them.
     latest: BTreeMap<Vec<u8>, Offset>,
-    /// Ends of snapshots, and the true time at which they were made, in ms.
+    /// Ends of snapshots, and the true times at which they were made, in ms.
     made: Vec<(Offset, i64)>,
     /// The bytes of each snapshot that a node made, as a sum.
     files: BTreeMap<(NodeId, Offset, Epoch), u64>,
@@ -42,7 +42,7 @@ fn sum(bytes: &[u8]) -> u64 {
 }
 
 /// The records of a batch with their offsets.
-fn records_of(batch: &[u8]) -> Vec<(Offset, Record)> {
+pub(super) fn records_of(batch: &[u8]) -> Vec<(Offset, Record)> {
     let mut decompressor = Decompressor::new();
     let records = decompressor.records(batch).expect("checked batches");
     records
@@ -107,18 +107,14 @@ impl States {
         self.committed.get(index)?.as_ref()
     }
 
-    /// What all committed records before `end` stand for.
-    #[must_use]
-    pub fn state_before(&self, end: Offset) -> State {
-        self.state_between(Offset(0), end)
-    }
-
-    /// The same for those from `start` on.
+    /// What the committed records from `start` to `end` stand for.
     #[must_use]
     pub fn state_between(&self, start: Offset, end: Offset) -> State {
         let mut state = State::new();
-        for offset in (start.0..end.0).map(Offset) {
-            if let Some((key, value)) = self.at(offset) {
+        for offset in (start.0..end.0).rev().map(Offset) {
+            if let Some((key, value)) = self.at(offset)
+                && !state.contains_key(key)
+            {
                 state.insert(key.clone(), (offset, *value));
             }
         }
@@ -140,7 +136,7 @@ impl States {
         state
     }
 
-    /// `node` made the snapshot `id` at the true time `now_ms`. `bytes`: all of the file.
+    /// `node` made the snapshot `id` at `now_ms`. `bytes`: all of the file.
     ///
     /// # Errors
     /// If it had another one with this id.
@@ -166,20 +162,21 @@ impl States {
         self.files.retain(|(other, ..), _| *other != node);
     }
 
-    /// `node` has a snapshot that ends at `end` and stands for `found`, made at `now_ms`. Records
-    /// that delete a key stay for `deletions_ms`, from the first snapshot on that has them.
+    /// `node` has a snapshot of the records from `first` to `end`. It stands for `found`, and was
+    /// made at `now_ms`. Tombstones stay for `deletions_ms`, from the first snapshot on that has
+    /// them.
     ///
     /// # Errors
     /// If all records before `end` stand for something else.
     pub fn check_snapshot(
         &self,
         node: NodeId,
-        end: Offset,
+        (first, end): (Offset, Offset),
         found: &State,
         now_ms: i64,
         deletions_ms: i64,
     ) -> Result<(), Violation> {
-        let expected = self.state_before(end);
+        let expected = self.state_between(first, end);
         let may_lack = |(offset, value): &(Offset, Option<u64>)| {
             let has_expired =
                 |(end, at): &(Offset, i64)| end > offset && at + deletions_ms <= now_ms;

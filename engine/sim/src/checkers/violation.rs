@@ -408,6 +408,81 @@ pub enum Violation {
         /// Where the record stands.
         offset: Offset,
     },
+    /// The latest offset hides a record that a client knew before it asked.
+    #[error("node {node} reported the latest offset {end}, but clients knew {known} before")]
+    StaleLatestOffset {
+        /// Who.
+        node: NodeId,
+        /// What it reported.
+        end: Offset,
+        /// What clients knew to be committed before the request (exclusive).
+        known: Offset,
+    },
+    /// The latest offset lies beyond the committed log.
+    #[error("node {node} reported the latest offset {end}, which is not committed")]
+    UncommittedLatestOffset {
+        /// Who.
+        node: NodeId,
+        /// What it reported.
+        end: Offset,
+    },
+    /// A reader kept a deleted value, although it finished within `delete.retention.ms`.
+    #[error(
+        "a reader finished {read_ms} ms after it read the value at {value}, and missed its \
+         tombstone at {tombstone}"
+    )]
+    MissedTombstone {
+        /// Offset of the value.
+        value: Offset,
+        /// Offset of the tombstone.
+        tombstone: Offset,
+        /// Time from the read of the value to the end of the log.
+        read_ms: u64,
+    },
+    /// A reader lacks the latest value of a key.
+    #[error("a reader that finished at {end} has {found:?} instead of the value at {latest}")]
+    WrongMap {
+        /// Where it finished (exclusive).
+        end: Offset,
+        /// Offset of the latest value.
+        latest: Offset,
+        /// Offset of the value that it has.
+        found: Option<Offset>,
+    },
+    /// A node removed records that the policy keeps.
+    #[error("node {node} removed records up to {to}, but the policy keeps those from {allowed} on")]
+    RemovedKept {
+        /// Who.
+        node: NodeId,
+        /// The end of what it removed or compacted (exclusive).
+        to: Offset,
+        /// The end of what any policy has allowed (exclusive).
+        allowed: Offset,
+    },
+    /// An address that nobody can reach entered the log.
+    #[error("node {node} appended an unreachable address of voter {voter}")]
+    UnreachableAddress {
+        /// Who.
+        node: NodeId,
+        /// Whose address.
+        voter: NodeId,
+    },
+    /// The log has a format that a running release would misread.
+    #[error("node {node} appended a set of voters, but the release of node {older} cannot read it")]
+    FormatTooNew {
+        /// Who.
+        node: NodeId,
+        /// The node with the older release.
+        older: NodeId,
+    },
+    /// A sound majority commits nothing.
+    #[error("a sound majority committed nothing for {waited_ms} ms without faults: {nodes}")]
+    NoCommit {
+        /// How long was waited.
+        waited_ms: u64,
+        /// The state of each node.
+        nodes: String,
+    },
     /// The code under test failed an assertion.
     #[error("panicked: {0}")]
     Panicked(String),
@@ -427,7 +502,10 @@ impl Violation {
     pub fn is_liveness(&self) -> bool {
         matches!(
             self,
-            Self::Stuck { .. } | Self::Restless { .. } | Self::LeadsAlone { .. }
+            Self::Stuck { .. }
+                | Self::NoCommit { .. }
+                | Self::Restless { .. }
+                | Self::LeadsAlone { .. }
         )
     }
 }

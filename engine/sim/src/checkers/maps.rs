@@ -1,0 +1,121 @@
+//! A reader's final map is right: a reader that applies all records up to the end of a compacted
+//! log has the same keys and values as one that saw every record.
+//!
+//! Only a value that the reader has held for longer than `delete.retention.ms` may miss its
+//! tombstone.
+
+use super::states::records_of;
+use super::{States, Violation};
+use crate::queue::{MS, Nanos};
+use quorate_raft::Offset;
+use std::collections::BTreeMap;
+
+/// The keys and values that one reader has collected.
+#[derive(Debug, Default)]
+pub struct ReaderMap {
+    /// The offset at which the reader began.
+    start: Offset,
+    /// The offset of each value, and when the reader asked for it.
+    values: BTreeMap<Vec<u8>, (Offset, Nanos)>,
+}
+
+impl ReaderMap {
+    /// An empty map of a reader that begins at `start`.
+    #[must_use]
+    pub fn new(start: Offset) -> Self {
+        Self {
+            start,
+            values: BTreeMap::new(),
+        }
+    }
+
+    /// The reader applies a client's batch. It asked for the records from `from` on at `asked_at`.
+    pub fn on_batch(&mut self, asked_at: Nanos, from: Offset, batch: &[u8]) {
+        let records = records_of(batch).into_iter();
+        for (offset, (key, value)) in records.filter(|(offset, _)| *offset >= from) {
+            match value {
+                Some(_) => self.values.insert(key, (offset, asked_at)),
+                None => self.values.remove(&key),
+            };
+        }
+    }
+
+    /// The reader has finished at `end`. Tombstones are promised for `promised` after a read.
+    ///
+    /// # Errors
+    /// If the map lacks a value, has an older one, or missed a promised tombstone.
+    pub fn on_finished(
+        &self,
+        now: Nanos,
+        end: Offset,
+        states: &States,
+        promised: Nanos,
+    ) -> Result<(), Violation> {
+        for (key, (latest, value)) in states.state_between(self.start, end) {
+            match (self.values.get(&key).copied(), value) {
+                (None, None) => {}
+                (Some((found, _)), Some(_)) if found == latest => {}
+                (Some((_, read_at)), None) if now - read_at >= promised => {}
+                (Some((found, read_at)), None) => {
+                    return Err(Violation::MissedTombstone {
+                        value: found,
+                        tombstone: latest,
+                        read_ms: (now - read_at) / MS,
+                    });
+                }
+                (found, Some(_)) => {
+                    let found = found.map(|(offset, _)| offset);
+                    return Err(Violation::WrongMap { end, latest, found });
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::log_copy::tests::{entry, log};
+    use super::*;
+    use quorate_raft::Epoch;
+    use quorate_storage::format::{BatchBuilder, NewRecord, stamp};
+
+    /// A value of one key at offset 0, another one at 1, and its tombstone at 2.
+    fn finish(read: &[usize], end: i64, now: Nanos) -> Result<(), Violation> {
+        let mut states = States::default();
+        let mut map = ReaderMap::default();
+        let mut entries = Vec::new();
+        for (index, value) in [Some(&b"a"[..]), Some(b"b"), None].into_iter().enumerate() {
+            let mut builder = BatchBuilder::produced();
+            builder.push(NewRecord {
+                key: Some(b"k"),
+                value,
+                ..NewRecord::value(0, b"")
+            });
+            let (mut batch, base) = (builder.build(), i64::try_from(index).unwrap());
+            stamp(&mut batch, Offset(base), Epoch(1));
+            states.on_sent(index as u64, &batch);
+            entries.push(entry(base, base + 1, 1, index as u64));
+            if read.contains(&index) {
+                map.on_batch(10, Offset(0), &batch);
+            }
+        }
+        states.follow(&log(&entries));
+        map.on_finished(now, Offset(end), &states, 100)
+    }
+
+    #[test]
+    fn missed_tombstone_is_found_only_within_the_promised_time() {
+        assert_eq!(finish(&[0, 2], 3, 20), Ok(()));
+        assert_eq!(finish(&[], 3, 20), Ok(()));
+        assert!(finish(&[0], 3, 109).is_err());
+        assert_eq!(finish(&[0], 3, 110), Ok(()));
+    }
+
+    #[test]
+    fn missing_or_older_value_is_found_at_any_time() {
+        assert_eq!(finish(&[1], 2, 500), Ok(()));
+        assert!(finish(&[0], 2, 500).is_err());
+        assert!(finish(&[], 2, 500).is_err());
+    }
+}
