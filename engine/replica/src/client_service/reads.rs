@@ -140,10 +140,10 @@ impl ClientService {
             if !self.serves_reads(replica) {
                 break ErrorCode::NOT_LEADER_OR_FOLLOWER;
             }
-            let is_kept = reader.next >= replica.earliest_offset() && !reader.is_repair;
+            let is_kept = reader.next >= replica.earliest_offset();
             let ahead = self.ahead.take(now.instant, &reader).filter(|_| is_kept);
-            let (end, is_repair) = (reader.end(replica), reader.is_repair);
-            let read = || replica.read_from_parts(reader.next, reader.bytes_max, end, is_repair);
+            let end = reader.end(replica);
+            let read = || replica.read_below(reader.next, reader.bytes_max, end);
             match ahead.unwrap_or_else(read) {
                 CommittedRead::Records(records) => {
                     if let Some(records) = reader.take(replica, records) {

@@ -55,27 +55,12 @@ impl Replica {
         bytes_max: usize,
         end: Option<Offset>,
     ) -> CommittedRead {
-        self.read_from_parts(from, bytes_max, end, false)
-    }
-
-    /// The same. `is_repair`: all batches that the segments have, also removed ones.
-    pub(crate) fn read_from_parts(
-        &mut self,
-        from: Offset,
-        bytes_max: usize,
-        end: Option<Offset>,
-        is_repair: bool,
-    ) -> CommittedRead {
-        let (earliest, first_in_segments) = match is_repair {
-            true => (self.raft.log_start_offset(), self.raft.log_start_offset()),
-            false => (self.earliest_offset(), self.segments_served_from()),
-        };
         let leads = match self.raft.role() {
             Role::Leader => true,
             Role::Follower => false,
             _ => return CommittedRead::NotLeader,
         };
-        if from < earliest {
+        if from < self.earliest_offset() {
             return CommittedRead::OutOfRange;
         }
         let Some(high_watermark) = end else {
@@ -88,10 +73,10 @@ impl Replica {
         if from >= high_watermark {
             return CommittedRead::AtEnd;
         }
-        if !is_repair && self.awaits_compaction(from) {
+        if self.awaits_compaction(from) {
             return CommittedRead::NotAvailable;
         }
-        if from < first_in_segments {
+        if from < self.segments_served_from() {
             return match self.may_read_disk() && self.has_room_for_consumer() {
                 true => {
                     let id = self.note_read(PendingRead::Consumer);
