@@ -11,7 +11,7 @@ use crate::mutant::Mutant;
 use crate::progress::Progress;
 use crate::raft::{Raft, State};
 use crate::stamp::{Mismatch, Stamp};
-use crate::types::{Instant, NodeId};
+use crate::types::{Instant, NodeId, Offset};
 use alloc::vec::Vec;
 
 /// The log version in which the log names the voters, and may begin with a snapshot.
@@ -41,13 +41,6 @@ impl Default for Formats {
             stored: 0,
             wanted: 0,
         }
-    }
-}
-
-impl Formats {
-    /// The version that is still to be stored.
-    pub(crate) fn unstored(&self) -> Option<u8> {
-        (self.wanted > self.stored).then_some(self.wanted)
     }
 }
 
@@ -104,12 +97,26 @@ impl Raft {
         }
     }
 
-    /// Why a process with this stamp gets no records.
-    pub(crate) fn too_old_to_serve(&self, stamp: Option<Stamp>) -> Option<Mismatch> {
-        let needed = match self.has_voters_in_log() {
+    /// The version that a node needs to read this log.
+    fn version_in_use(&self) -> u8 {
+        match self.has_voters_in_log() || self.log.start() > Offset(0) {
             true => VOTERS_IN_LOG,
             false => 0,
-        };
+        }
+    }
+
+    /// The version that the directory must get. A restore begins a log with a snapshot also where
+    /// the voters are fixed, and no gate has come before that.
+    pub(crate) fn unstored_version(&self) -> Option<u8> {
+        // The log writer stores the version before a record that names the voters.
+        let own = self.version_in_use() * u8::from(!self.has_voters_in_log());
+        let wanted = self.formats.wanted.max(own);
+        (wanted > self.formats.stored).then_some(wanted)
+    }
+
+    /// Why a process with this stamp gets no records.
+    pub(crate) fn too_old_to_serve(&self, stamp: Option<Stamp>) -> Option<Mismatch> {
+        let needed = self.version_in_use();
         let readable = stamp.map_or(KAFKA_READS, |stamp| stamp.readable_version);
         (self.history.is_active() && readable < needed).then_some(Mismatch::Release { needed })
     }

@@ -81,6 +81,10 @@ pub(crate) struct History {
     has_failed: bool,
     /// This replica has drawn the current id, and has not stored it yet.
     is_drawing: bool,
+    /// This process has begun the history.
+    has_founded: bool,
+    /// This replica has led other voters since its start.
+    has_led_others: bool,
     /// Epoch of the last record when this replica was last elected.
     pub(crate) elected_after: Epoch,
     /// The stamp of the message that is handled.
@@ -144,15 +148,26 @@ impl Raft {
         history.is_drawing || history.lacks_id() && is_founder
     }
 
+    /// Whether this process has begun a history on an empty log, and was always its only voter.
+    pub(crate) fn is_lone_founder(&self) -> bool {
+        let has_founded = self.history.has_founded || self.is_founding();
+        has_founded
+            && self.history.current.history.origin == 0
+            && !self.history.has_led_others
+            && self.other_voters().next().is_none()
+    }
+
     /// A leader without an id takes that of a replica, or draws one as soon as it may.
     pub(crate) fn maybe_name_history(&mut self, now: Instant) {
         let State::Leader(leader) = &self.state else {
             return;
         };
+        self.history.has_led_others |= !leader.voters.is_empty();
         if !self.history.lacks_id() || leader.high_watermark.is_none() {
             return;
         }
-        if !self.is_founding() {
+        self.history.has_founded = self.is_founding();
+        if !self.history.has_founded {
             let replicas = leader.voters.values().chain(leader.observers.active(now));
             let mut histories = replicas.filter_map(|one| Some(one.stamp?.history));
             if let Some(named) = histories.find(|history| history.id != 0) {
@@ -224,7 +239,7 @@ impl Raft {
             committed: history.current.committed.max(durable),
             ..history.current
         };
-        let log_version = self.formats.unstored();
+        let log_version = self.unstored_version();
         (content != history.written || log_version.is_some()).then_some(HistoryWrite {
             content,
             needs_fsync: content.history != history.written.history,

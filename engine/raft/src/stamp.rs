@@ -196,11 +196,12 @@ impl Raft {
         })
     }
 
-    /// Voters of another history count this node among them. If it is alone in a history that began
-    /// empty, somebody has most likely formatted their first voter again. It does not lead while
+    /// Voters of another history count this node among them. If it has just begun a history of its
+    /// own, somebody has most likely formatted their first voter again. It does not lead while
     /// they call, so that their clients do not append to it.
-    fn yield_to_older_quorum(&mut self, now: Instant, out: &mut Outputs) {
-        if self.history().origin != 0 || self.other_voters().next().is_some() {
+    #[doc(hidden)]
+    pub fn yield_to_older_quorum(&mut self, now: Instant, out: &mut Outputs) {
+        if !self.is_lone_founder() {
             return;
         }
         if let State::Leader(_) = self.state {

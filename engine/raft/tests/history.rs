@@ -233,6 +233,21 @@ fn gate_asks_for_the_version_when_all_can_read_it_and_opens_when_all_have_stored
 }
 
 #[test]
+fn log_of_fixed_voters_that_begins_with_a_snapshot_locks_the_first_release_out() {
+    let restored = LogState {
+        start_offset: Offset(5),
+        ..log_state(&[], 5)
+    };
+    let mut voter = knowing(
+        Replica::start(config(1, &[1, 2, 3]), 1, None, restored),
+        0,
+        0,
+    );
+    assert_eq!(store(&mut voter).expect("a write").log_version, Some(1));
+    assert_eq!(store(&mut voter), None);
+}
+
+#[test]
 fn voter_says_that_it_has_a_version_only_after_the_write() {
     let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
     let wanting = Stamp {
@@ -251,13 +266,20 @@ fn voter_says_that_it_has_a_version_only_after_the_write() {
 
 #[test]
 fn only_voter_of_a_new_history_does_not_lead_while_former_peers_call() {
-    for (origin, role) in [(0, Role::Resigned), (9, Role::Leader)] {
+    // A history that an earlier start has begun may be the one with the records.
+    for (origin, id, role) in [
+        (0, 0, Role::Resigned),
+        (9, 0, Role::Leader),
+        (0, 6, Role::Leader),
+    ] {
         let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
         let stored = StoredHistory {
-            history: HistoryId { origin, id: 6 },
+            history: HistoryId { origin, id },
             ..StoredHistory::default()
         };
         alone.raft.know_history(stored, 1, DRAWN);
+        alone.elapse(1);
+        store(&mut alone);
         // An observer of another history stops nothing.
         fetch(&mut alone, 4, Some(stamp(5)));
         assert_eq!(alone.raft.role(), Role::Leader);

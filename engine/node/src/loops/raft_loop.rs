@@ -394,6 +394,7 @@ impl RaftLoop {
     }
 
     fn check_cluster(&mut self, now: Now, from: NodeId, response: &Response) {
+        self.report_other_cluster(now, from, response);
         let voters = self.member.replica.raft().voters();
         if let Some(voters) = self.refusals.on_answer(from, response, voters) {
             let cluster_id = self.raft_service.cluster_id().to_owned();
@@ -408,6 +409,7 @@ impl RaftLoop {
             let Some((origin, request)) = self.controllers.next_request() else {
                 return;
             };
+            let voter = processes::called_voter(&request);
             match self.raft_service.on_request(origin, request) {
                 Routed::Raft(token, request) => {
                     let sender = self.raft_service.sender(origin.connection);
@@ -416,7 +418,7 @@ impl RaftLoop {
                     replica.on_stamped_request(now, token, sender, stamp, &request);
                 }
                 Routed::Refused(response) => {
-                    self.report_refused_request(now, origin.connection, &response);
+                    self.on_refused_request(now, origin.connection, voter, &response);
                     self.observer.on_answer(&response);
                     self.controllers.respond(origin, &response);
                 }

@@ -83,6 +83,32 @@ fn first_voter_that_is_formatted_again_is_not_followed() -> TestResult {
 }
 
 #[test]
+fn first_voter_with_a_new_cluster_id_gives_way_and_both_sides_say_why() -> TestResult {
+    let mut voters = voters(3).start()?;
+    voters.append(&lines(10))?;
+    for id in 1..=3 {
+        stored_history(&voters, id);
+    }
+    voters.kill(1)?;
+    let servers = format!(
+        "controller.quorum.bootstrap.servers={}",
+        voters.peer_address(2)
+    );
+    voters.set(1, &format!("controller.quorum.voters=\n{servers}"))?;
+    fs::remove_dir_all(voters.data_dir(1))?;
+    format(voters.config(1), &["--standalone"]).expect_success();
+    voters.start(1)?;
+    wait_for_log(&voters, 1, &["Resigned", "count this node among them"]);
+    wait_for_log(&voters, 1, &["refused: node", "another cluster"]);
+    assert_eq!(get(&voters.admin_address(1), "/readyz")?.status, 503);
+    wait_for("an intact voter names node 1", s(30), || {
+        let logs = voters.log(2) + &voters.log(3);
+        logs.contains("refused: node 1").then_some(())
+    });
+    Ok(())
+}
+
+#[test]
 fn emptied_voter_with_its_old_directory_id_elects_nobody() -> TestResult {
     let mut voters = unformatted()?;
     let voter = |id| format!("{id}@{}:AAAAAAAAAAAAAAAAAAA{id}AA", voters.peer_address(id));

@@ -79,6 +79,10 @@ pub fn refusal_of(response: &ApiResponse) -> ErrorCode {
                 .map(|one| one.error_code)
                 .or(Some(response.error_code))
         }
+        ApiResponse::Vote(response) => Some(response.error_code),
+        ApiResponse::BeginQuorumEpoch(response) => Some(response.error_code),
+        ApiResponse::EndQuorumEpoch(response) => Some(response.error_code),
+        ApiResponse::FetchSnapshot(response) => Some(response.error_code),
         ApiResponse::ApiVersions(response) => Some(response.error_code),
         ApiResponse::DescribeCluster(response) => Some(response.error_code),
         _ => None,

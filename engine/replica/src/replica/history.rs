@@ -21,6 +21,13 @@ impl Replica {
         self.carry_out(now);
     }
 
+    /// Voters of another cluster count this node among them.
+    pub fn yield_to_older_quorum(&mut self, now: Now) {
+        self.raft
+            .yield_to_older_quorum(now.instant, &mut self.outputs);
+        self.carry_out(now);
+    }
+
     /// The write of the history that is due. Ask after each turn, and report its end to
     /// [`Member::on_history_written`](crate::member::Member::on_history_written).
     pub fn next_history_write(&mut self, now: Now) -> Option<HistoryWrite> {

@@ -1,15 +1,28 @@
 //! Reports the processes that this node refuses, or does not reach where they say that they are.
 
 use super::RaftLoop;
-use quorate_net::ApiResponse;
 use quorate_net::connection_set::ConnectionId;
 use quorate_net::problems::{Problem, ProblemKind, Problems, refused, rejected};
+use quorate_net::{ApiRequest, ApiResponse};
 use quorate_observe::metrics::refusal_of;
-use quorate_raft::{ErrorCode, Instant, NodeId};
+use quorate_raft::{ErrorCode, Instant, NodeId, Response};
 use quorate_replica::Now;
 
 /// How often an address that is not reached is reported.
 const ADDRESS_REPORT_MS: u64 = 1_000;
+
+const OTHER_CLUSTER: &str = "it belongs to another cluster. Compare cluster.id in the \
+                             meta.properties of both nodes. If one of them was formatted again, \
+                             see \"Two histories\" in docs/operations.md";
+
+/// The voter that a candidate or a leader wants to reach with this request.
+pub(super) fn called_voter(request: &ApiRequest) -> Option<NodeId> {
+    match request {
+        ApiRequest::Vote(vote) => Some(vote.voter_id),
+        ApiRequest::BeginQuorumEpoch(begin) => Some(begin.voter_id),
+        _ => None,
+    }
+}
 
 /// What this loop has reported about processes.
 pub(super) struct Processes {
@@ -68,11 +81,28 @@ impl RaftLoop {
         }
     }
 
-    /// Reports a process whose request is about another cluster or another log.
-    pub(super) fn report_refused_request(
+    /// Reports a voter that has refused this node's cluster id.
+    pub(super) fn report_other_cluster(&mut self, now: Now, from: NodeId, response: &Response) {
+        if response.error() == ErrorCode::INCONSISTENT_CLUSTER_ID
+            && let Some(address) = self.member.replica.raft().address_of(from)
+        {
+            let problem = Problem {
+                kind: ProblemKind::Refused,
+                id: from,
+                address: address.to_string(),
+                text: OTHER_CLUSTER.to_owned(),
+            };
+            self.processes.problems.report(now.instant, problem);
+        }
+    }
+
+    /// Reports a process whose request is about another cluster or another log. `voter`: the one
+    /// that the request was for.
+    pub(super) fn on_refused_request(
         &mut self,
         now: Now,
         connection: ConnectionId,
+        voter: Option<NodeId>,
         response: &ApiResponse,
     ) {
         let Some(process) = self.raft_service.sender(connection) else {
@@ -80,8 +110,13 @@ impl RaftLoop {
         };
         let text = match refusal_of(response) {
             ErrorCode::INCONSISTENT_CLUSTER_ID => {
-                "it belongs to another cluster. Compare cluster.id in the meta.properties of both \
-                 nodes"
+                let replica = &mut self.member.replica;
+                let stamp = self.raft_service.stamp_of(connection);
+                let has_log = stamp.is_some_and(|stamp| stamp.history.id != 0);
+                if has_log && voter == Some(replica.raft().node_id()) {
+                    replica.yield_to_older_quorum(now);
+                }
+                OTHER_CLUSTER
             }
             ErrorCode::INVALID_REQUEST => {
                 "it has another log. Compare quorum.topic.name and quorum.topic.id in the \
