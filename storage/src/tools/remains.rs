@@ -76,6 +76,20 @@ impl Remains {
         })
     }
 
+    /// Whether `other` knows records to be committed that this log lacks.
+    #[must_use]
+    pub fn lacks_committed_of(&self, other: &Self) -> bool {
+        let committed = other.history.committed;
+        let epoch_before = |log: &Found| {
+            let mut epochs = log.epochs.iter();
+            let last = epochs.rfind(|epoch| epoch.start_offset < committed);
+            let is_kept = committed > log.log_start.offset && committed <= log.log_end;
+            last.filter(|_| is_kept).map(|last| last.epoch)
+        };
+        let epochs = epoch_before(&self.found).zip(epoch_before(&other.found));
+        committed > self.found.log_end || epochs.is_some_and(|(own, its)| own != its)
+    }
+
     /// Whether the two logs may be of one history.
     #[must_use]
     pub fn is_comparable(&self, other: &Self) -> bool {

@@ -7,6 +7,7 @@ use crate::common::{
 use crate::restoring::{
     GAP, ask, assert_all_read, compact_past, leader_client, lines, put, set_compact, upgrade,
 };
+use quorate_storage::{FileDisk, read_history};
 use quorate_testbed::Voters;
 use std::fs;
 use std::process::Command;
@@ -129,6 +130,49 @@ fn directory_that_was_formatted_again_proves_nothing() -> TestResult {
         crate::common::copy_files(&voters.log_dir(2), &voters.log_dir(3));
         assert_plan(&voters, &[2, 3], &[DOUBTED, "had another directory"]);
     }
+    Ok(())
+}
+
+#[test]
+fn longer_log_that_lacks_committed_records_proves_nothing() -> TestResult {
+    let mut voters = voters(3).start()?;
+    upgrade(&voters);
+    voters.append(&lines("early", 10))?;
+    for id in 1..=3 {
+        voters.wait_until_caught_up(id)?;
+    }
+    if voters.leader()?.leader_id != 1 {
+        run(voters.transfer(1), "", s(30)).expect_success();
+        voters.wait_until_caught_up(2)?;
+        voters.wait_until_caught_up(3)?;
+    }
+    voters.stop(2)?;
+    voters.wait_until_caught_up(3)?;
+    voters.stop(3)?;
+    let older = voters.data_dir(3).with_extension("older");
+    fs::create_dir(&older)?;
+    crate::common::copy_files(&voters.log_dir(3), &older);
+    voters.restart(3)?;
+    voters.append(&lines("late", 10))?;
+    voters.wait_until_caught_up(1)?;
+    wait_for("node 1 notes the commit", s(30), || {
+        let noted = read_history(&FileDisk, &voters.log_dir(1)).ok()?.committed;
+        (noted >= voters.try_leader()?.high_watermark).then_some(())
+    });
+    voters.kill_all(&[1, 3])?;
+    // The older copy and the lagging voter continue without the late records.
+    fs::remove_dir_all(voters.log_dir(3))?;
+    fs::rename(older, voters.log_dir(3))?;
+    voters.start(2)?;
+    voters.restart(3)?;
+    for _ in 0..3 {
+        let other = 5 - voters.leader()?.leader_id;
+        voters.wait_until_caught_up(other)?;
+        run(voters.transfer(other), "", s(30)).expect_success();
+    }
+    voters.append(&lines("other", 50))?;
+    voters.kill_all(&[2, 3])?;
+    assert_plan(&voters, &[1, 2, 3], &[DOUBTED, "knows of records"]);
     Ok(())
 }
 

@@ -54,7 +54,7 @@ pub(super) fn doubt(given: &[Given], best: &Given) -> Option<String> {
 
 /// Whether `one` shows that the log of `best` may have left that of the quorum.
 fn contradicts(one: &Given, best: &Given) -> bool {
-    if one.remains.history.committed > best.remains.survivor.log_end {
+    if best.remains.lacks_committed_of(&one.remains) {
         return true;
     }
     let (log, best) = (&one.remains.survivor, &best.remains.survivor);
