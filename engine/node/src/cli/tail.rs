@@ -59,6 +59,9 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
             return Ok(());
         }
         (from, end) = (next, client.list_offsets(OffsetSpec::Latest).await?);
+        if next >= end {
+            return Ok(());
+        }
     }
 }
 

@@ -39,6 +39,10 @@ fn lead(voters: &Voters, id: i32) -> TestResult {
 fn rolling_upgrade_under_load(commit: &str) -> TestResult {
     let (old, new) = (release(commit), Path::new(QUORATE));
     let mut voters = voters(3).program(&old).start()?;
+    voters.append("first\n")?;
+    let mut tail = Command::new(new);
+    tail.args(["tail", "--bootstrap-server", &voters.bootstrap()]);
+    assert!(run(tail, "", s(30)).expect_success().contains("first"));
     let load = Load::start_idempotent(&voters.bootstrap(), 2);
     for id in 1..=3 {
         load.wait_for_acks(50);
