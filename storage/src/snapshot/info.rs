@@ -58,6 +58,19 @@ impl SnapshotInfo {
         self.earlier.last().map(|(_, made_ms)| *made_ms)
     }
 
+    pub(crate) fn has_records(&self) -> bool {
+        self.data.0 < self.data.1
+    }
+
+    /// The start of the log for consumers. From `readable_from` to here were only control records.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn earliest_offset(&self) -> Option<Offset> {
+        let is_emptied = |from: &Offset| !self.has_records() && *from > Offset(0);
+        let emptied = self.readable_from.filter(is_emptied);
+        emptied.map(|_| self.id.offset).or(self.readable_from)
+    }
+
     /// No tombstone before this offset can expire.
     #[doc(hidden)]
     #[must_use]

@@ -244,12 +244,13 @@ impl SnapshotPlan {
 
     fn header(&self, since: &Since) -> SnapshotHeader {
         let previous = self.previous.as_ref();
-        let readable_from = match self.policy.cleanup {
-            Cleanup::Delete => since.end.offset,
-            _ => match previous {
-                Some(previous) => previous.readable_from.unwrap_or(previous.id.offset),
-                None => self.index.log_start(),
-            },
+        let is_deleted = self.policy.cleanup == Cleanup::Delete;
+        // A consumer loses nothing if only control records go after its offset.
+        let readable_from = match (since.last_record.filter(|_| is_deleted), previous) {
+            (Some(last), _) => Offset(last.0 + 1),
+            (None, Some(previous)) if is_deleted && previous.has_records() => previous.id.offset,
+            (None, Some(previous)) => previous.readable_from.unwrap_or(previous.id.offset),
+            (None, None) => self.index.log_start(),
         };
         let known = previous.and_then(|previous| previous.cluster_id.clone());
         SnapshotHeader {
@@ -334,6 +335,8 @@ impl SnapshotPlan {
                 {
                     return Ok(false);
                 }
+            }
+            if !header.is_control() {
                 since.last_record = Some(header.last_offset());
             }
             since.producers.observe_batch(Instant(0), header, batch);

@@ -142,3 +142,16 @@ fn tail_ends_with_a_true_state_when_compaction_overtakes_it() -> TestResult {
     }
     Ok(())
 }
+
+#[test]
+fn policy_that_no_majority_has_is_neither_confirmed_nor_shown() -> TestResult {
+    let mut voters = quorum_with(["cleanup.policy=delete", "retention.ms=3600000"])?;
+    let leader = voters.leader()?.leader_id;
+    voters.kill_all(&voters.others(leader))?;
+    let set = ["quorum", "policy", "--set", "cleanup.policy=keep"];
+    let finished = run(voters.client(&set), "", s(60));
+    assert!(!finished.status.success(), "{finished:?}");
+    let shown = run(voters.client(&["quorum", "policy"]), "", s(60));
+    assert!(!shown.stdout.contains("cleanup.policy=keep"), "{shown:?}");
+    Ok(())
+}

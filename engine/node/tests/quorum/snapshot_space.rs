@@ -119,3 +119,19 @@ fn download_that_its_leader_cannot_finish_is_removed() -> TestResult {
     });
     Ok(())
 }
+
+#[test]
+fn batch_that_passes_the_size_limit_can_be_deleted() -> TestResult {
+    let node = compacted_node("log.max.bytes=500000")?;
+    let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
+    assert_eq!(write(&mut client, 0, Some(&vec![7; 900_000])), 0);
+    wait_for("a snapshot", s(60), || {
+        (scrape(&admin)["quorate_snapshot_bytes"] > 9e5).then_some(())
+    });
+    assert_eq!(write(&mut client, 1, Some(b"x")), POLICY_VIOLATION);
+    assert_eq!(write(&mut client, 0, None), 0);
+    wait_for("an append", s(60), || {
+        (write(&mut client, 1, Some(b"x")) == 0).then_some(())
+    });
+    Ok(())
+}

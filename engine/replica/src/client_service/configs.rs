@@ -98,7 +98,12 @@ impl ClientService {
                 return answers.push(asker.answer(response.into()));
             }
         };
-        if request.validate_only || policy == replica.cleanup_policy() {
+        // The newest policy may be uncommitted, or replaced under another leader.
+        let raft = replica.raft();
+        let is_current = raft.leads_for_sure(now.instant) && raft.high_watermark().is_some()
+            || !raft.has_voters_in_log();
+        let is_set = policy == replica.cleanup_policy() && policy == replica.committed_policy();
+        if request.validate_only || is_set && is_current {
             return answers.push(asker.answer(response.into()));
         }
         let response = PolicyResponse { response, place };
@@ -191,7 +196,7 @@ impl ClientService {
     ) -> Result<Vec<DescribedConfig>, Refused> {
         let (own, name) = (self.identity.node_id, &asked.resource_name);
         match asked.resource_type {
-            kind if self.is_log(kind, name) => Ok(described(replica.cleanup_policy())
+            kind if self.is_log(kind, name) => Ok(described(replica.committed_policy())
                 .chain(fixed(replica))
                 .collect()),
             TOPIC_RESOURCE => Err((

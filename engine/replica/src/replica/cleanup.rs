@@ -184,7 +184,8 @@ impl Replica {
 
     fn is_emptied(&self) -> bool {
         self.snapshot().is_some_and(|info| {
-            info.readable_from == Some(info.id.offset) && self.cleaner.data_end <= info.id.offset
+            info.earliest_offset() == Some(info.id.offset)
+                && self.cleaner.data_end <= info.id.offset
         })
     }
 
@@ -279,8 +280,8 @@ impl Replica {
         let old = old.map(|age_ms| ages.compacted.older_than(ages.running_ms, age_ms));
         let deletions_end = old.unwrap_or_default().min(compacted_end);
         let progress = CleanupProgress::new(self.earliest_offset(), compacted_end, deletions_end);
-        let has_policy = policy.cleanup != Cleanup::Keep;
-        self.cleaner.decided = has_policy.then_some((self.raft.epoch(), progress));
+        let has_news = policy.cleanup != Cleanup::Keep || progress.earliest > Offset(0);
+        self.cleaner.decided = has_news.then_some((self.raft.epoch(), progress));
     }
 
     // ---- the next snapshot ---------------------------------------------------------------------
@@ -313,12 +314,13 @@ impl Replica {
         }
         let decides = self.raft.role() == Role::Leader
             || self.cleaner.is_mutant(CleanupMutant::FollowerExpires);
-        let plan = match policy.cleanup {
+        let following = (!decides).then(|| self.plan_to_follow(now, policy, committed));
+        let plan = following.flatten().or_else(|| match policy.cleanup {
             Cleanup::Keep => self.plan_for_repair(now, policy, committed),
             Cleanup::Compact => self.plan_compaction(now, policy, committed),
             Cleanup::Delete if decides => self.plan_retention(now, policy, committed),
-            Cleanup::Delete => self.plan_to_follow(now, policy, committed),
-        }?;
+            Cleanup::Delete => None,
+        })?;
         self.cleaner.planned = Some((policy, plan.stop_switch()));
         Some(plan)
     }
@@ -460,7 +462,7 @@ impl Replica {
         Some(plan.with_expired_end(expired_end))
     }
 
-    /// A follower removes exactly what its leader has removed.
+    /// A follower removes exactly what its leader has removed, also after the policy has changed.
     fn plan_to_follow(
         &self,
         now: Now,
@@ -470,6 +472,7 @@ impl Replica {
         let leaders_start = self.raft.leader_log_start();
         let end = match self.cleanup_progress() {
             Some(told) => told.earliest,
+            None if policy.cleanup != Cleanup::Delete => return None,
             // Before the present policy, the leader's log may begin later through compaction.
             None if self.is_current(now) && leaders_start > self.snapshots.cleanup_since() => {
                 leaders_start
@@ -478,6 +481,7 @@ impl Replica {
         };
         let end = end.min(committed).min(self.index.flushed_end());
         let no_limits = CleanupPolicy {
+            cleanup: Cleanup::Delete,
             retention_bytes: -1,
             retention_ms: -1,
             ..policy

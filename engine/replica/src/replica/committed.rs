@@ -4,7 +4,7 @@
 use super::{CONSUMER_READS_MAX, Effect, PendingRead, READS_MAX, ReadId, Replica};
 use bytes::Bytes;
 use quorate_raft::{ErrorCode, Offset, Role};
-use quorate_storage::{ReadError, SnapshotRead};
+use quorate_storage::{ReadError, SnapshotInfo, SnapshotRead};
 
 /// What a consumer's read gives.
 #[derive(Debug, PartialEq, Eq)]
@@ -26,12 +26,12 @@ pub enum CommittedRead {
 }
 
 impl Replica {
-    /// The first offset that consumers can ask for.
+    /// The start of the log for consumers.
     #[must_use]
     pub fn earliest_offset(&self) -> Offset {
         let start = self.raft.log_start_offset();
         let snapshot = self.snapshots.newest();
-        let readable = snapshot.and_then(|snapshot| snapshot.readable_from);
+        let readable = snapshot.and_then(SnapshotInfo::earliest_offset);
         readable.unwrap_or(start)
     }
 
@@ -60,9 +60,13 @@ impl Replica {
             Role::Follower => false,
             _ => return CommittedRead::NotLeader,
         };
-        if from < self.earliest_offset() {
+        // A consumer that has read all removed records continues at the start of the log.
+        let earliest = self.earliest_offset();
+        let readable_from = self.snapshots.newest().and_then(|info| info.readable_from);
+        if from < readable_from.unwrap_or(earliest) {
             return CommittedRead::OutOfRange;
         }
+        let from = from.max(earliest);
         let Some(high_watermark) = end else {
             return CommittedRead::NotAvailable;
         };

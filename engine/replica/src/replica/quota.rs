@@ -8,8 +8,9 @@
 use super::Replica;
 use quorate_storage::format::{Cleanup, Decompressor};
 
-/// Tombstones are refused from here on, in percent of the quota.
-const TOMBSTONES_PERCENT: u64 = 110;
+/// Tombstones may take a tenth more than the quota, and this much: the last batch that was taken
+/// may have passed the quota by as much.
+const TOMBSTONES_EXTRA_BYTES: u64 = 1024 * 1024;
 
 /// On a full disk, tombstones are refused while so many bytes wait for the disk.
 const TOMBSTONES_UNFLUSHED_BYTES: usize = 64 * 1024;
@@ -104,8 +105,12 @@ impl Replica {
     /// Whether a client's batch is taken although the disk is full or the quota is used up.
     pub(super) fn frees_space(&self, batch: &[u8]) -> bool {
         let is_stuck = self.is_disk_full() && self.unflushed_bytes() >= TOMBSTONES_UNFLUSHED_BYTES;
+        // Batches that the snapshot has too go only when later ones make their segment roll.
+        let since = self.index.bytes_from(self.snapshot_start()) + self.unflushed_bytes() as u64;
+        let limit = |max: u64| max.saturating_add(max / 10 + TOMBSTONES_EXTRA_BYTES);
+        let needed = self.snapshot_bytes() + since;
         self.cleanup_policy().cleanup == Cleanup::Compact
-            && self.log_size().percent() < TOMBSTONES_PERCENT
+            && self.log_bytes_max.is_none_or(|max| needed < limit(max))
             && !is_stuck
             && has_only_tombstones(batch)
     }

@@ -188,6 +188,12 @@ impl Replica {
         self.snapshots.policy_before(Offset(i64::MAX))
     }
 
+    /// The newest committed policy. Without a high watermark, the newest one in the log.
+    pub(crate) fn committed_policy(&self) -> CleanupPolicy {
+        let committed = self.raft.high_watermark().unwrap_or(Offset(i64::MAX));
+        self.snapshots.policy_before(committed)
+    }
+
     /// The newest snapshot on the disk.
     #[must_use]
     pub fn snapshot(&self) -> Option<&SnapshotInfo> {
@@ -386,7 +392,8 @@ impl Replica {
             false => end.min(self.read_from(now, start)),
         };
         // The last batch stays, so that consumers of a snapshot come to the end of the log.
-        let is_emptied = newest.readable_from == Some(end) && limit == self.raft.log_end_offset();
+        let is_emptied =
+            newest.earliest_offset() == Some(end) && limit == self.raft.log_end_offset();
         let last = Offset(self.index.flushed_end().0 - 1);
         let base = match is_emptied && last.0 + 1 == end.0 {
             true => Some(end),

@@ -3,6 +3,7 @@
 mod quorum;
 
 use super::CleanupMutant;
+use crate::replica::CommittedRead;
 use quorate_raft::Offset;
 use quorum::{Quorum, Seen};
 
@@ -218,6 +219,41 @@ fn any_timestamp_expires_on_time_and_leaves_an_empty_log() {
         (0..3).for_each(|node| quorum.kill(node));
         (0..3).for_each(|node| quorum.start(node));
         assert_eq!(quorum.read(None), [(offset, "new".into(), true)]);
+    }
+}
+
+#[test]
+fn consumer_that_has_read_all_expired_records_gets_the_next_one() {
+    let mut quorum = Quorum::new(DELETE);
+    let read = quorum.put("old", 10) + 1;
+    let next = quorum.follower();
+    quorum.elect(next);
+    quorum.pass(70_000);
+    let offset = quorum.put("new", 10);
+    assert!(earliest(&mut quorum, next) > read);
+    for node in 0..3 {
+        quorum.elect(node);
+        assert_eq!(quorum.read(Some(read)), [(offset, "new".into(), true)]);
+        let missed = quorum.replica(node).read_committed(Offset(read - 1), 100);
+        assert_eq!(missed, CommittedRead::OutOfRange);
+    }
+}
+
+#[test]
+fn records_that_the_leader_has_removed_go_everywhere_after_a_change_of_the_policy() {
+    for policy in [COMPACT, &["cleanup.policy=keep"]] {
+        let mut quorum = Quorum::new(DELETE);
+        let late = quorum.follower();
+        quorum.put("old", 10);
+        quorum.pass(30_000);
+        let kept = quorum.put("kept", 10);
+        quorum.kill(late);
+        quorum.pass(35_000);
+        quorum.set(policy);
+        quorum.start(late);
+        quorum.pass(3_000);
+        quorum.elect(late);
+        assert_eq!(quorum.read(None), [(kept, "kept".into(), true)]);
     }
 }
 
