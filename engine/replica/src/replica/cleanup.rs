@@ -60,6 +60,8 @@ pub(super) struct Cleaner {
     compacted_end: Offset,
     /// Its next value, and when that counts.
     next_compacted_end: Option<(Offset, Instant)>,
+    /// A leader has said that all voters hide the replaced records before this offset.
+    told_compacted_end: Offset,
     /// No data record is at or after this offset.
     data_end: Offset,
     /// Retention has left no data record before this offset.
@@ -94,6 +96,11 @@ impl Cleaner {
         {
             self.data_end = header.end_offset();
         }
+    }
+
+    /// All voters have hidden the replaced records before this offset, at some time.
+    fn hidden_by_voters(&self) -> Offset {
+        self.ages.compacted.newest().max(self.told_compacted_end)
     }
 
     fn is_mutant(&self, mutant: CleanupMutant) -> bool {
@@ -168,7 +175,7 @@ impl Replica {
     /// Whether a read at `from` must wait for the next snapshot. A new voter may still have values
     /// whose tombstones the other voters are about to remove.
     pub(super) fn awaits_compaction(&self, from: Offset) -> bool {
-        let everywhere = self.cleaner.ages.compacted.newest();
+        let everywhere = self.cleaner.hidden_by_voters();
         from < everywhere
             && self.compacted_end() < everywhere
             && self.cleanup_policy().cleanup == Cleanup::Compact
@@ -200,6 +207,10 @@ impl Replica {
     pub(super) fn tick_cleanup(&mut self, now: Now) {
         let policy = self.cleanup_policy();
         let cleaner = &mut self.cleaner;
+        // In each turn: an observer can be a voter and lead before the next tick.
+        if let Some(told) = self.raft.leader_cleanup() {
+            cleaner.told_compacted_end = cleaner.told_compacted_end.max(told.compacted_end);
+        }
         if let Some((_, stop)) = cleaner.planned.take_if(|(planned, _)| *planned != policy) {
             stop.store(true, Ordering::Relaxed);
             cleaner.searched_at = None;
@@ -406,7 +417,7 @@ impl Replica {
         };
         let end = end.min(self.index.flushed_end());
         let bytes = (self.index.bytes_from(start)).saturating_sub(self.index.bytes_from(end));
-        let is_behind = is_current && start < self.cleaner.ages.compacted.newest();
+        let is_behind = is_current && start < self.cleaner.hidden_by_voters();
         let is_due = is_late || is_behind || bytes >= self.snapshots.interval();
         let order = self.order_snapshot(now, (end, policy), is_due);
         let (end, policy) = order.filter(|(end, _)| *end > start)?;
