@@ -36,7 +36,8 @@ impl KeyMap {
 
     /// Whether `keys` more are sure to fit.
     pub(crate) fn has_room(&self, keys: usize) -> bool {
-        self.used + keys <= self.slots.len() - self.slots.len() / 4
+        // A search for a missing key ends only at a free slot.
+        self.used + keys <= self.slots.len() - (self.slots.len() / 4).max(1)
     }
 
     /// The highest offset that the map can hold (exclusive).
