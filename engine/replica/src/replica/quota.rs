@@ -6,6 +6,7 @@
 //! Tombstones pass too, because only they can make a compacted log smaller.
 
 use super::Replica;
+use quorate_raft::Offset;
 use quorate_storage::format::{Cleanup, Decompressor};
 
 /// Tombstones may take a tenth more than the quota, and this much: the last batch that was taken
@@ -90,6 +91,12 @@ impl Replica {
         self.snapshot().map_or(0, |newest| newest.bytes)
     }
 
+    /// Bytes of the batches from the end of the snapshot to `end`, about.
+    pub(super) fn bytes_since_snapshot(&self, end: Offset) -> u64 {
+        let since = self.index.bytes_from(self.snapshot_start());
+        since.saturating_sub(self.index.bytes_from(end))
+    }
+
     /// The part of the quota that the snapshot leaves.
     pub(super) fn quota_for_batches(&self) -> Option<u64> {
         Some(self.log_bytes_max?.saturating_sub(self.snapshot_bytes()))
@@ -106,7 +113,8 @@ impl Replica {
     pub(super) fn frees_space(&self, batch: &[u8]) -> bool {
         let is_stuck = self.is_disk_full() && self.unflushed_bytes() >= TOMBSTONES_UNFLUSHED_BYTES;
         // Batches that the snapshot has too go only when later ones make their segment roll.
-        let since = self.index.bytes_from(self.snapshot_start()) + self.unflushed_bytes() as u64;
+        let since =
+            self.bytes_since_snapshot(self.index.flushed_end()) + self.unflushed_bytes() as u64;
         let limit = |max: u64| max.saturating_add(max / 10 + TOMBSTONES_EXTRA_BYTES);
         let needed = self.snapshot_bytes() + since;
         self.cleanup_policy().cleanup == Cleanup::Compact
