@@ -56,10 +56,13 @@ impl World {
             }
             let states = &self.checkers.states;
             states.check_producers(id_of(node), info.id.offset, &whole.producers)?;
-            let first = info.readable_from.unwrap_or(info.id.offset);
-            self.stats.expiries += u64::from(is_made && first == info.id.offset);
-            let kept = &self.checkers.kept;
-            kept.on_snapshot(id_of(node), first, info.id.offset)?;
+            let (kept, end) = (&self.checkers.kept, info.id.offset);
+            let expired = kept.on_snapshot(id_of(node), end, end);
+            // A snapshot without records may also be the compacted form of control records.
+            if info.has_records() || expired.is_err() {
+                kept.on_snapshot(id_of(node), info.readable_from.unwrap_or(end), end)?;
+            }
+            self.stats.expiries += u64::from(is_made && info.earliest_offset() == Some(end));
             self.check_snapshot(node, &info, made_ms)?;
         }
         Ok(Input::SnapshotDone(Box::new(done)))

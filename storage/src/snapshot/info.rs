@@ -2,7 +2,7 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_full};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::format::{BatchHeader, SnapshotFooter, SnapshotHeader};
+use crate::format::{BatchHeader, Cleanup, SnapshotFooter, SnapshotHeader};
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::voter_sets::LoggedSet;
 use crate::segment::{parse_snapshot_id, snapshot_name};
@@ -58,7 +58,10 @@ impl SnapshotInfo {
         self.earlier.last().map(|(_, made_ms)| *made_ms)
     }
 
-    pub(crate) fn has_records(&self) -> bool {
+    /// Whether it holds any batch of the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_records(&self) -> bool {
         self.data.0 < self.data.1
     }
 
@@ -66,7 +69,9 @@ impl SnapshotInfo {
     #[doc(hidden)]
     #[must_use]
     pub fn earliest_offset(&self) -> Option<Offset> {
-        let is_emptied = |from: &Offset| !self.has_records() && *from > Offset(0);
+        let policy = self.voters.as_ref().and_then(|set| set.voters.policy);
+        let deletes = policy.is_some_and(|policy| policy.cleanup == Cleanup::Delete);
+        let is_emptied = |from: &Offset| !self.has_records() && (deletes || *from > Offset(0));
         let emptied = self.readable_from.filter(is_emptied);
         emptied.map(|_| self.id.offset).or(self.readable_from)
     }
