@@ -8,6 +8,7 @@
 //!    no other node can catch up and become a voter.
 
 use crate::mutant::Mutant;
+use crate::output::Outputs;
 use crate::progress::Progress;
 use crate::raft::{Raft, State};
 use crate::stamp::{Mismatch, Stamp};
@@ -54,6 +55,7 @@ impl Raft {
         &mut self,
         now: Instant,
         version: u8,
+        out: &mut Outputs,
     ) -> Result<(), Vec<NodeId>> {
         assert!(version <= self.formats.readable, "log version {version}");
         let State::Leader(leader) = &self.state else {
@@ -74,12 +76,23 @@ impl Raft {
         if !unable.is_empty() {
             return Err(unable);
         }
+        let is_too_old =
+            |one: &&Progress| one.stamp.is_some_and(|it| it.readable_version < version);
+        let too_old = leader.observers.active(now).filter(is_too_old);
+        let too_old: Vec<NodeId> = too_old.map(|observer| observer.key.id).collect();
         let mut waiting = voters_without(&|stamp| stamp.stored_version >= version);
         self.formats.wanted = self.formats.wanted.max(version);
         if self.formats.stored < version {
             waiting.push(self.local_id());
         }
-        waiting.is_empty().then_some(()).ok_or(waiting)
+        if !waiting.is_empty() {
+            return Err(waiting);
+        }
+        // Their parked Fetches would get the first records of the new format.
+        for observer in too_old {
+            self.answer_parked_of(now, observer, out);
+        }
+        Ok(())
     }
 
     /// The version that this replica asks the voters to store.

@@ -273,7 +273,7 @@ impl Raft {
         if self.has_voters_in_log() {
             return Err(VoterChangeError::LoggedVoters);
         }
-        let gate = self.pass_format_gate(now, VOTERS_IN_LOG);
+        let gate = self.pass_format_gate(now, VOTERS_IN_LOG, out);
         gate.map_err(VoterChangeError::Unsupported)?;
         let State::Leader(leader) = &self.state else {
             return Err(VoterChangeError::NotLeader(self.leader_info()));

@@ -233,6 +233,43 @@ fn gate_asks_for_the_version_when_all_can_read_it_and_opens_when_all_have_stored
 }
 
 #[test]
+fn parked_fetch_of_an_older_observer_ends_before_the_switch() {
+    let mut leader = knowing(Replica::leader(), 5, 0);
+    let stored = Some(Stamp {
+        stored_version: 1,
+        ..stamp(5)
+    });
+    for id in [2, 3] {
+        fetch(&mut leader, id, stored);
+        leader.raft.on_voter_candidate(Voter {
+            key: key(id),
+            endpoint: endpoint(id),
+        });
+    }
+    assert!(
+        leader
+            .raft
+            .upgrade_voters(leader.now, &mut Outputs::new())
+            .is_err()
+    );
+    store(&mut leader);
+    let (token, first_release) = (RequestToken(7_000), Some(Stamp::of_older_release(0)));
+    let waiting = Request::Fetch(FetchRequest {
+        high_watermark: None,
+        ..fetch_request(4, 2, at(4, 2))
+    });
+    leader.act(|raft, now, out| {
+        raft.on_stamped_request(now, token, None, first_release, &waiting, out)
+    });
+    assert_eq!(leader.answer(token), None);
+    leader.act(|raft, now, out| assert!(raft.upgrade_voters(now, out).is_ok()));
+    let Some(Response::Fetch(response)) = leader.answer(token) else {
+        panic!("the Fetch still waits")
+    };
+    assert_eq!(response.records_from, None);
+}
+
+#[test]
 fn log_of_fixed_voters_that_begins_with_a_snapshot_locks_the_first_release_out() {
     let restored = LogState {
         start_offset: Offset(5),
