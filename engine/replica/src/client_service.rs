@@ -320,11 +320,11 @@ impl ClientService {
             ApiRequest::Produce(request) => {
                 return self.take_produce(now, replica, asker, request, answers);
             }
-            ApiRequest::Fetch(request) => {
-                return self.fetch(now, replica, asker, &request, answers);
-            }
             request if self.needs_confirmation(replica, &request) => {
                 return self.confirm(now, replica, asker, request, answers);
+            }
+            ApiRequest::Fetch(request) => {
+                return self.fetch(now, replica, asker, &request, answers);
             }
             ApiRequest::ApiVersions(request) => {
                 let kind = match lane {

@@ -114,13 +114,16 @@ fn replaced_leader_reports_nothing_old_within_its_lease() -> TestResult {
         voters.network().set_way(old.leader_id, id, cut);
     }
     assert_eq!(commit_offset(voters.port(new), "g", 2), ErrorCode::NONE);
-    append(&voters, new)?;
+    let new_end = append(&voters, new)?;
 
     let epoch = old.leader_epoch.0;
     let mut client = RawClient::connect(&voters.address(old.leader_id))?;
     client.wait_for_answers(s(30))?;
+    let mut consumer = RawClient::connect(&voters.address(old.leader_id))?;
+    consumer.wait_for_answers(s(30))?;
     let errors = thread::scope(|scope| {
         let asked = [
+            scope.spawn(|| ErrorCode(consumer.fetch(new_end, 0).expect("a response").error)),
             scope.spawn(|| list_offset(port, LATEST_TIMESTAMP).0),
             scope.spawn(|| list_offset(port, MAX_TIMESTAMP).0),
             scope.spawn(|| ErrorCode(client.epoch_end(epoch, epoch).expect("a response").error)),
@@ -131,8 +134,8 @@ fn replaced_leader_reports_nothing_old_within_its_lease() -> TestResult {
         ];
         asked.map(|one| one.join().expect("no panic"))
     });
-    assert_eq!(errors[..3], [ErrorCode::NOT_LEADER_OR_FOLLOWER; 3]);
-    assert_eq!(errors[3..], [ErrorCode::NOT_COORDINATOR; 3]);
+    assert_eq!(errors[..4], [ErrorCode::NOT_LEADER_OR_FOLLOWER; 4]);
+    assert_eq!(errors[4..], [ErrorCode::NOT_COORDINATOR; 3]);
     assert_eq!(committed_offset(&voters, "g"), Some(2));
     Ok(())
 }

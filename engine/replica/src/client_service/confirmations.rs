@@ -46,7 +46,7 @@ impl Confirmations {
 
 fn refusal(asker: Asker, request: &ApiRequest) -> Answer {
     let error = match request {
-        ApiRequest::ListOffsets(_) | ApiRequest::OffsetForLeaderEpoch(_) => {
+        ApiRequest::ListOffsets(_) | ApiRequest::OffsetForLeaderEpoch(_) | ApiRequest::Fetch(_) => {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
         }
         _ => ErrorCode::NOT_COORDINATOR,
@@ -63,6 +63,13 @@ impl ClientService {
                 super::list_offsets::depends_on_end(request) && self.serves_reads(replica)
             }
             ApiRequest::OffsetForLeaderEpoch(_) => self.serves_reads(replica),
+            // OFFSET_OUT_OF_RANGE would reset a consumer that has read from a newer leader.
+            ApiRequest::Fetch(request) => {
+                let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);
+                let end = replica.raft().log_end_offset();
+                asked.any(|one| one.fetch_offset > end && !one.is_repair)
+                    && self.serves_reads(replica)
+            }
             ApiRequest::JoinGroup(_)
             | ApiRequest::SyncGroup(_)
             | ApiRequest::Heartbeat(_)
@@ -115,6 +122,7 @@ impl ClientService {
                 ApiRequest::ListOffsets(request) => {
                     self.list_offsets(replica, asker, &request, answers);
                 }
+                ApiRequest::Fetch(request) => self.fetch(now, replica, asker, &request, answers),
                 ApiRequest::OffsetForLeaderEpoch(request) => {
                     let response = self.offset_for_leader_epoch(replica, &request);
                     answers.push(asker.answer(response.into()));
