@@ -120,7 +120,7 @@ impl World {
                 since,
                 epoch,
                 is_preferred: true,
-            } => self.watch_calm(since, epoch)?,
+            } if !self.is_preferred_waiting() => self.watch_calm(since, epoch)?,
             Phase::Calm { since, .. } => {
                 let epoch = self.epoch_of_leader().unwrap_or_default();
                 self.phase = Phase::Calm {
@@ -183,11 +183,18 @@ impl World {
 
     /// Whether no voter is there that is preferred to the leader, and all voters follow that one.
     fn is_preferred_leading(&self) -> bool {
+        !self.is_preferred_waiting() && self.is_established()
+    }
+
+    /// Whether a voter is preferred to the leader. It may have become a voter only now.
+    fn is_preferred_waiting(&self) -> bool {
         let voters = self.voters_of_leader();
         let preferred = self.scenario.preferred_voter();
         let preferred = preferred.filter(|id| voters.contains(id));
         let leader = self.leader().map(id_of);
-        preferred.is_none_or(|preferred| leader == Some(preferred)) && self.is_established()
+        preferred
+            .zip(leader)
+            .is_some_and(|(preferred, leader)| preferred != leader)
     }
 
     /// Whether the leader has committed in its epoch, and every voter has fetched from it. Before

@@ -152,7 +152,12 @@ impl World {
                 self.on_known(entry.base, entry.end);
                 continue;
             }
-            let continues = entry.base <= end && entry.end > end;
+            // Retention may have removed control records right after the reader's offset.
+            let skipped = self.checkers.committed.log().from(end).iter();
+            let mut skipped = skipped.take_while(|skipped| skipped.base < entry.base);
+            let has_expired = entry.base <= self.checkers.kept.removable();
+            let is_next = entry.base <= end || has_expired && skipped.all(|one| one.is_control);
+            let continues = is_next && entry.end > end;
             if !continues {
                 return Err(Violation::NotContiguous {
                     node: id,

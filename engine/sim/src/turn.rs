@@ -351,6 +351,8 @@ impl World {
                 unreachable!("no client needs it")
             }
             Action::ReadFault(error) => {
+                // It may make a damaged snapshot again, with other bytes.
+                self.checkers.states.forget_files(id_of(node));
                 self.trace
                     .say(self.now, node, format_args!("cannot read its log: {error}"));
             }
