@@ -47,7 +47,7 @@ impl World {
             self.checkers.states.follow(self.checkers.committed.log());
             if is_made {
                 self.stats.snapshots += 1;
-                // The size of its log may have grown since the last commit.
+                // Its log may have grown since the last commit.
                 self.follow_policy(node);
                 let disk = &self.nodes[node].disk;
                 let bytes = disk.content(&info.path(&log_dir())).unwrap_or_default();

@@ -32,6 +32,8 @@ pub struct SegmentIndex {
     epochs: Vec<EpochStart>,
     /// End positions of all segments together.
     bytes: u64,
+    /// Segments that were truncated, and how many of their bytes may be gone.
+    cuts: Vec<(Offset, u64)>,
     /// As the start found them, until the replica takes them.
     pub(crate) ages: Ages,
 }
@@ -95,6 +97,7 @@ impl SegmentIndex {
             bytes: bytes_of(&segments),
             segments,
             epochs,
+            cuts: Vec::new(),
             ages: Ages::default(),
         }
     }
@@ -128,6 +131,7 @@ impl SegmentIndex {
 
     fn on_trimmed(&mut self, start: Offset) {
         self.segments.retain(|segment| segment.base >= start);
+        self.cuts.retain(|(base, _)| *base >= start);
         self.bytes = bytes_of(&self.segments);
         self.epochs = epochs_from(&self.epochs, start, self.flushed_end);
         self.log_start = start;
@@ -161,8 +165,12 @@ impl SegmentIndex {
     fn on_truncated(&mut self, end: Offset) {
         self.segments.retain(|segment| segment.base < end);
         self.bytes = bytes_of(&self.segments);
+        let last_base = self.segments.last().map(|segment| segment.base);
+        self.cuts.retain(|(base, _)| Some(*base) < last_base);
         if let Some(segment) = self.segments.last_mut() {
             segment.entries.retain(|(offset, _)| *offset < end);
+            let kept = segment.entries.last().map_or(0, |(_, position)| *position);
+            self.cuts.push((segment.base, segment.end_position - kept));
         }
         self.epochs.retain(|entry| entry.start_offset < end);
         self.flushed_end = end;
@@ -173,6 +181,12 @@ impl SegmentIndex {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// Bytes that the log surely has. Retention must not count records that were truncated.
+    pub(crate) fn least_bytes(&self) -> u64 {
+        let doubtful = self.cuts.iter().map(|(_, bytes)| bytes).sum();
+        self.bytes.saturating_sub(doubtful)
     }
 
     /// Directory of the log.
@@ -363,5 +377,27 @@ pub(crate) fn keep_newest_entries(segments: &mut [IndexedSegment], max: usize) {
         if kept > max {
             segment.entries = Vec::new();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn truncated_records_are_not_among_the_least_bytes() {
+        let mut segment = IndexedSegment::new(Offset(0));
+        for batch in 0..4 {
+            let position = batch * ENTRY_INTERVAL_BYTES;
+            let offset = Offset(batch.cast_signed());
+            segment.add(offset, position, position + ENTRY_INTERVAL_BYTES);
+        }
+        let (start, end) = (Offset(0), Offset(4));
+        let mut index = SegmentIndex::new("/log".into(), start, end, vec![segment], Vec::new());
+        assert_eq!(index.least_bytes(), 4 * ENTRY_INTERVAL_BYTES);
+        index.on_truncated(Offset(3));
+        assert_eq!(index.least_bytes(), 2 * ENTRY_INTERVAL_BYTES);
+        index.on_truncated(Offset(2));
+        assert_eq!(index.least_bytes(), ENTRY_INTERVAL_BYTES);
     }
 }

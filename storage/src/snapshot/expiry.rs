@@ -89,10 +89,10 @@ impl SnapshotPlan {
     /// `retention.bytes`, or the leader has had them for `retention.ms`.
     pub(super) fn surplus_end(&self) -> Offset {
         let mut end = self.expired_end;
-        let mut bytes = self.index.bytes();
+        let mut bytes = self.index.least_bytes();
         let limit = u64::try_from(self.policy.retention_bytes).unwrap_or(u64::MAX);
         for (_, next, segment_bytes) in self.index.followed_segments() {
-            bytes -= segment_bytes;
+            bytes = bytes.saturating_sub(segment_bytes);
             if next > self.committed || bytes < limit {
                 break;
             }
