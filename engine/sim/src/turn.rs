@@ -472,7 +472,12 @@ impl World {
         let nothing = DurableLog::new(0);
         let disk_of = |key: &ReplicaKey| {
             let place = place_of_id(key.id);
-            let (own, lost) = (&checkers.logs[place], checkers.lost.get(key));
+            // A fixed voter's key names no directory.
+            let lost = checkers.lost.iter().filter(|(lost, _)| key.matches(**lost));
+            let lost = lost
+                .map(|(_, log)| log)
+                .max_by_key(|log| log.flushed().end());
+            let own = &checkers.logs[place];
             match key.matches(self.nodes[place].claim.replica) {
                 // An emptied disk may have the directory id of the lost one.
                 true if own.flushed().end() < high_watermark => lost.unwrap_or(own),
