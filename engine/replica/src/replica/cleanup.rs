@@ -416,7 +416,7 @@ impl Replica {
             false => committed.min(self.raft.leader_log_start()),
         };
         let end = end.min(self.index.flushed_end());
-        let bytes = self.bytes_since_snapshot(end);
+        let bytes = (self.index.bytes_from(start)).saturating_sub(self.index.bytes_from(end));
         let is_behind = is_current && start < self.cleaner.hidden_by_voters();
         let is_due = is_late || is_behind || bytes >= self.snapshots.interval();
         let order = self.order_snapshot(now, (end, policy), is_due);

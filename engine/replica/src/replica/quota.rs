@@ -82,7 +82,9 @@ impl Replica {
     #[must_use]
     pub fn log_size(&self) -> LogSize {
         LogSize {
-            bytes: self.index.bytes() + self.tail.unflushed_bytes() as u64 + self.snapshot_bytes(),
+            bytes: self.counted_bytes()
+                + self.tail.unflushed_bytes() as u64
+                + self.snapshot_bytes(),
             max: self.log_bytes_max,
         }
     }
@@ -91,10 +93,24 @@ impl Replica {
         self.snapshot().map_or(0, |newest| newest.bytes)
     }
 
-    /// Bytes of the batches from the end of the snapshot to `end`, about.
-    pub(super) fn bytes_since_snapshot(&self, end: Offset) -> u64 {
-        let since = self.index.bytes_from(self.snapshot_start());
-        since.saturating_sub(self.index.bytes_from(end))
+    /// Bytes of the batches after the snapshot. It may say a little more.
+    fn bytes_since_snapshot(&self) -> u64 {
+        let start = self.snapshot_start();
+        match start < self.index.flushed_end() {
+            true => self.index.bytes_from(start),
+            false => 0,
+        }
+    }
+
+    /// Bytes of the batches that count against the quota. The last segment goes only after further
+    /// appends, so the part of it that a snapshot replaces must not hold them up.
+    fn counted_bytes(&self) -> u64 {
+        let last = Offset(self.index.flushed_end().0 - 1);
+        let is_only_segment = || self.index.segment_of(last) == Some(self.index.log_start());
+        match self.log_bytes_max.is_some() && self.snapshot().is_some() && is_only_segment() {
+            true => self.bytes_since_snapshot(),
+            false => self.index.bytes(),
+        }
     }
 
     /// The part of the quota that the snapshot leaves.
@@ -113,8 +129,7 @@ impl Replica {
     pub(super) fn frees_space(&self, batch: &[u8]) -> bool {
         let is_stuck = self.is_disk_full() && self.unflushed_bytes() >= TOMBSTONES_UNFLUSHED_BYTES;
         // Batches that the snapshot has too go only when later ones make their segment roll.
-        let since =
-            self.bytes_since_snapshot(self.index.flushed_end()) + self.unflushed_bytes() as u64;
+        let since = self.bytes_since_snapshot() + self.unflushed_bytes() as u64;
         let limit = |max: u64| max.saturating_add(max / 10 + TOMBSTONES_EXTRA_BYTES);
         let needed = self.snapshot_bytes() + since;
         self.cleanup_policy().cleanup == Cleanup::Compact
