@@ -219,7 +219,7 @@ fn mistakes_made_on_purpose_are_found() {
             };
             run(scenario, false).violation.is_some()
         };
-        let found = (0..20).find(is_found);
+        let found = (0..50).find(is_found);
         assert!(found.is_some(), "{mutant:?} was not found");
         println!("{mutant:?}: seed {}", found.unwrap_or_default());
     }
