@@ -134,8 +134,8 @@ impl<T> Context<T> for io::Result<T> {
 }
 
 /// What to do about a damaged log.
-const ADVICE: &str = "Restore the undamaged file, or format this voter again (see \"Damage\" in \
-                      docs/operations.md)";
+const ADVICE: &str = "Restore the undamaged file, or format this voter again if all other voters \
+                      run and are in sync (see \"Damage\" in docs/operations.md)";
 
 /// Why the log was not opened. Unless it is `Storage`, nothing on the disk was changed.
 #[derive(Debug, thiserror::Error)]

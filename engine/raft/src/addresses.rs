@@ -90,7 +90,7 @@ impl Raft {
     pub(crate) fn located(&self, mut voters: Vec<Voter>) -> VoterSet {
         for voter in voters.iter_mut().filter(|_| self.checks_addresses()) {
             let in_use = match voter.key.id == self.local_id() {
-                true => Some(self.own_address()),
+                true => Some(self.reached_own_address()),
                 false => self.address_of(voter.key.id),
             };
             if let Some(endpoint) = in_use {
@@ -104,11 +104,19 @@ impl Raft {
         self.identities.is_some() && !self.is_mutant(Mutant::UnreachedAddressCounts)
     }
 
-    /// The address that this replica announces as a leader, and writes into the log.
+    /// The address that this replica announces as a leader. No election depends on that of an
+    /// only voter, and observers may reach it where it cannot reach itself.
     pub(crate) fn own_address(&self) -> &Endpoint {
-        // No election depends on the address of an only voter.
-        let is_checked = self.checks_addresses() && self.voters().len() > 1;
-        let in_use = self.address_of(self.local_id()).filter(|_| is_checked);
+        match self.voters().len() > 1 {
+            true => self.reached_own_address(),
+            false => &self.config.local_endpoint,
+        }
+    }
+
+    /// The address that this replica writes into the log. It stays there when voters are added.
+    fn reached_own_address(&self) -> &Endpoint {
+        let in_use = self.address_of(self.local_id());
+        let in_use = in_use.filter(|_| self.checks_addresses());
         in_use.unwrap_or(&self.config.local_endpoint)
     }
 
@@ -127,7 +135,7 @@ impl Raft {
         let (State::Leader(leader), true) = (&self.state, self.has_voters_in_log()) else {
             return None;
         };
-        let own = (self.config.local, self.own_address());
+        let own = (self.config.local, self.reached_own_address());
         let moves = self.addresses.moves.values().filter(|moved| {
             let advertised = leader.known(moved.replica).map(|known| &known.endpoint);
             advertised.and_then(Option::as_ref) == Some(&moved.endpoint)
@@ -219,7 +227,7 @@ impl Raft {
     /// The addresses that a round must ask to settle the claims, this replica's own among them.
     pub(crate) fn addresses_to_check(&mut self, now: Instant) -> Vec<Endpoint> {
         let own = self.config.local_endpoint.clone();
-        if self.is_voter() && *self.own_address() != own {
+        if self.is_voter() && *self.reached_own_address() != own {
             let start = self.introduction().map_or(0, |process| process.start);
             self.claim(now, self.config.local, start, &own);
         }
@@ -271,6 +279,7 @@ impl Raft {
         };
         let mut others = self.other_voters().filter_map(|id| self.address_of(id));
         claim.replica == self.config.local
+            && self.voters().len() > 1
             && is_loopback(&claim.endpoint)
             && !others.any(is_loopback)
     }

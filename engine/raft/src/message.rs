@@ -1,4 +1,4 @@
-//! What replicas say to each other: the raft requests and responses, free of wire details.
+//! The raft requests and responses between replicas, free of wire details.
 //!
 //! Cluster id, topic and partition are checked where frames become these messages; here every
 //! message is about the one log of this quorum. Records do not travel in here: a Fetch answer names

@@ -4,6 +4,7 @@
 //! right after every move. A start reads the current addresses of fixed voters.
 
 use crate::checkers::Violation;
+use crate::node::Node;
 use crate::queue::{MS, S};
 use crate::rng::Rng;
 use crate::setup::{NAMES_HOST, id_of};
@@ -62,7 +63,9 @@ impl World {
     /// One node, some or all restart at new addresses. Every other node restarts too if its
     /// configuration needs the new ones.
     pub(crate) fn move_nodes(&mut self, first: usize, rng: &mut Rng) -> bool {
-        let has_outage = self.own_nodes().iter().any(|node| node.outage.is_some());
+        // Nobody can find a node that has moved and names a wrong address.
+        let is_out = |node: &Node| node.outage.is_some() || node.advertises_wrongly;
+        let has_outage = self.own_nodes().iter().any(is_out);
         if has_outage || self.is_stray_lasting() || self.scenario.has_nameless_processes() {
             return false;
         }
@@ -96,7 +99,7 @@ impl World {
     pub(crate) fn advertise_wrongly(&mut self, node: usize, rng: &mut Rng) -> bool {
         let has_mistake = self.own_nodes().iter().any(|node| node.advertises_wrongly);
         let is_checked = self.voters.are_logged && !self.scenario.has_nameless_processes();
-        if has_mistake || !self.nodes[node].is_up() || !is_checked {
+        if has_mistake || !self.nodes[node].is_up() || !is_checked || !self.is_listed(node) {
             return false;
         }
         self.stats.wrong_addresses += 1;
@@ -107,6 +110,18 @@ impl World {
         self.start_later(node, 20 * MS, 100 * MS);
         self.later(rng.between(500 * MS, 3 * S), Sequel::Lull);
         true
+    }
+
+    /// Whether no node can have an earlier address of `node` in its log.
+    fn is_listed(&self, node: usize) -> bool {
+        let address = &self.nodes[node].address;
+        let knows_it = |other: &Node| {
+            other.running.as_ref().is_some_and(|running| {
+                let listed = running.member.replica.raft().voters().get(id_of(node));
+                listed.is_none_or(|voter| voter.endpoint == *address)
+            })
+        };
+        address.port < PORTS_PER_MOVE || self.own_nodes().iter().all(knows_it)
     }
 
     /// The operator corrects wrong advertised addresses, and restarts their nodes.
@@ -120,11 +135,9 @@ impl World {
     }
 }
 
-/// An address that nobody has reached must not enter the log. An only voter may write any address
-/// of its own, because no election depends on it.
+/// An address that nobody has reached must not enter the log.
 pub(crate) fn check_addresses(node: usize, set: &LoggedVoters) -> Result<(), Violation> {
-    let mut voters = set.voters.iter().filter(|_| set.voters.len() > 1);
-    let wrong = voters.find(|voter| {
+    let wrong = set.voters.iter().find(|voter| {
         let mut listeners = voter.listeners.iter();
         listeners.any(|listener| &*listener.endpoint.host == WRONG_HOST)
     });

@@ -1,4 +1,4 @@
-//! Which records and tombstones a snapshot leaves out because of their age or the size of the log.
+//! The records and tombstones that a snapshot leaves out for their age or the size of the log.
 //!
 //! A member of a quorum gets both limits from its leader. A plan without them goes by the times of
 //! its own snapshots and segments, which is right only for a log without other replicas.

@@ -15,6 +15,7 @@ use quorate_storage::{
     DirLock, RecoveryError, Remains, Successor, after_gap, finish_swap, is_swap_interrupted,
     lock_dir, lock_log_dir,
 };
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -40,6 +41,7 @@ struct Given {
 pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let config = args.config.as_deref().map(ServerConfig::from_file);
     let config = config.transpose()?;
+    refuse_repeats(&args.dirs)?;
     let given = args.dirs.iter().map(|dir| read(dir, args));
     let given: Vec<Given> = given.collect::<Result<_, _>>()?;
     refuse_strangers(&given)?;
@@ -121,6 +123,19 @@ fn write(successor: &Successor<'_>) -> Result<(), Failure> {
             successor.dir.display()
         ))),
         written => Ok(written?),
+    }
+}
+
+/// The lock of a directory would otherwise blame another process.
+fn refuse_repeats(dirs: &[PathBuf]) -> Result<(), Failure> {
+    let mut seen = BTreeSet::new();
+    let is_repeated = |dir: &&PathBuf| dir.canonicalize().is_ok_and(|real| !seen.insert(real));
+    match dirs.iter().find(is_repeated) {
+        None => Ok(()),
+        Some(dir) => Err(Failure::Refused(format!(
+            "{} is given twice. Give each directory once",
+            dir.display()
+        ))),
     }
 }
 

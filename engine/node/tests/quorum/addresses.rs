@@ -220,3 +220,23 @@ fn client_listener_as_a_bootstrap_server_is_reported() -> TestResult {
     });
     Ok(())
 }
+
+/// A wrong address would stay in the log when a second voter is added.
+#[test]
+fn only_voter_writes_its_new_address_only_after_it_has_reached_it() -> TestResult {
+    let mut voters = voters(1).setting(SHORT_TIMEOUTS).start()?;
+    run(voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    let wrong = advertise_wrongly(&mut voters, 1)?;
+    wait_for_problem(&voters, 1, &format!("at {wrong}: the node advertises"));
+    voters.append("a line\n")?;
+    assert!(!is_in_log(&voters, 1, &wrong));
+    voters.stop(1)?;
+    move_away(&mut voters, 1)?;
+    let right = voters.peer_address(1);
+    voters.set(1, &format!("advertised.listeners=CONTROLLER://{right}"))?;
+    voters.start(1)?;
+    wait_for("the log has the new address", s(60), || {
+        is_in_log(&voters, 1, &right).then_some(())
+    });
+    Ok(())
+}

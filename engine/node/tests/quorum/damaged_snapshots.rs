@@ -143,3 +143,45 @@ fn damaged_snapshots_of_two_voters_are_found_without_a_reader_and_wait_for_the_t
     }
     Ok(())
 }
+
+#[test]
+fn leader_that_has_never_compacted_makes_a_snapshot_for_a_damaged_voter() -> TestResult {
+    for policy in ["cleanup.policy=keep", "cleanup.policy=delete"] {
+        let mut voters = voters(3)
+            .setting("internal.metadata.log.segment.bytes=131072")
+            .format()?;
+        voters.set(1, "metadata.log.max.record.bytes.between.snapshots=65536")?;
+        voters.start_all()?;
+        let set = |voters: &Voters, setting: &str| {
+            let command = voters.client(&["quorum", "policy", "--set", setting]);
+            run(command, "", s(30)).expect_success();
+        };
+        run(voters.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
+        set(&voters, "cleanup.policy=compact");
+        put(&voters, 0..KEYS);
+        wait_for("only voter 1 to shorten its log", s(20), || {
+            put(&voters, std::iter::repeat_n(0, 10));
+            let first = files(&voters, 1, "log").into_iter().next()?;
+            let start: usize = first.file_stem()?.to_str()?.parse().ok()?;
+            (start > KEYS).then_some(())
+        });
+        set(&voters, policy);
+        // A start forgets all but the newest policies.
+        for day in 2..12 {
+            set(
+                &voters,
+                &format!("delete.retention.ms={}", day * 86_400_000),
+            );
+        }
+        voters.stop_all()?;
+        for snapshot in files(&voters, 1, "checkpoint") {
+            flip(&snapshot, 200_000);
+        }
+        voters.start_all()?;
+        wait_for("the repair", s(60), || {
+            voters.log(1).contains("repaired the log").then_some(())
+        });
+        expect_all_keys_at(&voters, 1);
+    }
+    Ok(())
+}

@@ -72,6 +72,8 @@ fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
     upgrade(&voters);
     leave_2_behind(&mut voters)?;
     let before = contents(&voters.log_dir(2));
+    let twice = recover(&voters, &[2, 2], &[]);
+    assert!(twice.stderr.contains("is given twice"), "{twice:?}");
     assert_plan(
         &voters,
         &[2],

@@ -329,7 +329,8 @@ impl Replica {
         let plan = following.flatten().or_else(|| match policy.cleanup {
             Cleanup::Keep => self.plan_for_repair(now, policy, committed),
             Cleanup::Compact => self.plan_compaction(now, policy, committed),
-            Cleanup::Delete if decides => self.plan_retention(now, policy, committed),
+            Cleanup::Delete if decides => (self.plan_retention(now, policy, committed))
+                .or_else(|| self.plan_for_repair(now, policy, committed)),
             Cleanup::Delete => None,
         })?;
         self.cleaner.planned = Some((policy, plan.stop_switch()));
@@ -375,14 +376,15 @@ impl Replica {
             .is_some_and(|info| info.first_deletion() < end)
     }
 
-    /// A log that keeps all records makes a snapshot only to replace another replica's damaged one.
+    /// A log that is not compacted any more compacts only to replace another replica's damaged
+    /// snapshot.
     fn plan_for_repair(
         &self,
         now: Now,
-        keep: CleanupPolicy,
+        policy: CleanupPolicy,
         committed: Offset,
     ) -> Option<SnapshotPlan> {
-        let (end, policy) = self.order_snapshot(now, (committed, keep), false)?;
+        let (end, policy) = self.order_snapshot(now, (committed, policy), false)?;
         Some(
             self.new_plan(policy, end, now.wall_ms)
                 .with_deletions_end(Offset(0)),

@@ -121,10 +121,10 @@ impl Snapshots {
         self.interval_bytes.max(state / 2)
     }
 
-    /// Whether a policy of the log has ever removed records, as far as this replica knows.
-    pub(super) fn has_lost_records(&self) -> bool {
-        let mut policies = self.policies.iter();
-        !self.stored.is_empty() || policies.any(|(_, policy)| policy.cleanup != Cleanup::Keep)
+    /// Whether any replica may have removed records. After a start only the newest policies are
+    /// known, so each one counts.
+    pub(super) fn may_have_lost_records(&self) -> bool {
+        !self.stored.is_empty() || !self.policies.is_empty()
     }
 
     pub(super) fn newest(&self) -> Option<&SnapshotInfo> {

@@ -256,15 +256,14 @@ impl Replica {
         let wanted = self.raft.wanted_snapshot();
         let wanted = wanted.filter(|wanted| start < *wanted && *wanted <= end);
         match policy.cleanup {
-            Cleanup::Delete => is_due.then_some((committed, policy)),
             // The replica that asks has compacted that far already.
-            Cleanup::Keep => {
+            Cleanup::Keep | Cleanup::Delete => {
                 let compact = CleanupPolicy {
                     cleanup: Cleanup::Compact,
                     delete_retention_ms: i64::MAX,
                     ..policy
                 };
-                let wanted = wanted.filter(|_| self.snapshots.has_lost_records());
+                let wanted = wanted.filter(|_| self.snapshots.may_have_lost_records());
                 wanted.map(|wanted| (wanted, compact))
             }
             Cleanup::Compact if space.found_no_room && start < end => {

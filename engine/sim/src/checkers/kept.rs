@@ -114,7 +114,8 @@ impl Kept {
     pub fn on_snapshot(&self, node: NodeId, first: Offset, end: Offset) -> Result<(), Violation> {
         let (to, allowed) = match first > self.removable || first >= end {
             true => (first, self.removable),
-            false => (end, self.compactable),
+            // A leader compacts what a damaged replica has removed, to make it a snapshot.
+            false => (end, self.compactable.max(self.removable)),
         };
         match to <= allowed {
             true => Ok(()),

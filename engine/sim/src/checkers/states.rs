@@ -26,6 +26,8 @@ pub struct States {
     numbered: Vec<(Offset, ProducerBatch)>,
     /// The committed records by their offsets. `None`: a leader's.
     committed: Vec<Option<Record>>,
+    /// For each of them, the offset of the next record with its key.
+    replaced_at: Vec<Option<Offset>>,
     /// The latest record of each key among them.
     latest: BTreeMap<Vec<u8>, Offset>,
     /// Ends of snapshots, and the true times at which they were made, in ms.
@@ -39,6 +41,10 @@ pub struct States {
 fn sum(bytes: &[u8]) -> u64 {
     let mix = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, mix)
+}
+
+fn place_of(offset: Offset) -> usize {
+    usize::try_from(offset.0).expect("an offset of a committed record")
 }
 
 /// The records of a batch with their offsets.
@@ -94,9 +100,12 @@ impl States {
             }
             for (index, offset) in (entry.base.0..entry.end.0).enumerate() {
                 let record = sent.map(|records| records[index].clone());
-                if let Some((key, _)) = &record {
-                    self.latest.insert(key.clone(), Offset(offset));
+                if let Some((key, _)) = &record
+                    && let Some(before) = self.latest.insert(key.clone(), Offset(offset))
+                {
+                    self.replaced_at[place_of(before)] = Some(Offset(offset));
                 }
+                self.replaced_at.push(None);
                 self.committed.push(record);
             }
         }
@@ -111,9 +120,9 @@ impl States {
     #[must_use]
     pub fn state_between(&self, start: Offset, end: Offset) -> State {
         let mut state = State::new();
-        for offset in (start.0..end.0).rev().map(Offset) {
+        for offset in (start.0..end.0).map(Offset) {
             if let Some((key, value)) = self.at(offset)
-                && !state.contains_key(key)
+                && self.replaced_at[place_of(offset)].is_none_or(|next| next >= end)
             {
                 state.insert(key.clone(), (offset, *value));
             }
@@ -259,7 +268,7 @@ impl States {
     /// If not.
     pub fn check_gap(&self, node: NodeId, from: Offset, to: Offset) -> Result<(), Violation> {
         let is_live = |offset: &Offset| match self.at(*offset) {
-            Some((key, Some(_))) => self.latest.get(key) == Some(offset),
+            Some((_, Some(_))) => self.replaced_at[place_of(*offset)].is_none(),
             _ => false,
         };
         match (from.0..to.0).map(Offset).find(is_live) {
