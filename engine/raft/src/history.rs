@@ -177,7 +177,7 @@ impl Raft {
             // Observers may know an id that all voters have lost. They need time to find a leader.
             let has_waited = now.ms_since(leader.since) >= self.config.fetch_timeout_ms;
             let all_lack_it = leader.voters.values().all(surely_lacks_id);
-            if !all_lack_it || !(has_waited || leader.voters.is_empty()) {
+            if !all_lack_it || !has_waited {
                 return;
             }
         }

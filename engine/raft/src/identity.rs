@@ -302,10 +302,13 @@ impl Raft {
             };
             (holder.id, held)
         });
+        let held: BTreeMap<NodeId, Held> = held.collect();
+        let is_former = |one: &Holder| one.id != own.replica.id && !held.contains_key(&one.id);
+        let has_former_voters = holders.iter().any(is_former);
         self.identities = Some(Identities {
-            held: held.collect(),
+            held,
             own,
-            version: 1,
+            version: 1 + u64::from(has_former_voters),
             stored: 1,
             answering: BTreeMap::new(),
             asking: 0,
@@ -404,6 +407,14 @@ impl Raft {
         self.identities
             .as_ref()
             .map_or(0, |identities| identities.version)
+    }
+
+    /// The newest version of the holders that the disk has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stored_holders_version(&self) -> u64 {
+        let identities = self.identities.as_ref();
+        identities.map_or(0, |identities| identities.stored)
     }
 
     /// The processes that hold the ids of the other voters, as far as they are known.

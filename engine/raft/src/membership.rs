@@ -700,7 +700,10 @@ impl Raft {
         self.demoted.retain(|(id, _)| voters.get(*id).is_some());
         self.heir = self.heir.filter(|id| voters.get(*id).is_some());
         if let Some(identities) = &mut self.identities {
+            let before = identities.held.len();
             identities.held.retain(|id, _| voters.get(*id).is_some());
+            // A stored holder would count again at a start after its id has returned.
+            identities.version += u64::from(identities.held.len() < before);
         }
     }
 

@@ -378,3 +378,17 @@ fn observer_votes_for_a_voter_whose_disk_was_replaced() {
         "{response:?}"
     );
 }
+
+#[test]
+fn only_voter_of_an_older_log_waits_for_observers_that_know_the_id() {
+    for (observer, id) in [(Some(stamp(5)), 5), (None, DRAWN)] {
+        let alone = Replica::start(config(1, &[1]), 1, None, log_state(&[(1, 0)], 3));
+        let mut alone = knowing(alone, 0, 0);
+        for _ in 0..6 {
+            alone.elapse(500);
+            store(&mut alone);
+            fetch(&mut alone, 4, observer);
+        }
+        assert_eq!(alone.raft.history().id, id);
+    }
+}

@@ -322,3 +322,19 @@ fn follower_relies_on_the_leaders_word_once_it_is_stored() {
     let stored = send(&mut follower, 2, &rightful(3), &begin);
     assert_eq!(stored.error(), ErrorCode::NONE);
 }
+
+/// The id may return with another disk, which a stored holder would then lock out.
+#[test]
+fn start_has_the_holder_of_a_former_voter_removed_from_the_disk() {
+    for (ids, must_store) in [([2, 3], false), ([2, 4], true)] {
+        let holders = ids.map(|id| Holder {
+            id,
+            directory_id: key(id).directory_id,
+            start: 1,
+        });
+        let mut replica = Replica::voter(1, None, 3);
+        replica.act(|raft, now, _| raft.identify(now, rightful(1), &holders));
+        let stored = replica.raft.stored_holders_version();
+        assert_eq!(replica.raft.holders_version() > stored, must_store);
+    }
+}

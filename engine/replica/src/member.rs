@@ -126,11 +126,11 @@ fn next<T>(queue: &mut VecDeque<T>, waiting: &mut Vec<T>) -> Option<T> {
 }
 
 impl Member {
-    /// A running member. The disk has the holders of voter ids that `replica` knows.
+    /// A running member.
     #[must_use]
     pub fn new(replica: Replica, service: ClientService) -> Self {
         Self {
-            holders_version: replica.raft().holders_version(),
+            holders_version: replica.raft().stored_holders_version(),
             replica,
             service,
             stage: Stage::Running,

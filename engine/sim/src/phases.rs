@@ -60,6 +60,7 @@ impl World {
     }
 
     pub(crate) fn watch(&mut self) -> Result<(), Violation> {
+        self.reset_histories_of_observers();
         match self.phase {
             Phase::Recovering { since } => {
                 let now = self.now;

@@ -90,7 +90,10 @@ impl World {
         from: Offset,
         start: Offset,
     ) -> Result<(), Violation> {
-        if from >= start || start > self.checkers.kept.removable() {
+        let kept = self.checkers.committed.log();
+        let mut kept = kept.from(self.checkers.kept.removable()).iter();
+        let first_kept = kept.find(|entry| !entry.is_control);
+        if from >= start || first_kept.is_some_and(|entry| entry.base < start) {
             let node = id_of(node);
             return Err(Violation::ReaderThrownOut { node, offset: from });
         }

@@ -12,7 +12,7 @@ use crate::setup::{id_of, log_dir};
 use crate::voters::place_of_id;
 use crate::world::{Sequel, World};
 use quorate_storage::format::LoggedVoters;
-use quorate_storage::read_log_version;
+use quorate_storage::{Disk, read_log_version};
 
 /// The log version of a release that knows only fixed voters.
 pub(crate) const FIXED_VOTERS_ONLY: u8 = 0;
@@ -66,6 +66,33 @@ impl World {
             self.trace.note(self.now, node, "gets this release", 0, 0);
             self.crash(node);
             self.start_later(node, 20 * MS, 100 * MS);
+        }
+    }
+
+    /// All voters may have run an older release for as long as the history had an id. They then
+    /// draw another one, and the operator removes `quorate-history` of each observer that has the
+    /// first one (docs/operations.md, "Two histories").
+    pub(crate) fn reset_histories_of_observers(&mut self) {
+        let Some(leader) = self
+            .leading_core()
+            .filter(|_| self.stats.older_releases > 0)
+        else {
+            return;
+        };
+        let (id, voters) = (leader.history().id, self.voters_of_leader());
+        for node in 0..self.scenario.nodes() {
+            let running = self.nodes[node].running.as_ref();
+            let own = running.map_or(0, |running| running.member.replica.raft().history().id);
+            if id == 0 || own == 0 || own == id || voters.contains(&id_of(node)) {
+                continue;
+            }
+            self.trace.note(self.now, node, "loses its history", 0, 0);
+            self.crash(node);
+            let disk = &self.nodes[node].disk;
+            disk.revive();
+            let removed = disk.remove(&log_dir().join("quorate-history"));
+            let _ = removed.and_then(|()| disk.sync_dir(&log_dir()));
+            self.start_later(node, MS, 20 * MS);
         }
     }
 

@@ -16,6 +16,7 @@ impl World {
         match sequel {
             Sequel::Probe => return self.probe(),
             Sequel::SetClock(node) => self.set_clock(node),
+            Sequel::EndSecondHistory => self.end_second_history(),
             Sequel::NewRelease(_) if matches!(self.phase, Phase::Lull { .. }) => {
                 self.later(S, sequel)
             }

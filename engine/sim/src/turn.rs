@@ -8,7 +8,7 @@ use crate::node::{Input, Running, Task};
 use crate::queue::{MS, Nanos};
 use crate::setup::id_of;
 use crate::voters::place_of_id;
-use crate::world::{NEVER, World};
+use crate::world::{NEVER, Sequel, World};
 use quorate_raft::{Epoch, NodeId, Offset, ReplicaKey, Request, RequestToken, Role};
 use quorate_replica::member::{Action, Stage};
 use quorate_storage::format::BatchHeader;
@@ -431,6 +431,9 @@ impl World {
         );
         if !self.is_stray(node) {
             self.checkers.contents.on_batch(id_of(node), entry)?;
+        } else if self.has_second_history && running.member.replica.raft().role() != Role::Leader {
+            // It yielded before its first commit. As an emptied voter it could come to count.
+            self.later(0, Sequel::EndSecondHistory);
         }
         let set = voters_in(&batch.bytes).map(|set| set.voters);
         self.note_for_policy(entry, &header, set.as_ref().and_then(|set| set.policy));

@@ -94,6 +94,8 @@ pub(crate) enum Sequel {
     MissPolicy(usize),
     /// Somebody empties the disk and runs the first command again.
     Wipe(usize),
+    /// The operator stops a node that was formatted again and has begun no history.
+    EndSecondHistory,
     /// The node gets the current release again.
     NewRelease(usize),
     /// The wall clock is corrected.
