@@ -372,6 +372,18 @@ impl Raft {
         in_sync >= self.voters().majority()
     }
 
+    /// Whether the process at the address of `voter` has another directory than the log names.
+    pub(crate) fn is_other_directory_at(&self, voter: NodeId) -> bool {
+        let identities = self
+            .identities
+            .as_ref()
+            .filter(|_| self.has_voters_in_log());
+        let answering = identities.and_then(|identities| identities.answering.get(&voter));
+        answering.is_some_and(|(process, _)| {
+            process.replica.id == voter && !self.voters().contains(process.replica)
+        })
+    }
+
     /// Whether the process that answered for `from` may be believed.
     pub(crate) fn is_trusted(
         &mut self,

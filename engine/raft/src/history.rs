@@ -3,8 +3,10 @@
 //! Offsets and epochs identify a record only within one history. Whoever formats a first voter
 //! again begins a second one, with the same numbers and the same cluster id.
 //!
-//! One history never gets two ids, because only these two leaders draw one:
+//! One history never gets two ids, because only these replicas draw one:
 //!
+//! - **An only voter** with an empty log, or with nothing but a backup, draws at its start. So no
+//!   crash leaves it with records and without an id, and it never takes the id of another quorum.
 //! - **The founder** was elected with an empty log, or with nothing but a backup. It draws when
 //!   its first record is committed. No later leader has an empty log.
 //! - **Any other leader** draws when every voter has said in its epoch that it has no id. It takes
@@ -123,6 +125,28 @@ impl Raft {
             ..stored
         };
         self.formats.stored = log_version;
+        let is_only_voter = self.is_voter() && self.voters().len() == 1;
+        let is_new = self.is_founding() || self.log.last_epoch() <= stored.origin_epoch;
+        if is_only_voter && is_new && self.history.lacks_id() {
+            self.history.has_founded = true;
+            self.draw_id();
+        }
+    }
+
+    fn draw_id(&mut self) {
+        self.history.current.history.id = self.history.fresh_id;
+        self.history.is_drawing = true;
+    }
+
+    /// Stores the id that [`Raft::know_history`] has drawn, if any. Call it before the first
+    /// output is carried out. A write that fails is asked for again later.
+    #[doc(hidden)]
+    pub fn store_first_history(&mut self, now: Instant, store: impl FnOnce(&HistoryWrite) -> bool) {
+        if self.history.is_drawing
+            && let Some(write) = self.next_history_write(now)
+        {
+            self.on_history_written(now, store(&write));
+        }
     }
 
     /// The history of this log, as far as it is known.
@@ -181,8 +205,7 @@ impl Raft {
                 return;
             }
         }
-        self.history.current.history.id = self.history.fresh_id;
-        self.history.is_drawing = true;
+        self.draw_id();
     }
 
     /// The leader has served a Fetch. Its history is this replica's, unless their logs diverge.

@@ -497,7 +497,11 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        let is_old = |known: &Progress| known.is_quorate && known.endpoint.is_none();
+        // It may have caught up before a switch of the format.
+        let is_old = |known: &Progress| {
+            known.is_quorate && known.endpoint.is_none()
+                || self.too_old_to_serve(known.stamp).is_some()
+        };
         leader.observers.get(key).is_some_and(is_old)
     }
 
@@ -807,6 +811,7 @@ impl Raft {
             let is_free =
                 |key: &&ReplicaKey| voters.get(key.id).is_none() && self.has_caught_up(now, **key);
             let ready = joining.iter().filter(is_free);
+            let ready = ready.filter(|key| !self.is_too_old(**key));
             let ready = ready.filter_map(|key| leader.observers.get(*key));
             let ready =
                 ready.filter(|one| one.as_voter().is_some_and(|it| self.is_reached_at(&it)));

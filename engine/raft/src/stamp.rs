@@ -175,6 +175,13 @@ impl Raft {
             // For this quorum, nobody listens at that address.
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
+        if let Response::Vote(vote) = response
+            && vote.leader.leader_id.is_none()
+            && self.is_other_directory_at(from)
+        {
+            // It cannot vote, and its own elections must not end this one.
+            return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
+        }
         self.history.incoming = stamp;
         self.on_response_with_voters(now, from, id, response, batches, voters, out);
         self.history.incoming = None;

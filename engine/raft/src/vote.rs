@@ -57,7 +57,9 @@ impl Raft {
             // any more itself: logs decide. But who hears a leader lets no stranger depose it.
             let hears_leader =
                 !self.may_pre_vote(now) && !self.is_mutant(Mutant::StrangerDeposesLeader);
-            let refuses = self.is_mutant(Mutant::StrangerRefused) || hears_leader;
+            // A stranger with a shorter log gets no vote. Its epochs would only end elections.
+            let is_behind = !self.log.is_no_longer_than(request.last);
+            let refuses = self.is_mutant(Mutant::StrangerRefused) || hears_leader || is_behind;
             if is_binding && !is_voter && refuses {
                 self.on_newer_epoch_outside(now, epoch, out);
                 return Ok(false);

@@ -267,6 +267,18 @@ fn parked_fetch_of_an_older_observer_ends_before_the_switch() {
         panic!("the Fetch still waits")
     };
     assert_eq!(response.records_from, None);
+
+    // It had caught up before the switch, but it cannot become a voter.
+    for id in [2, 3] {
+        fetch(&mut leader, id, stored);
+    }
+    let observer = Voter {
+        key: key(4),
+        endpoint: endpoint(4),
+    };
+    let change = VoterChange::Add(observer);
+    let added = (leader.raft).change_voters(leader.now, &change, &mut Outputs::new());
+    assert_eq!(added, Err(VoterChangeError::Unsupported(vec![4])));
 }
 
 #[test]
@@ -391,4 +403,79 @@ fn only_voter_of_an_older_log_waits_for_observers_that_know_the_id() {
         }
         assert_eq!(alone.raft.history().id, id);
     }
+}
+
+/// Voter 2 was formatted again with fixed voters. With a voter that knows no pre-votes, it begins
+/// one epoch after another.
+#[test]
+fn epochs_of_an_emptied_voter_end_no_election() {
+    let voter = |id| Voter {
+        key: key(id),
+        endpoint: endpoint(id),
+    };
+    let record = VotersRecord {
+        offset: Offset(1),
+        voters: VoterSet::new([1, 2, 3].map(voter).into()),
+        order: vec![1, 2, 3],
+        reassignment: None,
+    };
+    let process = |replica: ReplicaKey| Introduction {
+        replica,
+        start: 1,
+        voters: Vec::new(),
+        endpoint: endpoint(replica.id),
+        client_endpoint: None,
+        kraft_version: 1,
+        loads_snapshots: true,
+    };
+    let emptied = ReplicaKey { id: 2, ..key(9) };
+    let mut replica = Replica::voter(1, None, 3);
+    replica.act(|raft, now, out| {
+        let election = ElectionState {
+            epoch: Epoch(1),
+            ..ElectionState::default()
+        };
+        let log = log_state(&[(1, 0)], 3);
+        *raft = Raft::with_voters(config(1, &[]), election, log, vec![record], now, out);
+        raft.identify(now, process(key(1)), &[]);
+        raft.on_introduced(now, 2, &process(emptied));
+    });
+    let epoch = replica.raft.epoch();
+    let vote = VoteRequest {
+        replica: emptied,
+        ..vote_request(2, 7, at(0, 0))
+    };
+    send(&mut replica, None, &Request::Vote(vote));
+    while replica.raft.role() != Role::Prospective {
+        replica.elapse(100);
+    }
+    let (_, id, _) = (replica.take_sent().into_iter())
+        .find(|(to, _, request)| *to == 2 && matches!(request, Request::Vote(_)))
+        .expect("a pre-vote");
+    let fenced = Response::Vote(VoteResponse {
+        error: ErrorCode::FENCED_LEADER_EPOCH,
+        leader: LeaderInfo {
+            epoch: Epoch(7),
+            ..LeaderInfo::default()
+        },
+        granted: false,
+    });
+    replica.act(|raft, now, out| {
+        raft.on_stamped_response(now, (2, id), None, &fenced, &[], Vec::new(), out);
+    });
+    let state = (replica.raft.role(), replica.raft.epoch());
+    assert_eq!(state, (Role::Prospective, epoch));
+}
+
+#[test]
+fn only_voter_stores_its_id_before_its_first_record() {
+    let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
+    alone.raft.know_history(StoredHistory::default(), 1, DRAWN);
+    let mut stored = None;
+    alone.raft.store_first_history(alone.now, |write| {
+        stored = Some((write.content.history.id, write.needs_fsync));
+        true
+    });
+    assert_eq!(stored, Some((DRAWN, true)));
+    assert_eq!(alone.raft.history().id, DRAWN);
 }

@@ -305,6 +305,9 @@ impl World {
         self.trace.note(self.now, node, "gets a new disk", 0, 0);
         let voters = (0..self.scenario.voters).map(id_of);
         self.checkers.votes.on_disk_lost(id, voters);
+        if self.nodes[node].lost_directory == self.nodes[node].claim.replica.directory_id {
+            self.checkers.votes.on_directory_reused(id);
+        }
         let old = ReplicaKey {
             id,
             directory_id: self.nodes[node].lost_directory,

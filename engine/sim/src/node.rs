@@ -29,6 +29,7 @@ use quorate_storage::{
     GroupIo, Job, JobDone, LogWriter, OpenedLog, ReadError, ReadPlan, RecoveryError, Repaired,
     SegmentRepair, SnapshotRead, StateFileError, StorageError, open_log, open_quorum_state,
     read_disk_id, read_history, read_log_version, read_voter_holders, snapshot_producers,
+    write_history,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -458,7 +459,11 @@ impl Node {
         };
         let mut process = claim.introduction(start_id(disk_id, seed));
         match self.older_release {
-            None => raft.know_history(history, log_version, seed),
+            None => {
+                raft.know_history(history, log_version, seed);
+                let store = |write: &_| write_history(&self.disk, &log_dir(), write).is_ok();
+                raft.store_first_history(now.instant, store);
+            }
             Some(version) => {
                 raft.act_as_older_release(version);
                 process = claim.introduction(seed);

@@ -275,6 +275,21 @@ pub(super) fn raise_log_version<D: Disk>(disk: &D, dir: &Path, version: u8) -> i
     })
 }
 
+/// Gives a log that begins with a snapshot its identity. The first release would open it as an
+/// empty log, so it has version 1 from the start.
+pub(crate) fn begin_log_format<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    names_voters: bool,
+) -> io::Result<()> {
+    let format = LogFormat {
+        identity: LogIdentity(disk.unique_id()?),
+        version: 1,
+        names_voters,
+    };
+    write_file_atomically(disk, dir, LOG_IDENTITY_NAME, &format.encode())
+}
+
 fn change_log_format<D: Disk>(
     disk: &D,
     dir: &Path,

@@ -98,7 +98,7 @@ impl std::fmt::Debug for Backup<'_> {
 }
 
 impl<'a> Backup<'a> {
-    /// Begins the file `path` for records from `start` on. `voters`: those of the quorum, and how
+    /// Begins the file `path` for readers from `start` on. `voters`: those of the quorum, and how
     /// much of its log it keeps.
     ///
     /// # Errors
@@ -162,12 +162,9 @@ impl<'a> Backup<'a> {
     pub fn finish(mut self, end: Offset) -> Result<SnapshotInfo, StorageError> {
         let (epoch, last_timestamp) = self.last;
         let id = OffsetAndEpoch { offset: end, epoch };
-        self.writer.settle(
-            id,
-            last_timestamp,
-            self.made_ms,
-            states_of(&self.groups, end),
-        )?;
+        let states = states_of(&self.groups, end);
+        let settled = self.writer.settle(id, last_timestamp, self.made_ms, states);
+        settled.inspect_err(|_| self.writer.give_up())?;
         self.writer.finish()
     }
 

@@ -8,7 +8,9 @@ use crate::disk::file_disk::FileDisk;
 use crate::error::{Context, Operation, StorageError};
 use crate::log::history_file::begin_history;
 use crate::log::log_start::LogStart;
-use crate::log::state_file::{write_quorum_state, write_quorum_state_without_voters};
+use crate::log::state_file::{
+    LOG_IDENTITY_NAME, begin_log_format, write_quorum_state, write_quorum_state_without_voters,
+};
 use quorate_raft::{ElectionState, Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::Path;
 
@@ -55,5 +57,7 @@ pub(super) fn begin_log(
         None => write_quorum_state_without_voters(&FileDisk, dir, &election),
         Some(ids) => write_quorum_state(&FileDisk, dir, &election, ids),
     };
-    written.during(Operation::WriteStateFile, dir)
+    written.during(Operation::WriteStateFile, dir)?;
+    begin_log_format(&FileDisk, dir, fixed.is_none())
+        .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_NAME))
 }

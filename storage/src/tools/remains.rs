@@ -12,6 +12,7 @@ use crate::log::segment_index::SegmentIndex;
 use crate::log::state_file::read_voter_holders;
 use crate::recovery::found::Found;
 use crate::recovery::repair::newest_voters;
+use crate::snapshot::check::check_batches;
 use crate::tools::recover::{Survivor, read_survivor};
 use quorate_raft::{DirectoryId, Holder, OffsetAndEpoch, StoredHistory};
 use std::fs;
@@ -125,6 +126,17 @@ impl Remains {
     pub fn bytes(&self) -> u64 {
         let snapshot = self.found.snapshot.as_ref();
         self.found.bytes + snapshot.map_or(0, |snapshot| snapshot.bytes)
+    }
+
+    /// Reads all records that a successor would copy.
+    ///
+    /// # Errors
+    /// The first damage.
+    pub fn check_records(&self) -> Result<(), RecoveryError> {
+        if let Some(snapshot) = &self.found.snapshot {
+            check_batches(&FileDisk, &snapshot.path(&self.survivor.dir), |_, _| Ok(()))?;
+        }
+        Ok(self.walk(|_, _| Ok(true))?)
     }
 
     /// Whether a recovered log has got a record from a client, or another voter.

@@ -69,6 +69,26 @@ pub(super) async fn copy_log(
     }
 }
 
+/// The lowest offset that a consumer may fetch. It is below `earliest` if retention has last removed
+/// only control records. A consumer there has missed nothing, and must continue after a restore.
+pub(super) async fn lowest_served(
+    client: &mut Client,
+    earliest: Offset,
+) -> Result<Offset, CliError> {
+    let (mut refused, mut served) = (-1, earliest.0);
+    while served - refused > 1 {
+        let middle = refused + (served - refused) / 2;
+        match client.fetch(Offset(middle), 0, 1).await {
+            Ok(_) => served = middle,
+            Err(error) if error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE) => {
+                refused = middle;
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(Offset(served))
+}
+
 /// About how many of these offsets were used, if restores have left gaps of the default size.
 fn without_gap(offsets: i64) -> i64 {
     offsets % OFFSET_GAP

@@ -208,21 +208,40 @@ fn summary(one: &Given) -> String {
     format!("node {id}: log end {end}, epoch {epoch}, in {dir}")
 }
 
-/// The directory that would win an election. Of equal ones, that which needs no other command.
-fn longest<'a>(given: &'a [Given], config: Option<&ServerConfig>) -> Result<&'a Given, CliError> {
-    let rank = |one: &&Given| {
-        let log = &one.remains.survivor;
-        let is_configured = config.is_some_and(|config| config.node_id == one.meta.node_id);
-        let is_recovered = one.remains.recovered.is_some();
-        (log.last_epoch, log.log_end, is_configured, is_recovered)
+/// The directory that would win an election. Of equal ones a sound one, and then that which needs no
+/// other command.
+fn longest<'a>(given: &'a [Given], config: Option<&ServerConfig>) -> Result<&'a Given, Failure> {
+    let end = |one: &Given| {
+        (
+            one.remains.survivor.last_epoch,
+            one.remains.survivor.log_end,
+        )
     };
-    let best = given.iter().max_by_key(rank);
-    let best = best.expect("the command line asks for one");
-    let dir = best.log_dir.clone();
-    match best.remains.is_log() {
-        true => Ok(best),
-        false => Err(CliError::NoLog { dir }),
+    let last = given.iter().map(end).max();
+    let mut equal: Vec<&Given> = given.iter().filter(|one| Some(end(one)) == last).collect();
+    equal.sort_by_key(|one| {
+        let is_configured = config.is_some_and(|config| config.node_id == one.meta.node_id);
+        (is_configured, one.remains.recovered.is_some())
+    });
+    let mut damage = Vec::new();
+    for one in equal.into_iter().rev() {
+        if !one.remains.is_log() {
+            let dir = one.log_dir.clone();
+            return Err(CliError::NoLog { dir }.into());
+        }
+        match one.remains.check_records() {
+            Ok(()) => return Ok(one),
+            Err(error) => {
+                say(format_args!("{} is damaged: {error}", one.dir.display()))?;
+                damage.push(one.dir.display().to_string());
+            }
+        }
     }
+    Err(Failure::Refused(format!(
+        "the longest log is damaged, in {}. Nothing was changed. Restore the damaged file from a \
+         copy. Or accept a loss: give only the other directories, or restore a backup",
+        damage.join(" and ")
+    )))
 }
 
 /// Where the new log begins: a gap after all offsets and epochs of the given logs.

@@ -3,7 +3,7 @@
 use super::CliError;
 use super::args::{Addresses, InspectArgs, SaveArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
-use super::copy::{copy_log, policy};
+use super::copy::{copy_log, lowest_served, policy};
 use super::output::Output;
 use quorate_config::meta_properties::java_date;
 use quorate_net::ListenerKind;
@@ -62,7 +62,8 @@ async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<(), CliError
     let groups = groups(client).await?;
     let mut meter = Meter::new("saved", args.progress);
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
-    let mut backup = Backup::create(&args.file, start, &cluster_id, voters, groups, unix_ms())?;
+    let served = lowest_served(client, start).await?;
+    let mut backup = Backup::create(&args.file, served, &cluster_id, voters, groups, unix_ms())?;
     for partition in quorum.topics.iter().flat_map(|topic| &topic.partitions) {
         backup.know_epoch(partition.leader_epoch);
     }

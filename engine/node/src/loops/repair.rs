@@ -2,7 +2,7 @@
 
 use quorate_net::client::blocking_client::BlockingClient;
 use quorate_net::raft_wire::{
-    Identity, repair_request, request_to_wire, response_from_wire, stamp_request,
+    Identity, repair_request, request_to_wire, response_from_wire, response_stamp, stamp_request,
 };
 use quorate_net::security::ClientSecurity;
 use quorate_net::{ApiRequest, ApiResponse};
@@ -72,6 +72,7 @@ pub(crate) struct OtherVoters<'a> {
     client: Option<BlockingClient>,
     has_responded: bool,
     has_removed: bool,
+    has_warned: bool,
 }
 
 impl<'a> OtherVoters<'a> {
@@ -96,6 +97,7 @@ impl<'a> OtherVoters<'a> {
             client: None,
             has_responded: false,
             has_removed: false,
+            has_warned: false,
         }
     }
 
@@ -112,6 +114,17 @@ impl<'a> OtherVoters<'a> {
         let mut client = self.client.take().or_else(|| open().ok())?;
         let response = client.ask(&request).ok()?;
         self.client = Some(client);
+        let knows_history = |stamp: Option<Stamp>| stamp.is_some_and(|it| it.history.is_known());
+        if knows_history(response_stamp(&response)) && !knows_history(self.stamp) {
+            if !std::mem::replace(&mut self.has_warned, true) {
+                tracing::warn!(
+                    "the node at {host}:{port} cannot repair this log: the log has no history id, \
+                     so that node may have another history. If it belongs to this quorum, format \
+                     this node again"
+                );
+            }
+            return None;
+        }
         self.has_responded = true;
         Some(response)
     }

@@ -1,11 +1,13 @@
 //! Reads what a node has on its disk: its vote, its log, and the small files beside them.
 
 use crate::start::error::ServerError;
-use quorate_raft::{DirectoryId, ElectionState, Holder, NodeId, StoredHistory};
+use quorate_net::problems::rejected::history_name;
+use quorate_raft::{DirectoryId, ElectionState, HistoryWrite, Holder, NodeId, StoredHistory};
 use quorate_storage::{
     FileDisk, LogConfig, OpenedLog, open_log, open_quorum_state, read_disk_id, read_history,
-    read_log_version, read_voter_holders,
+    read_log_version, read_voter_holders, write_history,
 };
+use std::path::Path;
 
 /// All that was read from the disk.
 pub(super) struct Opened {
@@ -54,4 +56,14 @@ impl Opened {
             disk_id: read_disk_id(&FileDisk, &dir)?,
         })
     }
+}
+
+/// Whether the history of a new log was stored. If not, the running node tries again and reports
+/// the error.
+pub(super) fn store_history(dir: &Path, write: &HistoryWrite) -> bool {
+    let is_stored = write_history(&FileDisk, dir, write).is_ok();
+    if is_stored {
+        tracing::info!("this log has {}", history_name(write.content.history));
+    }
+    is_stored
 }

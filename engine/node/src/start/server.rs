@@ -5,7 +5,7 @@
 
 pub use crate::start::error::ServerError;
 use crate::start::mending::open_and_mend;
-use crate::start::opened::Opened;
+use crate::start::opened::{Opened, store_history};
 use crate::start::placement::{Placement, spawn};
 use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::security::{open_guard, start_keeper};
@@ -403,6 +403,8 @@ impl Node {
         raft.know_start_epoch(opened.log.start_epoch);
         let random = random_u64().map_err(random_failed)?;
         raft.know_history(opened.history, opened.log_version, random);
+        let dir = self.config.topic_dir();
+        raft.store_first_history(now.instant, |write| store_history(&dir, write));
         let process = self.introduction(configured, opened.disk_id);
         let process = process.map_err(random_failed)?;
         raft.identify(now.instant, process.clone(), &opened.holders);

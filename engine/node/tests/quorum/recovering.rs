@@ -251,3 +251,31 @@ fn compacted_log_keeps_its_records_and_its_policy() -> TestResult {
     assert_eq!(read(&voters), before);
     Ok(())
 }
+
+#[test]
+fn sound_log_is_taken_in_place_of_an_equal_damaged_one() -> TestResult {
+    let mut voters = voters(3).start()?;
+    voters.append(&lines("kept", 30))?;
+    for id in 1..=3 {
+        voters.wait_until_caught_up(id)?;
+    }
+    // Without a majority nothing more is appended, and a cleanly closed log is not read.
+    let leader = voters.leader()?.leader_id;
+    let others: Vec<i32> = voters.ids().filter(|id| *id != leader).collect();
+    for id in [others[0], others[1], leader] {
+        voters.stop(id)?;
+    }
+    let (sound, damaged) = (others[0], others[1]);
+    let segment = voters.log_dir(damaged).join("00000000000000000000.log");
+    let mut bytes = fs::read(&segment)?;
+    let at = bytes.windows(4).position(|word| word == b"kept");
+    bytes[at.expect("a record")] ^= 1;
+    fs::write(&segment, bytes)?;
+    let plan = format!("plan: node {sound} ");
+    assert_plan(&voters, &[sound, damaged], &["is damaged", &plan]);
+    assert_refused(
+        &recover(&voters, &[damaged], &[]),
+        &["the longest log is damaged"],
+    );
+    Ok(())
+}

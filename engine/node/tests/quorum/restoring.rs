@@ -9,7 +9,7 @@ use crate::common::{
 };
 use quorate_client::{Client, ListenerKind, Offset, read_records};
 use quorate_storage::format::{BatchBuilder, NewRecord};
-use quorate_storage::{FileDisk, read_history};
+use quorate_storage::{FileDisk, read_history, read_log_version};
 use quorate_testbed::Voters;
 use rdkafka::Message;
 use rdkafka::error::KafkaError;
@@ -255,6 +255,60 @@ fn fixed_voters_keep_the_policy_of_their_backup() -> TestResult {
     assert!(is_compacted());
     upgrade(&voters);
     assert!(is_compacted());
+    Ok(())
+}
+
+#[test]
+fn restored_directory_has_the_version_that_the_first_release_refuses() -> TestResult {
+    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let backup = dir.path().join("backup");
+    voters.append("saved\n")?;
+    save(&voters, &backup);
+    voters.stop(1)?;
+    fs::remove_dir_all(voters.data_dir(1))?;
+    let more = ["--cluster-id", "new", "--from", &backup.to_string_lossy()];
+    format(voters.config(1), &more).expect_success();
+    assert_eq!(read_log_version(&FileDisk, &voters.log_dir(1))?, 1);
+    Ok(())
+}
+
+#[test]
+fn consumer_that_had_read_all_removed_records_continues_after_a_restore() -> TestResult {
+    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let backup = dir.path().join("backup");
+    upgrade(&voters);
+    voters.append(&lines("old", 20))?;
+    let position = voters.leader()?.high_watermark.0;
+    let set = |setting| ask(&voters, &["quorum", "policy", "--set", setting]);
+    set("cleanup.policy=delete");
+    set("retention.ms=500");
+    wait_for("retention", s(60), || {
+        log_start(&voters, 1).filter(|start| *start >= position)
+    });
+    set("retention.ms=3600000");
+    save(&voters, &backup);
+    restore(&mut voters, &backup)?;
+    voters.append(&lines("new", 5))?;
+    assert_all_read(&voters, position, &lines("new", 5))
+}
+
+#[test]
+fn changes_of_the_policy_at_once_all_count() -> TestResult {
+    let voters = voters(3).start()?;
+    upgrade(&voters);
+    let names = ["retention.ms", "retention.bytes", "delete.retention.ms"];
+    for round in 0..30 {
+        let settings = names.map(|name| format!("{name}={}", 90_000_000 + round));
+        thread::scope(|scope| {
+            for setting in &settings {
+                let command = voters.client(&["quorum", "policy", "--set", setting]);
+                scope.spawn(|| run(command, "", s(60)).expect_success());
+            }
+        });
+        let policy = ask(&voters, &["quorum", "policy"]);
+        let is_set = |setting: &String| policy.lines().any(|line| line == setting);
+        assert!(settings.iter().all(is_set), "round {round}: {policy}");
+    }
     Ok(())
 }
 

@@ -4,7 +4,7 @@
 //! The core decides. A request that it cannot take yet is tried again until its time is over, and
 //! one that it took is answered after the commit.
 
-use super::configs::PolicyResponse;
+use super::configs::{PolicyResponse, with_changes};
 use super::refusals::{
     Refusal, add_response, code_and_text, features_response, not_leader, reassignment_response,
     remove_response,
@@ -18,6 +18,7 @@ use quorate_net::wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
     ReassignedPartitionResponse, ReassignedTopicResponse,
 };
+use quorate_net::wire::incremental_alter_configs::AlteredConfig;
 use quorate_net::wire::remove_raft_voter::RemoveRaftVoterRequest;
 use quorate_net::wire::update_features::UpdateFeaturesRequest;
 use quorate_net::{KRAFT_VERSION_FEATURE, KRAFT_VERSIONS};
@@ -25,7 +26,7 @@ use quorate_raft::{
     ErrorCode, Instant, NodeId, Obstacle, Offset, ReplicaKey, Role, Voter, VoterChange,
     VoterChangeError,
 };
-use quorate_storage::format::{CleanupPolicy, LoggedVoter, VoterListener};
+use quorate_storage::format::{LoggedVoter, VoterListener};
 
 /// The longest that a request is held, whatever it asks for: less than a client waits for an
 /// answer.
@@ -51,9 +52,9 @@ enum Wish {
     Reassign { topic: String, target: Vec<NodeId> },
     /// The voters before the reassignment.
     Cancel { topic: String },
-    /// How much of the log is kept.
+    /// How much of the log is kept. Another request may change other settings while this one waits.
     Policy {
-        policy: CleanupPolicy,
+        changes: Vec<AlteredConfig>,
         response: PolicyResponse,
     },
 }
@@ -282,11 +283,11 @@ impl ClientService {
         now: Now,
         replica: &mut Replica,
         asker: Asker,
-        policy: CleanupPolicy,
+        changes: Vec<AlteredConfig>,
         response: PolicyResponse,
         answers: &mut Vec<Answer>,
     ) {
-        let wish = Wish::Policy { policy, response };
+        let wish = Wish::Policy { changes, response };
         self.take_change(now, replica, asker, wish, WAIT_MS, answers);
     }
 
@@ -396,7 +397,10 @@ fn carry_out(now: Now, replica: &mut Replica, wish: &Wish) -> Result<Offset, Vot
             written => written,
         },
         Wish::Cancel { .. } => replica.cancel_reassignment(now),
-        Wish::Policy { policy, .. } => replica.change_policy(now, *policy),
+        Wish::Policy { changes, .. } => {
+            let policy = with_changes(replica.cleanup_policy(), changes);
+            replica.change_policy(now, policy.expect("each setting was checked by itself"))
+        }
         Wish::Reassign { target, .. } => {
             let raft = replica.raft();
             if target

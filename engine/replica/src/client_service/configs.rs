@@ -57,6 +57,27 @@ impl PolicyResponse {
 /// Why a change of the policy is refused.
 type Refused = (ErrorCode, String);
 
+/// `policy` with these settings changed.
+pub(super) fn with_changes(
+    mut policy: CleanupPolicy,
+    configs: &[AlteredConfig],
+) -> Result<CleanupPolicy, Refused> {
+    for config in configs {
+        let value = match config.config_operation {
+            SET => config.value.as_deref().or(Some("")),
+            DELETE => None,
+            _ => {
+                let name = &config.name;
+                let message = format!("{name} takes one value. Set it, or delete it");
+                return Err((ErrorCode::INVALID_CONFIG, message));
+            }
+        };
+        let set = policy.set(&config.name, value);
+        set.map_err(|error| (ErrorCode::INVALID_CONFIG, error.to_string()))?;
+    }
+    Ok(policy)
+}
+
 impl ClientService {
     fn is_log(&self, resource_type: i8, name: &str) -> bool {
         resource_type == TOPIC_RESOURCE && name == self.identity.topic_name
@@ -107,7 +128,8 @@ impl ClientService {
             return answers.push(asker.answer(response.into()));
         }
         let response = PolicyResponse { response, place };
-        self.change_policy(now, replica, asker, policy, response, answers);
+        let changes = request.resources[place].configs.clone();
+        self.change_policy(now, replica, asker, changes, response, answers);
     }
 
     /// The policy with these changes, if it may be so.
@@ -116,20 +138,7 @@ impl ClientService {
         replica: &Replica,
         configs: &[AlteredConfig],
     ) -> Result<CleanupPolicy, Refused> {
-        let mut policy = replica.cleanup_policy();
-        for config in configs {
-            let value = match config.config_operation {
-                SET => config.value.as_deref().or(Some("")),
-                DELETE => None,
-                _ => {
-                    let name = &config.name;
-                    let message = format!("{name} takes one value. Set it, or delete it");
-                    return Err((ErrorCode::INVALID_CONFIG, message));
-                }
-            };
-            let set = policy.set(&config.name, value);
-            set.map_err(|error| (ErrorCode::INVALID_CONFIG, error.to_string()))?;
-        }
+        let policy = with_changes(replica.cleanup_policy(), configs)?;
         let is_shared = self.checks.rules.for_kraft;
         if is_shared && policy.cleanup != Cleanup::Keep {
             let message = "with records=kraft the log keeps everything: Kafka's nodes decide what \

@@ -28,8 +28,27 @@ impl ClockCheck {
     pub(super) fn of(now: Now, raft: &Raft) -> Self {
         let reports = raft.cleanup_reports();
         let fresh = reports.filter(|(at, _)| now.instant.ms_since(*at) < FRESH_MS);
-        let leads = fresh.map(|(at, said)| now.wall_ms_of(at).saturating_sub(said.wall_ms));
-        judge(now.wall_ms, leads.collect(), raft.voters().majority())
+        let (leads, reported) = fresh
+            .map(|(at, said)| {
+                (
+                    now.wall_ms_of(at).saturating_sub(said.wall_ms),
+                    said.wall_ms,
+                )
+            })
+            .unzip();
+        let majority = raft.voters().majority();
+        judge(now.wall_ms, leads, majority).at_most(reported, majority)
+    }
+
+    /// The age of a report is measured by the own clock, which may have jumped. So an agreed time
+    /// is no later than one that enough other voters have really reported.
+    fn at_most(self, mut reported_ms: Vec<i64>, majority: usize) -> Self {
+        reported_ms.push(i64::MAX);
+        reported_ms.sort_unstable_by(|one, other| other.cmp(one));
+        match self {
+            Self::Agreed(ms) => Self::Agreed(ms.min(reported_ms[majority - 1])),
+            other => other,
+        }
     }
 }
 
@@ -90,5 +109,13 @@ mod tests {
         assert_eq!(of_three(&[-60_000]), Differs(-60_000));
         assert_eq!(of_three(&[]), Unknown);
         assert_eq!(judge(7, Vec::new(), 1), Agreed(7));
+    }
+
+    #[test]
+    fn jump_of_the_own_clocks_moves_no_agreed_time() {
+        assert_eq!(Agreed(9_000).at_most(vec![4_000, 5_000], 2), Agreed(5_000));
+        assert_eq!(Agreed(9_000).at_most(vec![9_500], 2), Agreed(9_000));
+        assert_eq!(Agreed(9_000).at_most(Vec::new(), 1), Agreed(9_000));
+        assert_eq!(Unknown.at_most(Vec::new(), 2), Unknown);
     }
 }

@@ -27,8 +27,12 @@ impl Votes {
             self.newest = election.epoch;
             let stands = election.leader_id == Some(node)
                 || election.voted.is_some_and(|voted| voted.id == node);
-            // Who led an epoch never does so again, and so it ends it.
-            if !stands && before.leader_id != Some(node) {
+            // Who led an epoch never does so again, and so it ends it. A slow disk may have held
+            // only its candidacy.
+            let stood = before.voted.is_some_and(|voted| voted.id == node)
+                && before.leader_id.is_none()
+                && before.epoch.0 + 1 == election.epoch.0;
+            if !stands && !stood && before.leader_id != Some(node) {
                 let epoch = election.epoch;
                 return Err(Violation::EpochFromNowhere { node, epoch });
             }
@@ -111,6 +115,12 @@ impl Votes {
         let others = voters.filter(|voter| *voter != node);
         let epochs = others.map(|id| self.durable.get(&id).map_or(Epoch(0), |seen| seen.epoch));
         self.over.insert(node, epochs.min().unwrap_or_default());
+    }
+
+    /// The empty disk of `node` has the directory id of the old one. So the node cannot know that
+    /// it has voted. The candidates must refuse its votes, which the checker of leaders shows.
+    pub fn on_directory_reused(&mut self, node: NodeId) {
+        self.given.retain(|(voter, _), _| *voter != node);
     }
 
     fn give(&mut self, voter: NodeId, epoch: Epoch, to: NodeId) -> Result<(), Violation> {
