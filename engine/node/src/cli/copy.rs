@@ -69,8 +69,9 @@ pub(super) async fn copy_log(
     }
 }
 
-/// The lowest offset that a consumer may fetch. It is below `earliest` if retention has last removed
-/// only control records. A consumer there has missed nothing, and must continue after a restore.
+/// The lowest offset that a consumer may fetch. It is below `earliest` if retention has last
+/// removed only control records. A consumer there has missed nothing, and must continue after a
+/// restore.
 pub(super) async fn lowest_served(
     client: &mut Client,
     earliest: Offset,

@@ -28,6 +28,9 @@ const CONNECT_WAIT: Duration = Duration::from_secs(1);
 const PROVEN: &str = "no committed record is missing: these directories are a majority of the \
                       voters. This holds only if none of them is an older copy";
 
+const AFTER_DAMAGE: &str = "Restore the damaged file from a copy. Otherwise give only the other \
+                            directories, or restore a backup: both may lose records";
+
 /// A data directory that is given.
 struct Given {
     dir: PathBuf,
@@ -157,9 +160,16 @@ fn read(dir: &Path, args: &RecoverArgs) -> Result<Given, Failure> {
         finish_swap(&log_dir)?;
         say(format_args!("completed an interrupted run in {dir}"))?;
     }
+    let remains = Remains::read(&log_dir, DirectoryId(meta.directory_id));
+    if let Err(RecoveryError::Corrupt { .. }) = remains {
+        say(format_args!(
+            "{} is damaged. Do not format it while the quorum has no majority. {AFTER_DAMAGE}",
+            dir.display()
+        ))?;
+    }
     Ok(Given {
         dir: dir.to_owned(),
-        remains: Remains::read(&log_dir, DirectoryId(meta.directory_id))?,
+        remains: remains?,
         log_dir,
         meta,
         _locks: locks,
@@ -208,8 +218,8 @@ fn summary(one: &Given) -> String {
     format!("node {id}: log end {end}, epoch {epoch}, in {dir}")
 }
 
-/// The directory that would win an election. Of equal ones a sound one, and then that which needs no
-/// other command.
+/// The directory that would win an election. Of equal ones a sound one, and then that which needs
+/// no other command.
 fn longest<'a>(given: &'a [Given], config: Option<&ServerConfig>) -> Result<&'a Given, Failure> {
     let end = |one: &Given| {
         (
@@ -238,8 +248,7 @@ fn longest<'a>(given: &'a [Given], config: Option<&ServerConfig>) -> Result<&'a 
         }
     }
     Err(Failure::Refused(format!(
-        "the longest log is damaged, in {}. Nothing was changed. Restore the damaged file from a \
-         copy. Or accept a loss: give only the other directories, or restore a backup",
+        "the longest log is damaged, in {}. Nothing was changed. {AFTER_DAMAGE}",
         damage.join(" and ")
     )))
 }

@@ -254,12 +254,15 @@ fn compacted_log_keeps_its_records_and_its_policy() -> TestResult {
 
 #[test]
 fn sound_log_is_taken_in_place_of_an_equal_damaged_one() -> TestResult {
-    let mut voters = voters(3).start()?;
-    voters.append(&lines("kept", 30))?;
+    let small = "internal.metadata.log.segment.bytes=65536";
+    let mut voters = voters(3).setting(small).start()?;
+    for _ in 0..8 {
+        voters.append(&lines("kept", 2_000))?;
+    }
     for id in 1..=3 {
         voters.wait_until_caught_up(id)?;
     }
-    // Without a majority nothing more is appended, and a cleanly closed log is not read.
+    // Without a majority nothing more is appended, and a clean stop leaves old segments unread.
     let leader = voters.leader()?.leader_id;
     let others: Vec<i32> = voters.ids().filter(|id| *id != leader).collect();
     for id in [others[0], others[1], leader] {

@@ -216,7 +216,11 @@ impl Replica {
             cleaner.searched_at = None;
         }
         let gap_ms = now.instant.ms_since(cleaner.ticked_at);
-        if gap_ms < TICK_MS {
+        // Followers take a leader that says nothing for an older release.
+        let is_silent = self.raft.role() == Role::Leader
+            && policy.cleanup != Cleanup::Keep
+            && (cleaner.decided).is_none_or(|(epoch, _)| epoch != self.raft.epoch());
+        if gap_ms < TICK_MS && !is_silent {
             return;
         }
         cleaner.ticked_at = now.instant;

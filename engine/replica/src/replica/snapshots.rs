@@ -110,7 +110,9 @@ impl Snapshots {
     /// `cleanup.policy` has had its present value at least since this offset.
     pub(super) fn cleanup_since(&self) -> Offset {
         let present = self.policy_before(Offset(i64::MAX)).cleanup;
-        let newest_first = self.policies.iter().rev();
+        // The first one may be a snapshot's. After a start, those right after it are not known.
+        let unsure = usize::from(self.policies.len() > 1);
+        let newest_first = self.policies.iter().skip(unsure).rev();
         let same = newest_first.take_while(|(_, policy)| policy.cleanup == present);
         same.last().map_or(Offset(i64::MAX), |(offset, _)| *offset)
     }
