@@ -276,9 +276,8 @@ fn sound_log_is_taken_in_place_of_an_equal_damaged_one() -> TestResult {
     fs::write(&segment, bytes)?;
     let plan = format!("plan: node {sound} ");
     assert_plan(&voters, &[sound, damaged], &["is damaged", &plan]);
-    assert_refused(
-        &recover(&voters, &[damaged], &[]),
-        &["the longest log is damaged"],
-    );
+    let alone = recover(&voters, &[damaged], &[]);
+    assert_eq!(alone.status.code(), Some(1), "{alone:?}");
+    assert!(alone.stderr.contains("longest log is damaged"), "{alone:?}");
     Ok(())
 }
