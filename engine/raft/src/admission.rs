@@ -7,6 +7,7 @@ use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken};
 use crate::progress::Progress;
 use crate::raft::{Raft, State};
+use crate::stamp::Stamp;
 use crate::types::{DirectoryId, Endpoint, Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
 
@@ -372,6 +373,16 @@ impl Raft {
         in_sync >= self.voters().majority()
     }
 
+    /// A replica that has lost its list of holders knows an emptied voter only by this: its vote
+    /// comes without a history id. An introduction alone proves nothing.
+    fn may_be_emptied(&self, id: NodeId, is_vote: bool) -> bool {
+        let identities = self.identities.as_ref();
+        let is_unknown =
+            identities.is_some_and(|known| known.has_lost_holders && !known.held.contains_key(&id));
+        let lacks_id = |stamp: Stamp| !stamp.is_older && stamp.history.id == 0;
+        is_unknown && (!is_vote || self.history.incoming.is_some_and(lacks_id))
+    }
+
     /// Whether the process at the address of `voter` has another directory than the log names.
     pub(crate) fn is_other_directory_at(&self, voter: NodeId) -> bool {
         let identities = self
@@ -430,6 +441,9 @@ impl Raft {
         // A Vote request names the directory, if the log does: another one refuses it by itself.
         if id != from || self.voters().get(id).is_none() {
             return None;
+        }
+        if self.may_be_emptied(id, is_vote) {
+            return is_vote.then_some(RefusalReason::OtherDirectory);
         }
         let is_voter = self.voters().contains(answering.replica);
         let is_emptied = is_voter && self.is_emptied(answering.replica, answering.start);

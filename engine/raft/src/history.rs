@@ -172,11 +172,12 @@ impl Raft {
         history.is_drawing || history.lacks_id() && is_founder
     }
 
-    /// Whether this process has begun a history on an empty log, and was always its only voter.
-    pub(crate) fn is_lone_founder(&self) -> bool {
+    /// Whether this process has begun a history on an empty log or on `origin`, and was always its
+    /// only voter.
+    pub(crate) fn is_lone_founder(&self, origin: u64) -> bool {
         let has_founded = self.history.has_founded || self.is_founding();
         has_founded
-            && self.history.current.history.origin == 0
+            && [0, origin].contains(&self.history.current.history.origin)
             && !self.history.has_led_others
             && self.other_voters().next().is_none()
     }

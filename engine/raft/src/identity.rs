@@ -169,6 +169,8 @@ impl Held {
 /// What this replica knows of the processes behind the voter ids.
 #[derive(Debug)]
 pub(crate) struct Identities {
+    /// The log has a history id, so its node has met other voters. It started without their list.
+    pub(crate) has_lost_holders: bool,
     pub(crate) own: Introduction,
     /// Other voters.
     pub(crate) held: BTreeMap<NodeId, Held>,
@@ -306,6 +308,7 @@ impl Raft {
         let is_former = |one: &Holder| one.id != own.replica.id && !held.contains_key(&one.id);
         let has_former_voters = holders.iter().any(is_former);
         self.identities = Some(Identities {
+            has_lost_holders: holders.is_empty() && self.history().id != 0,
             held,
             own,
             version: 1 + u64::from(has_former_voters),

@@ -407,16 +407,17 @@ impl Raft {
         fetches.or(voter).or_else(known)
     }
 
-    /// Whether a voter and another data directory with its id both fetch, or did a moment ago: the
-    /// old process may have died just now.
+    /// Whether two data directories with this id both fetch, or did a moment ago: the old process
+    /// may have died just now.
     #[must_use]
     pub fn has_two_directories(&self, now: Instant, id: NodeId) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
         let is_there = |progress: &Progress| progress.is_there(now, self.config.fetch_timeout_ms);
-        let mut others = leader.observers.active(now).filter(|one| one.key.id == id);
-        leader.voters.get(&id).is_some_and(is_there) && others.any(is_there)
+        let others = leader.observers.active(now).filter(|one| one.key.id == id);
+        let all = leader.voters.get(&id).into_iter().chain(others);
+        all.filter(|one| is_there(one)).count() > 1
     }
 
     /// The targets of the reassignment that is under way, and what keeps each from being a voter.

@@ -144,6 +144,10 @@ impl Progress {
                 .last_fetch
                 .filter(|_| self.connection == request.connection),
         };
+        if goes_on && heard_at.is_none() {
+            // The two ends count differently, so this session would never renew the lease again.
+            self.session = None;
+        }
         self.heard_at = self.heard_at.max(heard_at);
         self.connection = request.connection;
         self.trouble = request.trouble;

@@ -146,7 +146,8 @@ impl Raft {
         if let Some(mismatch) = self.other_history(stamp).or_else(too_old) {
             self.reject(now, id, endpoint.cloned(), mismatch, out);
             if !wants_records {
-                self.yield_to_older_quorum(now, out);
+                let origin = stamp.map_or(0, |stamp| stamp.history.origin);
+                self.yield_to_quorum_of(now, origin, out);
             }
             // This response names no leader, so the sender does not join by it either.
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
@@ -208,7 +209,13 @@ impl Raft {
     /// they call, so that their clients do not append to it.
     #[doc(hidden)]
     pub fn yield_to_older_quorum(&mut self, now: Instant, out: &mut Outputs) {
-        if !self.is_lone_founder() {
+        self.yield_to_quorum_of(now, 0, out);
+    }
+
+    /// The same for voters that began with `origin`. A restored node yields only to those of its
+    /// own backup: the voters of the lost history must not stop it.
+    fn yield_to_quorum_of(&mut self, now: Instant, origin: u64, out: &mut Outputs) {
+        if !self.is_lone_founder(origin) {
             return;
         }
         if let State::Leader(_) = self.state {

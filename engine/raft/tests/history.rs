@@ -479,3 +479,22 @@ fn only_voter_stores_its_id_before_its_first_record() {
     assert_eq!(stored, Some((DRAWN, true)));
     assert_eq!(alone.raft.history().id, DRAWN);
 }
+
+#[test]
+fn only_voter_that_was_restored_again_does_not_lead_while_voters_of_its_backup_call() {
+    let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
+    let history = |id| HistoryId { origin: 9, id };
+    let stored = StoredHistory {
+        history: history(0),
+        ..StoredHistory::default()
+    };
+    alone.raft.know_history(stored, 1, DRAWN);
+    store(&mut alone);
+    let peer = Stamp {
+        history: history(5),
+        ..stamp(5)
+    };
+    let vote = Request::Vote(pre_vote_request(2, 1, at(60, 1)));
+    send(&mut alone, Some(peer), &vote);
+    assert_eq!(alone.raft.role(), Role::Resigned);
+}

@@ -121,7 +121,9 @@ impl World {
                 since,
                 epoch,
                 is_preferred: true,
-            } if !self.is_preferred_waiting() => self.watch_calm(since, epoch)?,
+            } if !self.is_preferred_waiting() && !self.has_just_found_damage() => {
+                self.watch_calm(since, epoch)?
+            }
             Phase::Calm { since, .. } => {
                 let epoch = self.epoch_of_leader().unwrap_or_default();
                 self.phase = Phase::Calm {
@@ -142,6 +144,11 @@ impl World {
         }
         self.queue.push(self.now + WATCH_INTERVAL, Event::Watch);
         Ok(())
+    }
+
+    /// A leader hands over when it finds damage, which may be long after the fault.
+    fn has_just_found_damage(&self) -> bool {
+        (self.read_fault_at).is_some_and(|at| self.now < at + self.patience())
     }
 
     /// The calm time lasts until the run was long enough and had enough commits.

@@ -351,6 +351,7 @@ impl World {
                 unreachable!("no client needs it")
             }
             Action::ReadFault(error) => {
+                self.read_fault_at = Some(self.now);
                 // It may make a damaged snapshot again, with other bytes.
                 self.checkers.states.forget_files(id_of(node));
                 self.trace

@@ -148,6 +148,8 @@ pub(crate) struct World {
     pub(crate) joining: Option<usize>,
     /// The stray is a node that was formatted again and leads a quorum of its own.
     pub(crate) has_second_history: bool,
+    /// When a node last found damage in its log.
+    pub(crate) read_fault_at: Option<Nanos>,
     /// When a change of the voters or a repair was last seen under way after the faults.
     pub(crate) changed_at: Nanos,
     /// Everything heals at the end of this lull.
@@ -213,6 +215,7 @@ impl World {
             joining: None,
             changed_at: 0,
             has_second_history: false,
+            read_fault_at: None,
             is_last_lull: false,
             leases_hold_from: 0,
             checkers,

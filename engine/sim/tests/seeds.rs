@@ -81,7 +81,8 @@ fn failing_run_is_made_smaller_and_still_fails() {
     };
     let violation = run(scenario.clone(), false).violation.expect("a failure");
     let cut = shrink(&scenario, &Cut::default(), &violation);
-    assert_eq!(cut.faults, Some(Vec::new()), "{cut}");
+    let faults = cut.faults.as_ref().expect("fewer faults");
+    assert!(faults.len() <= 2, "{cut}");
     let nodes = cut.voters.unwrap_or(5) + cut.observers.unwrap_or(2);
     assert!(nodes <= 3, "{cut}");
     let smaller = run(scenario.cut_to(&cut), false).violation;

@@ -115,7 +115,14 @@ impl BlockingClient {
 
     fn read(&mut self) -> io::Result<()> {
         let mut bytes = [0; 16 << 10];
-        match self.stream.read(&mut bytes)? {
+        // A socket with a timeout does not restart a read after a signal.
+        let count = loop {
+            match self.stream.read(&mut bytes) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                read => break read?,
+            }
+        };
+        match count {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             count => {
                 let taken = self.channel.received(&bytes[..count], &mut self.outbound);

@@ -32,7 +32,8 @@ pub(crate) fn compress(codec: Codec, records: &[u8]) -> io::Result<Vec<u8>> {
             encoder.write_all(records)?;
             encoder.finish().map_err(io::Error::other)
         }
-        Codec::Zstd => zstd::stream::encode_all(records, 0),
+        // This frame names its content size. librdkafka cannot read a large one without it.
+        Codec::Zstd => zstd::bulk::compress(records, 0),
         Codec::Unknown(_) => Err(io::ErrorKind::Unsupported.into()),
     }
 }
@@ -48,4 +49,16 @@ fn snappy(records: &[u8]) -> io::Result<Vec<u8>> {
         out.extend_from_slice(&block);
     }
     Ok(out)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zstd_frame_names_its_content_size() {
+        let frame = compress(Codec::Zstd, &vec![7; 1 << 20]).unwrap();
+        let size = zstd::zstd_safe::get_frame_content_size(&frame);
+        assert_eq!(size.ok().flatten(), Some(1 << 20));
+    }
 }

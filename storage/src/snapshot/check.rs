@@ -5,6 +5,7 @@ use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::format::{BatchError, BatchHeader, SnapshotFooter, SnapshotHeader, place_sum};
 use crate::log::scan::{ScanError, Scanner};
+use crate::snapshot::info::SnapshotInfo;
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::Path;
 
@@ -165,4 +166,18 @@ impl StreamCheck {
             false => Err(fault("the end of a batch", "the end of the file")),
         }
     }
+}
+
+/// The offset after the last record of a snapshot. That of a restore ends a whole gap later. A
+/// damaged snapshot may have records up to its end.
+pub(super) fn records_end<D: Disk>(disk: &D, dir: &Path, snapshot: &SnapshotInfo) -> Offset {
+    let mut end = None;
+    let read = check_batches(disk, &snapshot.path(dir), |header, _| {
+        if !header.is_control() {
+            end = Some(header.end_offset());
+        }
+        Ok(())
+    });
+    let has_offsets = read.is_ok() && snapshot.readable_from.is_some();
+    end.filter(|_| has_offsets).unwrap_or(snapshot.id.offset)
 }

@@ -7,6 +7,7 @@ use crate::disk::{Disk, DiskFile, OpenMode, found, read_full};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::ages::Ages;
 use crate::segment::{SegmentFile, segment_path};
+use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::make::SnapshotPlan;
 use crate::snapshot::mutant::SnapshotMutant;
 use quorate_raft::Offset;
@@ -108,6 +109,15 @@ impl SnapshotPlan {
             return Ok(start);
         }
         let oldest_ms = self.now_ms.saturating_sub(self.policy.retention_ms);
+        // The records of the snapshot lie before all segments, so they would go with the first one.
+        let stays = |previous: &SnapshotInfo| {
+            let newest_ms = previous.times.last().map(|(_, newest_ms)| *newest_ms);
+            let is_old = newest_ms.is_some_and(|ms| (0..oldest_ms).contains(&ms));
+            previous.has_records() && !is_old && start <= previous.id.offset
+        };
+        if self.previous.as_ref().is_some_and(stays) {
+            return Ok(start);
+        }
         for (base, next, _) in self.index.followed_segments() {
             if next <= start {
                 continue;

@@ -22,6 +22,7 @@ use crate::log::producers::{ProducerLimits, ProducerStates};
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::segment_index::SegmentIndex;
 use crate::log::voter_sets::voters_in;
+use crate::snapshot::check::records_end;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, path_of};
 use crate::snapshot::key_map::{KEYS_MAX, KeyMap};
 use crate::snapshot::latest::Latest;
@@ -224,7 +225,7 @@ impl SnapshotPlan {
             };
             return there.map(Some).map_err(corrupt);
         }
-        let header = self.header(&since);
+        let header = self.header(disk, &since);
         let dir = self.index.dir();
         let path = SnapshotWriter::<D>::usual_path(dir, since.end);
         let mut writer = SnapshotWriter::create(disk, dir, path, header)?;
@@ -242,13 +243,15 @@ impl SnapshotPlan {
         Ok(Some(writer.finish()?))
     }
 
-    fn header(&self, since: &Since) -> SnapshotHeader {
+    fn header<D: Disk>(&self, disk: &D, since: &Since) -> SnapshotHeader {
         let previous = self.previous.as_ref();
         let is_deleted = self.policy.cleanup == Cleanup::Delete;
         // A consumer loses nothing if only control records go after its offset.
         let readable_from = match (since.last_record.filter(|_| is_deleted), previous) {
             (Some(last), _) => Offset(last.0 + 1),
-            (None, Some(previous)) if is_deleted && previous.has_records() => previous.id.offset,
+            (None, Some(previous)) if is_deleted && previous.has_records() => {
+                records_end(disk, self.index.dir(), previous)
+            }
             (None, Some(previous)) => previous.readable_from.unwrap_or(previous.id.offset),
             (None, None) => self.index.log_start(),
         };

@@ -21,12 +21,20 @@ pub const OFFSET_GAP: i64 = 1_000_000_000_000;
 /// Epochs that are left out. Kafka's clients ignore a leader whose epoch is below one they know.
 const EPOCH_GAP: i32 = 100_000;
 
+/// More gaps of epochs would be a leap that peers take for damage.
+const GAPS_MAX: i64 = 128;
+
 /// Where the new log begins if the old one is known up to `end`. `None`: too few numbers are left.
 #[doc(hidden)]
 #[must_use]
 pub fn after_gap(end: OffsetAndEpoch, offset_gap: i64) -> Option<OffsetAndEpoch> {
     let offset = end.offset.0.checked_add(offset_gap)?;
-    let epoch = end.epoch.0.checked_add(EPOCH_GAP)?;
+    // A second restore of one backup has a larger gap. It must pass the first one's epochs too.
+    let gaps = (offset_gap / OFFSET_GAP).clamp(1, GAPS_MAX);
+    let epoch = end
+        .epoch
+        .0
+        .checked_add(EPOCH_GAP * i32::try_from(gaps).ok()?)?;
     let fits = offset_gap >= 0 && offset < i64::MAX / 4 && epoch < i32::MAX - EPOCH_GAP;
     fits.then_some(OffsetAndEpoch {
         offset: Offset(offset),
@@ -60,4 +68,17 @@ pub(super) fn begin_log(
     written.during(Operation::WriteStateFile, dir)?;
     begin_log_format(&FileDisk, dir, fixed.is_none())
         .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_NAME))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn doubled_gap_leaves_out_twice_as_many_epochs() {
+        let epoch = |gap| after_gap(OffsetAndEpoch::default(), gap).map(|start| start.epoch.0);
+        assert_eq!([epoch(0), epoch(OFFSET_GAP)], [Some(100_000); 2]);
+        assert_eq!(epoch(2 * OFFSET_GAP), Some(200_000));
+        assert_eq!(epoch(1_000 * OFFSET_GAP), Some(12_800_000));
+    }
 }

@@ -60,8 +60,10 @@ pub(super) async fn copy_log(
         }
     };
     // A compacted log forgets after a while that a key was deleted.
-    let compacted = policy.filter(|policy| policy.cleanup == Cleanup::Compact);
-    match compacted.map(|policy| u64::try_from(policy.delete_retention_ms)) {
+    let policies = policy.into_iter().chain(self::policy(client).await?);
+    let compacted = policies.filter(|policy| policy.cleanup == Cleanup::Compact);
+    let shortest = compacted.map(|policy| policy.delete_retention_ms).min();
+    match shortest.map(u64::try_from) {
         Some(Ok(ms)) if ended_at > begun_at && meter.elapsed_ms() >= ms => {
             Err(CliError::SavedTooSlowly { ms })
         }

@@ -70,6 +70,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         return say(format_args!("nothing was changed ({option})"));
     }
     refuse_running(&other_voters(best, config.as_ref())?)?;
+    config.iter().try_for_each(refuse_running_bootstrap)?;
     if doubt.is_some() && !args.yes && io::stdin().is_terminal() {
         confirm()?;
     }
@@ -322,14 +323,30 @@ fn other_voters(
 /// If somebody listens where another voter is reached.
 fn refuse_running(voters: &[(NodeId, Endpoint)]) -> Result<(), RecoverError> {
     for (id, endpoint) in voters {
-        let addresses = (&*endpoint.host, endpoint.port).to_socket_addrs();
-        let mut addresses = addresses.into_iter().flatten();
-        if addresses.any(|address| TcpStream::connect_timeout(&address, CONNECT_WAIT).is_ok()) {
+        if accepts_connections(endpoint) {
             let (id, endpoint) = (*id, endpoint.clone());
             return Err(RecoverError::VoterRuns { id, endpoint });
         }
     }
     Ok(())
+}
+
+/// The voters may have moved or changed since the survivor stopped.
+fn refuse_running_bootstrap(config: &ServerConfig) -> Result<(), Failure> {
+    let mut servers = config.bootstrap_servers.iter();
+    match servers.find(|endpoint| accepts_connections(endpoint)) {
+        None => Ok(()),
+        Some(endpoint) => Err(Failure::Refused(format!(
+            "the bootstrap server at {endpoint} accepts connections, so the quorum may still run. \
+             If it has a leader, start this node as it is. Otherwise stop all nodes first"
+        ))),
+    }
+}
+
+fn accepts_connections(endpoint: &Endpoint) -> bool {
+    let addresses = (&*endpoint.host, endpoint.port).to_socket_addrs();
+    let mut addresses = addresses.into_iter().flatten();
+    addresses.any(|address| TcpStream::connect_timeout(&address, CONNECT_WAIT).is_ok())
 }
 
 /// As the log or the configuration has it; a node that leads corrects its address.

@@ -20,7 +20,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// How often a copy begins, if retention removes records before they are read.
+/// How often a copy begins, if retention removes records before they are read or the policy
+/// changes.
 const ATTEMPTS: u32 = 3;
 
 /// Writes the backup, reads it again and says what it holds.
@@ -48,12 +49,26 @@ async fn write(args: &SaveArgs, search: Search) -> Result<(), CliError> {
                 tracing::warn!("retention has removed records that were not saved: starting again");
                 attempt += 1;
             }
-            written => return written,
+            Ok(Saved::WithReplacedPolicy) if attempt < ATTEMPTS => {
+                tracing::warn!("the policy has changed during the copy: starting again");
+                attempt += 1;
+            }
+            Ok(Saved::WithReplacedPolicy) => {
+                tracing::warn!("the policy changes all the time. The backup has an earlier one");
+                return Ok(());
+            }
+            written => return written.map(drop),
         }
     }
 }
 
-async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<(), CliError> {
+/// A backup has the policy that was in force when its copy began.
+enum Saved {
+    WithCurrentPolicy,
+    WithReplacedPolicy,
+}
+
+async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<Saved, CliError> {
     let cluster_id = client.describe_cluster().await?.cluster_id;
     let policy = policy(client).await?;
     let quorum = client.describe_quorum().await?;
@@ -71,7 +86,10 @@ async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<(), CliError
     match copy_log(client, start, policy, &mut meter, add).await {
         Ok(end) => {
             backup.finish(end)?;
-            Ok(())
+            Ok(match self::policy(client).await? == policy {
+                true => Saved::WithCurrentPolicy,
+                false => Saved::WithReplacedPolicy,
+            })
         }
         Err(error) => {
             backup.give_up();

@@ -10,6 +10,7 @@ use crate::restoring::{
 use quorate_storage::{FileDisk, read_history};
 use quorate_testbed::Voters;
 use std::fs;
+use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 const PROVEN: &str = "no committed record is missing";
@@ -57,6 +58,12 @@ fn leave_2_behind(voters: &mut Voters) -> TestResult<i64> {
     voters.append(&lines("late", 50))?;
     let end = voters.leader()?.high_watermark.0;
     voters.kill_all(&[1, 3])?;
+    // The kernel closes the sockets of a ring a moment after its process has ended.
+    for id in [1, 3] {
+        wait_for("a closed port", s(60), || {
+            TcpStream::connect(voters.peer_address(id)).err()
+        });
+    }
     Ok(end)
 }
 
@@ -279,5 +286,44 @@ fn sound_log_is_taken_in_place_of_an_equal_damaged_one() -> TestResult {
     let alone = recover(&voters, &[damaged], &[]);
     assert_eq!(alone.status.code(), Some(1), "{alone:?}");
     assert!(alone.stderr.contains("longest log is damaged"), "{alone:?}");
+    Ok(())
+}
+
+#[test]
+fn running_bootstrap_server_stops_a_recovery() -> TestResult {
+    let mut voters = voter().start()?;
+    voters.append("kept\n")?;
+    voters.stop(1)?;
+    let moved = TcpListener::bind("127.0.0.1:0")?;
+    let address = moved.local_addr()?;
+    voters.set(1, &format!("controller.quorum.bootstrap.servers={address}"))?;
+    let config = voters.config(1).display().to_string();
+    let refused = recover(&voters, &[1], &["--config", &config]);
+    assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+    assert!(refused.stderr.contains(&address.to_string()), "{refused:?}");
+    drop(moved);
+    recover(&voters, &[1], &["--config", &config]).expect_success();
+    Ok(())
+}
+
+#[test]
+fn voter_without_its_list_of_disks_is_not_elected_by_an_emptied_voter() -> TestResult {
+    let mut voters = voters(3).cluster_id("ours").start()?;
+    voters.append("first\n")?;
+    crate::histories::stored_history(&voters, 2);
+    leave_2_behind(&mut voters)?;
+    fs::remove_file(voters.log_dir(2).join("quorate-voters"))?;
+    format_again(&voters, 3)?;
+    voters.start(2)?;
+    voters.start(3)?;
+    wait_for("a refused vote", s(60), || {
+        voters
+            .log(2)
+            .contains("another data directory")
+            .then_some(())
+    });
+    assert!(voters.try_leader().is_none());
+    voters.restart(1)?;
+    assert_eq!(read_all(&voters.bootstrap()).len(), 61);
     Ok(())
 }

@@ -293,6 +293,26 @@ fn consumer_that_had_read_all_removed_records_continues_after_a_restore() -> Tes
 }
 
 #[test]
+fn consumer_that_had_read_all_restored_records_continues_after_they_expire() -> TestResult {
+    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let backup = dir.path().join("backup");
+    voters.append(&lines("old", 20))?;
+    let position = voters.leader()?.high_watermark.0;
+    save(&voters, &backup);
+    restore(&mut voters, &backup)?;
+    upgrade(&voters);
+    let set = |setting| ask(&voters, &["quorum", "policy", "--set", setting]);
+    set("cleanup.policy=delete");
+    set("retention.ms=500");
+    wait_for("retention", s(60), || {
+        ask(&voters, &["tail"]).is_empty().then_some(())
+    });
+    set("retention.ms=3600000");
+    voters.append(&lines("new", 5))?;
+    assert_all_read(&voters, position, &lines("new", 5))
+}
+
+#[test]
 fn changes_of_the_policy_at_once_all_count() -> TestResult {
     let voters = voters(3).start()?;
     upgrade(&voters);
@@ -347,9 +367,8 @@ fn relay(listener: TcpListener, to: String, hold: &Arc<Hold>) {
     });
 }
 
-#[test]
-fn backup_and_checkpoint_end_although_their_last_records_are_compacted_away() -> TestResult {
-    let (mut voters, dir) = (voter().setting(SMALL).format()?, scratch_dir());
+fn compacted_behind_relay() -> TestResult<(Voters, Arc<Hold>)> {
+    let mut voters = voter().setting(SMALL).format()?;
     let (listener, hold) = (TcpListener::bind("127.0.0.1:0")?, Arc::<Hold>::default());
     let (front, peer) = (listener.local_addr()?, voters.peer_address(1));
     voters.set(
@@ -359,6 +378,12 @@ fn backup_and_checkpoint_end_although_their_last_records_are_compacted_away() ->
     relay(listener, voters.address(1), &hold);
     voters.start_all()?;
     set_compact(&voters, "86400000");
+    Ok((voters, hold))
+}
+
+#[test]
+fn backup_and_checkpoint_end_although_their_last_records_are_compacted_away() -> TestResult {
+    let ((voters, hold), dir) = (compacted_behind_relay()?, scratch_dir());
     let (to, backup) = (dir.path().to_string_lossy(), dir.path().join("backup"));
     let backup = backup.to_string_lossy();
     for arguments in [["snapshot", "save", &backup], ["checkpoint", "--to", &to]] {
@@ -386,5 +411,30 @@ fn backup_and_checkpoint_end_although_their_last_records_are_compacted_away() ->
             "{path}"
         );
     }
+    Ok(())
+}
+
+#[test]
+fn backup_fails_if_deletions_expire_sooner_than_at_its_start() -> TestResult {
+    let ((voters, hold), dir) = (compacted_behind_relay()?, scratch_dir());
+    let backup = dir.path().join("backup");
+    put(&voters, "deleted", Some(b"value"))?;
+    hold.is_on.store(true, SeqCst);
+    let command = voters.client(&["snapshot", "save", &backup.to_string_lossy()]);
+    let saved = thread::scope(|scope| {
+        let command = scope.spawn(|| run(command, "", s(120)));
+        wait_for("a Fetch", s(60), || {
+            (hold.held.load(SeqCst) > 0).then_some(())
+        });
+        ask(
+            &voters,
+            &["quorum", "policy", "--set", "delete.retention.ms=1"],
+        );
+        compact_past(&voters, put(&voters, "deleted", None).expect("an offset"));
+        hold.is_on.store(false, SeqCst);
+        command.join().expect("a command that ends")
+    });
+    assert!(saved.stderr.contains("took longer than"), "{saved:?}");
+    assert!(!saved.status.success() && !backup.exists(), "{saved:?}");
     Ok(())
 }

@@ -232,7 +232,9 @@ impl Replica {
         policy: CleanupPolicy,
     ) -> Result<Offset, quorate_raft::VoterChangeError> {
         self.snapshots.wanted = Some(policy);
-        let loses_records = policy.cleanup != Cleanup::Keep;
+        // All voters have said before that they load snapshots, if records are removed already.
+        let loses_records =
+            policy.cleanup != Cleanup::Keep && self.cleanup_policy().cleanup == Cleanup::Keep;
         let raft = &mut self.raft;
         let written = raft.repeat_voters(now.instant, loses_records, &mut self.outputs);
         self.carry_out(now);

@@ -114,7 +114,12 @@ impl Votes {
         self.durable.remove(&node);
         let others = voters.filter(|voter| *voter != node);
         let epochs = others.map(|id| self.durable.get(&id).map_or(Epoch(0), |seen| seen.epoch));
-        self.over.insert(node, epochs.min().unwrap_or_default());
+        let epochs: Vec<Epoch> = epochs.collect();
+        let reached = epochs.iter().copied().max().unwrap_or_default();
+        // A candidacy that no other voter has stored ended with the disk.
+        (self.given).retain(|(voter, epoch), _| *voter != node || *epoch <= reached);
+        self.over
+            .insert(node, epochs.into_iter().min().unwrap_or_default());
     }
 
     /// The empty disk of `node` has the directory id of the old one. So the node cannot know that
