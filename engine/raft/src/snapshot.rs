@@ -186,7 +186,9 @@ impl Raft {
             return Vec::new();
         };
         let voters = leader.voters.values();
-        let replicas = voters.chain(leader.observers.active(now));
+        // A removed voter that never fetched from this leader is gone.
+        let observers = leader.observers.active(now);
+        let replicas = voters.chain(observers.filter(|one| one.last_fetch.is_some()));
         let unable = replicas.filter(|replica| !replica.loads_snapshots);
         unable.map(|replica| replica.key.id).collect()
     }

@@ -254,6 +254,27 @@ fn old_segments_go_by_size_and_by_age() {
     assert!((30..=35).contains(&start), "{start}");
 }
 
+#[test]
+fn old_segment_takes_no_newer_records_of_the_snapshot_with_it() {
+    let disk = SimDisk::new();
+    let mut driver = open(&disk, config(16 * 1024)).unwrap();
+    // These timestamps are above 1,000, and those of the later batches are below.
+    update(&mut driver, &mut State::new(), 1, 100, &mut Rng(3));
+    driver.fill(1, 10, 3000);
+    let snapshot = make(&driver, None, compact(), 10);
+    trim(&mut driver, &snapshot);
+    driver.fill(1, 40, 3000);
+    let by_age = CleanupPolicy {
+        cleanup: Cleanup::Delete,
+        retention_ms: 100,
+        ..CleanupPolicy::default()
+    };
+    let early = plan(&driver, Some(&snapshot), by_age, 1_050);
+    assert_eq!(early.run(&disk, &mut |_| true).unwrap(), None);
+    let late = make(&driver, Some(&snapshot), by_age, 9_000);
+    assert!(late.id.offset > snapshot.id.offset);
+}
+
 /// Conformance 290.
 #[test]
 fn log_that_a_snapshot_replaces_goes_on_behind_it() {

@@ -1,6 +1,6 @@
 //! What a running quorum removes, and what its readers see of that.
 
-use crate::common::{RawClient, TestResult, call, pause, read_all, run, s, voters, wait_for};
+use crate::common::{RawClient, TestResult, call, read_all, run, s, voters, wait_for};
 use quorate_net::wire::list_offsets::{
     EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest,
     ListOffsetsResponse, ListOffsetsTopic,
@@ -157,33 +157,29 @@ fn policy_that_no_majority_has_is_neither_confirmed_nor_shown() -> TestResult {
 }
 
 #[test]
-fn old_timestamps_of_a_segment_remove_no_newer_record_of_the_snapshot() -> TestResult {
-    let voters = quorum_with(["cleanup.policy=compact", "retention.ms=604800000"])?;
-    put(&voters, 4_000_000_000_000, "fresh", 1);
-    let end = wait_for("the end", s(60), || listed(&voters, LATEST_TIMESTAMP));
-    wait_for("compaction", s(60), || {
-        put(&voters, 1, "filler", 100_000);
-        let mut bases = voters.ids().flat_map(|id| segments(&voters, id));
-        bases.all(|base| base > end).then_some(())
-    });
-    let delete = ["quorum", "policy", "--set", "cleanup.policy=delete"];
-    run(voters.client(&delete), "", s(30)).expect_success();
-    for _ in 0..8 {
-        put(&voters, 1, "filler", 100_000);
-    }
-    // The leader looks for old segments every 10 s.
-    pause(s(12));
-    let printed = run(voters.client(&["tail"]), "", s(30)).expect_success();
-    assert!(printed.contains(": fresh = x\n"));
-    Ok(())
-}
-
-#[test]
 fn retention_is_raised_although_the_last_leader_is_dead() -> TestResult {
     let mut voters = quorum_with(["cleanup.policy=delete", "retention.ms=600000"])?;
     voters.kill(voters.leader()?.leader_id)?;
     let raise = ["quorum", "policy", "--set", "retention.ms=700000"];
     let printed = run(voters.client(&raise), "", s(60)).expect_success();
     assert!(printed.contains("retention.ms=700000"), "{printed}");
+    Ok(())
+}
+
+#[test]
+fn dead_voter_that_was_removed_delays_no_policy() -> TestResult {
+    let mut voters = quorum_with(["cleanup.policy=keep", "retention.ms=600000"])?;
+    let dead = voters.leader()?.leader_id;
+    voters.kill(dead)?;
+    let others = voters.ids().filter(|id| *id != dead);
+    let others = others
+        .map(|id| id.to_string())
+        .collect::<Vec<_>>()
+        .join(",");
+    let remove = ["quorum", "reassign", "--voters", &others, "--wait"];
+    let delete = ["quorum", "policy", "--set", "cleanup.policy=delete"];
+    for arguments in [&remove[..], &delete] {
+        run(voters.client(arguments), "", s(60)).expect_success();
+    }
     Ok(())
 }
