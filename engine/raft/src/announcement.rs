@@ -159,7 +159,8 @@ impl Raft {
             // As for votes: a stranger must not depose anybody. An observer may not know the
             // voters, it follows whoever leads. So does a replica whose voters can change.
             None if self.is_voter()
-                && (!self.has_voters_in_log() || self.is_mutant(Mutant::UnknownLeaderRefused))
+                && (!self.may_voters_have_changed()
+                    || self.is_mutant(Mutant::UnknownLeaderRefused))
                 && self.voters().get(leader_id).is_none() =>
             {
                 Some("the leader is not a voter")

@@ -189,6 +189,11 @@ impl Raft {
         self.on_vouched(now);
         self.on_leader_stamp(answer);
         self.was_sent_back = false;
+        if !self.join_epoch() {
+            self.end_session();
+            self.requests.failed(now, from, &mut self.rng);
+            return;
+        }
         if let State::Follower(follower) = &mut self.state {
             follower.leader_log_start = answer.log_start_offset;
             follower.leader_cleanup = answer.cleanup;

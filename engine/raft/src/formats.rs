@@ -110,6 +110,12 @@ impl Raft {
         }
     }
 
+    /// Whether other logs may name other voters. A replica that has passed the gate may have
+    /// missed the switch.
+    pub(crate) fn may_voters_have_changed(&self) -> bool {
+        self.has_voters_in_log() || self.formats.stored >= VOTERS_IN_LOG
+    }
+
     /// The version that a node needs to read this log.
     fn version_in_use(&self) -> u8 {
         match self.has_voters_in_log() || self.log.start() > Offset(0) {

@@ -17,6 +17,9 @@
 //!
 //! The same file keeps how much of the log is known to be committed. No leader makes a replica
 //! truncate that, also one without an id.
+//!
+//! It also keeps the epoch in which the log was last empty under a leader. An emptied voter may get
+//! its old directory id again, and fetch a past in which it was the only voter. It must not lead.
 
 use crate::message::FetchResponse;
 use crate::mutant::Mutant;
@@ -56,6 +59,8 @@ pub struct StoredHistory {
     pub origin_epoch: Epoch,
     /// All records before this offset are committed, and durable on this disk.
     pub committed: Offset,
+    /// The epoch of the leader from which the empty log took its first records; else 0.
+    pub joined_epoch: Epoch,
 }
 
 /// A write that the driver must do. It reports the end by [`Raft::on_history_written`].
@@ -64,7 +69,7 @@ pub struct StoredHistory {
 pub struct HistoryWrite {
     /// The new content of `quorate-history`.
     pub content: StoredHistory,
-    /// The id changes, so the write needs an fsync. A higher committed offset needs none.
+    /// The id or the joined epoch changes. A higher committed offset needs no fsync.
     pub needs_fsync: bool,
     /// The directory must have this log version, durably.
     pub log_version: Option<u8>,
@@ -113,7 +118,7 @@ impl History {
 
 impl Raft {
     /// Makes this replica tell histories apart, and take part in the gate for formats. Call it
-    /// once, before the first message. `log_version`: that of the directory. `random`: any number
+    /// once, before [`Raft::start`]. `log_version`: that of the directory. `random`: any number
     /// that no other start has.
     #[doc(hidden)]
     pub fn know_history(&mut self, stored: StoredHistory, log_version: u8, random: u64) {
@@ -125,9 +130,8 @@ impl Raft {
             ..stored
         };
         self.formats.stored = log_version;
-        let is_only_voter = self.is_voter() && self.voters().len() == 1;
         let is_new = self.is_founding() || self.log.last_epoch() <= stored.origin_epoch;
-        if is_only_voter && is_new && self.history.lacks_id() {
+        if self.is_only_voter() && is_new && self.history.lacks_id() {
             self.history.has_founded = true;
             self.draw_id();
         }
@@ -209,6 +213,23 @@ impl Raft {
         self.draw_id();
     }
 
+    /// Whether the log names this replica as the only voter, but in a past before it joined. That
+    /// voter had another disk, and the quorum has gone on without it.
+    pub(crate) fn is_only_voter_of_the_past(&self) -> bool {
+        self.log.last_epoch() < self.history.current.joined_epoch
+            && self.has_voters_in_log()
+            && self.is_only_voter()
+    }
+
+    /// The leader has served a Fetch. Whether this replica may take records: an empty log first
+    /// stores the epoch in which it joins.
+    pub(crate) fn join_epoch(&mut self) -> bool {
+        if self.history.is_active() && self.log.end() == Offset(0) {
+            self.history.current.joined_epoch = self.epoch();
+        }
+        self.history.current.joined_epoch == self.history.written.joined_epoch
+    }
+
     /// The leader has served a Fetch. Its history is this replica's, unless their logs diverge.
     pub(crate) fn on_leader_stamp(&mut self, response: &FetchResponse) {
         let Some(stamp) = self.history.incoming else {
@@ -266,7 +287,8 @@ impl Raft {
         let log_version = self.unstored_version();
         (content != history.written || log_version.is_some()).then_some(HistoryWrite {
             content,
-            needs_fsync: content.history != history.written.history,
+            needs_fsync: content.history != history.written.history
+                || content.joined_epoch != history.written.joined_epoch,
             log_version,
         })
     }

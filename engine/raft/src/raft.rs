@@ -170,13 +170,7 @@ impl Raft {
         out: &mut Outputs,
     ) -> Self {
         let mut raft = Self::restored(config, election, log, voters, now);
-        raft.election.touch();
-        raft.push_become("started", out);
-        let is_only_voter = raft.is_voter() && raft.voters().len() == 1;
-        if is_only_voter && raft.role() != Role::Leader {
-            raft.become_prospective(now, "this is the only voter", out);
-        }
-        raft.settle(now, out);
+        raft.start(now, out);
         raft
     }
 

@@ -10,7 +10,7 @@ use crate::held::Election;
 use crate::history::History;
 use crate::log_view::LogView;
 use crate::mutant::Mutation;
-use crate::output::ElectionState;
+use crate::output::{ElectionState, Outputs};
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
 use crate::requests::{Patience, RequestManager};
 use crate::rng::Rng;
@@ -21,7 +21,10 @@ use crate::voters::{Voters, VotersRecord};
 use alloc::vec::Vec;
 
 impl Raft {
-    pub(crate) fn restored(
+    /// The first half of [`Raft::with_voters`]. [`Raft::know_history`] comes between the two.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restored(
         config: Config,
         election: ElectionState,
         log: LogState,
@@ -82,6 +85,17 @@ impl Raft {
         };
         raft.state = raft.restored_state(now);
         raft
+    }
+
+    /// The second half of [`Raft::with_voters`].
+    #[doc(hidden)]
+    pub fn start(&mut self, now: Instant, out: &mut Outputs) {
+        self.election.touch();
+        self.push_become("started", out);
+        if self.is_only_voter() && self.may_stand() {
+            self.become_prospective(now, "this is the only voter", out);
+        }
+        self.settle(now, out);
     }
 
     fn restored_state(&mut self, now: Instant) -> State {

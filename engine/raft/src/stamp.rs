@@ -207,14 +207,11 @@ impl Raft {
     /// Voters of another history count this node among them. If it has just begun a history of its
     /// own, somebody has most likely formatted their first voter again. It does not lead while
     /// they call, so that their clients do not append to it.
+    ///
+    /// `origin`: what their history began with. A restored node yields only to voters of its own
+    /// backup: those of the lost history must not stop it.
     #[doc(hidden)]
-    pub fn yield_to_older_quorum(&mut self, now: Instant, out: &mut Outputs) {
-        self.yield_to_quorum_of(now, 0, out);
-    }
-
-    /// The same for voters that began with `origin`. A restored node yields only to those of its
-    /// own backup: the voters of the lost history must not stop it.
-    fn yield_to_quorum_of(&mut self, now: Instant, origin: u64, out: &mut Outputs) {
+    pub fn yield_to_quorum_of(&mut self, now: Instant, origin: u64, out: &mut Outputs) {
         if !self.is_lone_founder(origin) {
             return;
         }

@@ -190,7 +190,14 @@ impl Raft {
 
     /// Whether this replica may stand for election at all.
     pub(crate) fn may_stand(&self) -> bool {
-        self.is_voter() && self.shutdown == Shutdown::NotAsked && !self.has_storage_failed
+        self.is_voter()
+            && self.shutdown == Shutdown::NotAsked
+            && !self.has_storage_failed
+            && !self.is_only_voter_of_the_past()
+    }
+
+    pub(crate) fn is_only_voter(&self) -> bool {
+        self.voters().len() == 1 && self.is_voter()
     }
 
     /// The epoch after this one, if there may be one.

@@ -52,7 +52,7 @@ impl Raft {
         let is_binding = epoch > self.epoch() || !request.pre_vote;
         let is_voter = self.voters().contains(replica);
         // Without any voters it has not read yet who they are.
-        if self.has_voters_in_log() || self.voters().is_empty() {
+        if self.may_voters_have_changed() || self.voters().is_empty() {
             // This replica may have missed that the other one became a voter, or that it is none
             // any more itself: logs decide. But who hears a leader lets no stranger depose it.
             let hears_leader =

@@ -19,11 +19,37 @@ fn stamp(id: u64) -> Stamp {
 fn knowing(mut replica: Replica, id: u64, committed: i64) -> Replica {
     let stored = StoredHistory {
         history: stamp(id).history,
-        origin_epoch: Epoch(0),
         committed: Offset(committed),
+        ..StoredHistory::default()
     };
     replica.raft.know_history(stored, 0, DRAWN);
     replica
+}
+
+fn process(replica: ReplicaKey, start: u64) -> Introduction {
+    Introduction {
+        replica,
+        start,
+        voters: Vec::new(),
+        endpoint: endpoint(replica.id),
+        client_endpoint: None,
+        kraft_version: 1,
+        loads_snapshots: true,
+    }
+}
+
+/// A record at offset 1 that names these voters.
+fn record_of(ids: &[NodeId]) -> VotersRecord {
+    let voter = |id: &NodeId| Voter {
+        key: key(*id),
+        endpoint: endpoint(*id),
+    };
+    VotersRecord {
+        offset: Offset(1),
+        voters: VoterSet::new(ids.iter().map(voter).collect()),
+        order: ids.to_vec(),
+        reassignment: None,
+    }
 }
 
 /// Sends a request with a stamp, and returns the response.
@@ -348,25 +374,8 @@ fn only_voter_of_a_new_history_does_not_lead_while_former_peers_call() {
 /// Node 1 may be a voter in the logs of others. No leader has told it of the new disk of voter 2.
 #[test]
 fn observer_votes_for_a_voter_whose_disk_was_replaced() {
-    let process = |id, disk| Introduction {
-        replica: key(id),
-        start: start_id(disk, 1),
-        voters: Vec::new(),
-        endpoint: endpoint(id),
-        client_endpoint: None,
-        kraft_version: 1,
-        loads_snapshots: true,
-    };
-    let voter = |id| Voter {
-        key: key(id),
-        endpoint: endpoint(id),
-    };
-    let record = VotersRecord {
-        offset: Offset(1),
-        voters: VoterSet::new([2, 3, 4].map(voter).into()),
-        order: vec![2, 3, 4],
-        reassignment: None,
-    };
+    let process = |id, disk| process(key(id), start_id(disk, 1));
+    let record = record_of(&[2, 3, 4]);
     let mut replica = Replica::voter(1, None, 3);
     replica.act(|raft, now, out| {
         let (election, log) = (ElectionState::default(), log_state(&[(1, 0)], 3));
@@ -409,25 +418,7 @@ fn only_voter_of_an_older_log_waits_for_observers_that_know_the_id() {
 /// one epoch after another.
 #[test]
 fn epochs_of_an_emptied_voter_end_no_election() {
-    let voter = |id| Voter {
-        key: key(id),
-        endpoint: endpoint(id),
-    };
-    let record = VotersRecord {
-        offset: Offset(1),
-        voters: VoterSet::new([1, 2, 3].map(voter).into()),
-        order: vec![1, 2, 3],
-        reassignment: None,
-    };
-    let process = |replica: ReplicaKey| Introduction {
-        replica,
-        start: 1,
-        voters: Vec::new(),
-        endpoint: endpoint(replica.id),
-        client_endpoint: None,
-        kraft_version: 1,
-        loads_snapshots: true,
-    };
+    let record = record_of(&[1, 2, 3]);
     let emptied = ReplicaKey { id: 2, ..key(9) };
     let mut replica = Replica::voter(1, None, 3);
     replica.act(|raft, now, out| {
@@ -437,8 +428,8 @@ fn epochs_of_an_emptied_voter_end_no_election() {
         };
         let log = log_state(&[(1, 0)], 3);
         *raft = Raft::with_voters(config(1, &[]), election, log, vec![record], now, out);
-        raft.identify(now, process(key(1)), &[]);
-        raft.on_introduced(now, 2, &process(emptied));
+        raft.identify(now, process(key(1), 1), &[]);
+        raft.on_introduced(now, 2, &process(emptied, 1));
     });
     let epoch = replica.raft.epoch();
     let vote = VoteRequest {
@@ -497,4 +488,59 @@ fn only_voter_that_was_restored_again_does_not_lead_while_voters_of_its_backup_c
     let vote = Request::Vote(pre_vote_request(2, 1, at(60, 1)));
     send(&mut alone, Some(peer), &vote);
     assert_eq!(alone.raft.role(), Role::Resigned);
+}
+
+#[test]
+fn empty_log_takes_records_only_after_it_has_stored_the_epoch_of_its_leader() {
+    let mut follower = knowing(Replica::voter(4, Some(2), 0), 0, 0);
+    let serve = |follower: &mut Replica| {
+        respond(follower, None, fetched(2, 4, Some(9)), &[batch(0, 3, 1)]);
+        follower.raft.log_end_offset()
+    };
+    assert_eq!(serve(&mut follower), Offset(0));
+    let write = store(&mut follower).expect("the epoch");
+    assert_eq!(
+        (write.content.joined_epoch, write.needs_fsync),
+        (Epoch(4), true)
+    );
+    assert_eq!(serve(&mut follower), Offset(3));
+}
+
+/// An emptied node got its old directory id, and has fetched a part of the log before its restart.
+#[test]
+fn only_voter_of_a_past_before_it_joined_does_not_lead() {
+    for (joined, leads) in [(4, false), (1, true)] {
+        let mut replica = Replica::voter(1, None, 3);
+        replica.act(|raft, now, out| {
+            let election = ElectionState {
+                epoch: Epoch(4),
+                ..ElectionState::default()
+            };
+            let (log, records) = (log_state(&[(1, 0)], 3), vec![record_of(&[1])]);
+            *raft = Raft::restored(config(1, &[]), election, log, records, now);
+            let stored = StoredHistory {
+                joined_epoch: Epoch(joined),
+                ..StoredHistory::default()
+            };
+            raft.know_history(stored, 1, DRAWN);
+            raft.start(now, out);
+        });
+        for _ in 0..20 {
+            replica.elapse(1_000);
+        }
+        assert_eq!(replica.raft.role() == Role::Leader, leads);
+    }
+}
+
+/// It was down when the log began to name the voters, and node 4 became one.
+#[test]
+fn voter_that_has_passed_the_gate_votes_for_a_voter_that_it_does_not_know() {
+    for (log_version, is_heard) in [(0, false), (1, true)] {
+        let mut voter = Replica::voter(1, None, 3);
+        voter
+            .raft
+            .know_history(StoredHistory::default(), log_version, DRAWN);
+        assert_eq!(voter.vote(vote_request(4, 3, at(9, 2))).granted, is_heard);
+        assert_eq!(voter.begin(4, 3).error.is_none(), is_heard);
+    }
 }

@@ -432,8 +432,7 @@ impl Node {
         if !records.is_empty() {
             claim.voters.clear();
         }
-        let mut raft =
-            Raft::with_voters(config, known, log_state, records, now.instant, &mut outputs);
+        let mut raft = Raft::restored(config, known, log_state, records, now.instant);
         raft.know_start_epoch(start_epoch);
         let limits = log_config(scenario).producers;
         let whole = |info| {
@@ -470,6 +469,7 @@ impl Node {
                 (process.kraft_version, process.loads_snapshots) = (version.into(), version > 0);
             }
         }
+        raft.start(now.instant, &mut outputs);
         self.process = Arc::new(process.clone());
         if !scenario.has_nameless_processes() {
             raft.identify(now.instant, process, &holders);

@@ -2,8 +2,9 @@
 //! `history.rs` in `quorate_raft` has the rules. Older releases ignore the file.
 //!
 //! One line of text: version 1, origin and id in hex, the epoch of the origin, the committed
-//! offset, and the CRC-32C of all that. It is always equally long and is overwritten in place,
-//! inside one sector. So a higher committed offset costs no fsync and no room.
+//! offset, the joined epoch, and the CRC-32C of all that. It is always equally long and is
+//! overwritten in place, inside one sector. So a higher committed offset costs no fsync and no
+//! room.
 
 use crate::disk::file_disk::FileDisk;
 use crate::disk::reserve::overwrite_file;
@@ -20,7 +21,8 @@ pub(crate) const HISTORY_NAME: &str = "quorate-history";
 fn encode(stored: &StoredHistory) -> String {
     let HistoryId { origin, id } = stored.history;
     let (epoch, committed) = (stored.origin_epoch.0, stored.committed.0);
-    let text = format!("1 {origin:016x} {id:016x} {epoch:010} {committed:020}");
+    let joined = stored.joined_epoch.0;
+    let text = format!("1 {origin:016x} {id:016x} {epoch:010} {committed:020} {joined:010}");
     let sum = crc32c(text.as_bytes());
     format!("{text} {sum:08x}\n")
 }
@@ -35,6 +37,7 @@ fn parse(text: &str) -> Option<StoredHistory> {
         },
         origin_epoch: Epoch(words.next()?.parse().ok()?),
         committed: Offset(words.next()?.parse().ok()?),
+        joined_epoch: Epoch(words.next()?.parse().ok()?),
     };
     // The checksum, and that nothing is written in another way.
     (encode(&stored) == text).then_some(stored)
@@ -84,7 +87,7 @@ pub fn begin_history(dir: &Path, origin: u64, last_epoch: Epoch) -> Result<(), S
             id: 0,
         },
         origin_epoch: last_epoch,
-        committed: Offset(0),
+        ..StoredHistory::default()
     };
     let write = HistoryWrite {
         content,
@@ -108,6 +111,7 @@ mod tests {
             },
             origin_epoch: Epoch(i32::MAX),
             committed: Offset(i64::MAX),
+            joined_epoch: Epoch(i32::MAX),
         };
         let content = encode(&largest).into_bytes();
         assert_eq!(decode(&content), Ok(largest));

@@ -392,17 +392,11 @@ impl Node {
             true => self.voter_ids(),
             false => Vec::new(),
         };
-        let mut raft = Raft::with_voters(
-            config,
-            opened.election,
-            log_state,
-            voters,
-            now.instant,
-            &mut outputs,
-        );
+        let mut raft = Raft::restored(config, opened.election, log_state, voters, now.instant);
         raft.know_start_epoch(opened.log.start_epoch);
         let random = random_u64().map_err(random_failed)?;
         raft.know_history(opened.history, opened.log_version, random);
+        raft.start(now.instant, &mut outputs);
         let dir = self.config.topic_dir();
         raft.store_first_history(now.instant, |write| store_history(&dir, write));
         let process = self.introduction(configured, opened.disk_id);

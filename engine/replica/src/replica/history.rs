@@ -24,7 +24,7 @@ impl Replica {
     /// Voters of another cluster count this node among them.
     pub fn yield_to_older_quorum(&mut self, now: Now) {
         self.raft
-            .yield_to_older_quorum(now.instant, &mut self.outputs);
+            .yield_to_quorum_of(now.instant, 0, &mut self.outputs);
         self.carry_out(now);
     }
 

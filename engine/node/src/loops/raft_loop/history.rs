@@ -27,7 +27,7 @@ impl RaftLoop {
         let Some(write) = self.member.replica.next_history_write(now) else {
             return;
         };
-        if write.needs_fsync {
+        if write.needs_fsync && write.content.history.is_known() {
             tracing::info!("this log has {}", history_name(write.content.history));
         }
         if let Some(version) = write.log_version {
