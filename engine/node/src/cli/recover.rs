@@ -219,8 +219,8 @@ fn summary(one: &Given) -> String {
     format!("node {id}: log end {end}, epoch {epoch}, in {dir}")
 }
 
-/// The directory that would win an election. Of equal ones a sound one, and then that which needs
-/// no other command.
+/// The directory that would win an election. Among equal ones it must be sound, and the one that
+/// needs no other command comes first.
 fn longest<'a>(given: &'a [Given], config: Option<&ServerConfig>) -> Result<&'a Given, Failure> {
     let end = |one: &Given| {
         (

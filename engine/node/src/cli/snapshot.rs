@@ -49,26 +49,16 @@ async fn write(args: &SaveArgs, search: Search) -> Result<(), CliError> {
                 tracing::warn!("retention has removed records that were not saved: starting again");
                 attempt += 1;
             }
-            Ok(Saved::WithReplacedPolicy) if attempt < ATTEMPTS => {
+            Err(CliError::PolicyChanged) if attempt < ATTEMPTS => {
                 tracing::warn!("the policy has changed during the copy: starting again");
                 attempt += 1;
             }
-            Ok(Saved::WithReplacedPolicy) => {
-                tracing::warn!("the policy changes all the time. The backup has an earlier one");
-                return Ok(());
-            }
-            written => return written.map(drop),
+            written => return written,
         }
     }
 }
 
-/// A backup has the policy that was in force when its copy began.
-enum Saved {
-    WithCurrentPolicy,
-    WithReplacedPolicy,
-}
-
-async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<Saved, CliError> {
+async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<(), CliError> {
     let cluster_id = client.describe_cluster().await?.cluster_id;
     let policy = policy(client).await?;
     let quorum = client.describe_quorum().await?;
@@ -84,16 +74,10 @@ async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<Saved, CliEr
     }
     let add = |_: &BatchHeader, batch: &[u8]| Ok(backup.add(batch)?);
     match copy_log(client, start, policy, &mut meter, add).await {
-        Ok(end) => {
-            backup.finish(end)?;
-            Ok(match self::policy(client).await? == policy {
-                true => Saved::WithCurrentPolicy,
-                false => Saved::WithReplacedPolicy,
-            })
-        }
-        Err(error) => {
+        Ok(copied) if copied.policy == policy => Ok(backup.finish(copied.end).map(drop)?),
+        failed => {
             backup.give_up();
-            Err(error)
+            Err(failed.err().unwrap_or(CliError::PolicyChanged))
         }
     }
 }
