@@ -250,9 +250,11 @@ impl World {
         match loss {
             Loss::Nothing => return Ok(()),
             Loss::Disk => self.replace_disk(node)?,
-            // Its first command gave it the old directory id. It counts once it has caught up.
-            Loss::Refilling if old == key && !self.has_caught_up(node) => {}
             Loss::Refilling if old != key && self.is_some_voter(old) => self.ask_to_replace(),
+            // Two empty logs can be a majority of the first voters.
+            Loss::Refilling if !self.has_caught_up(node) => {}
+            // Its first command gave it the old directory id. It counts once all voters know it.
+            Loss::Refilling if old == key && !self.is_met_by_voters(node) => {}
             Loss::Refilling => {
                 self.nodes[node].loss = Loss::Nothing;
                 return Ok(());

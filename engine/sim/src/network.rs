@@ -307,6 +307,12 @@ impl Network {
         self.ids_where(|e| e.to == node && e.to_life.is_some() && e.answer.is_none())
     }
 
+    /// Whether `to` has taken a request of `from`, and that exchange is open.
+    pub(crate) fn is_taken(&self, from: usize, to: usize) -> bool {
+        let is_it = |e: &Exchange| (e.from, e.to) == (from, to) && e.to_life.is_some();
+        !self.ids_where(is_it).is_empty()
+    }
+
     fn ids_where(&self, is_it: impl Fn(&Exchange) -> bool) -> Vec<ExchangeId> {
         self.exchanges
             .iter()

@@ -3,7 +3,8 @@
 //!
 //! A stray lives so shortly that its voter cannot be taken for lost: it would take its place by
 //! right. A copy of a disk ends before its voter seems to be gone, and with the next fault: then
-//! nobody could tell it from its voter after a restart.
+//! nobody could tell it from its voter after a restart. No stray starts while a change of the
+//! voters waits: that may name its id.
 
 use crate::checkers::{DurableLog, LogCopy, Violation};
 use crate::node::{Node, StartError};
@@ -12,7 +13,7 @@ use crate::queue::MS;
 use crate::rng::Rng;
 use crate::setup::{Claim, empty_disk, endpoint, id_of, voter_ids};
 use crate::world::{Event, World};
-use quorate_raft::{DirectoryId, Epoch, ReplicaKey};
+use quorate_raft::{DirectoryId, Epoch, Holder, ReplicaKey};
 
 /// What somebody did by mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +52,8 @@ impl World {
         if self.scenario.voters < 2
             || is_copy && voter == leader
             || !self.is_known(voter, leader, longest_ms)
+            || is_copy && !self.is_connected(voter, leader)
+            || self.is_change_asked()
         {
             return;
         }
@@ -136,6 +139,17 @@ impl World {
         self.stats.strays += 1;
         self.wake(place, self.now);
         true
+    }
+
+    /// Whether the leader holds a Fetch of this start of `voter`, and has no other start in mind.
+    /// Otherwise nothing tells a copy from a restart.
+    fn is_connected(&self, voter: usize, leader: usize) -> bool {
+        let start = self.nodes[voter].process.start;
+        let running = self.nodes[leader].running.as_ref();
+        let holders = running.map(|running| running.member.replica.raft().holders());
+        let is_held = |holder: &Holder| (holder.id, holder.start) == (id_of(voter), start);
+        holders.is_some_and(|holders| holders.iter().any(is_held))
+            && self.network.is_taken(voter, leader)
     }
 
     /// Whether the leader heard `voter` a moment ago, and every voter knows its directory.

@@ -87,12 +87,17 @@ impl World {
         running.map(|running| running.member.replica.raft())
     }
 
+    /// Whether a node has a request to change the voters.
+    pub(crate) fn is_change_asked(&self) -> bool {
+        let running = self.own_nodes().iter().flat_map(|node| &node.running);
+        let mut changes = running.flat_map(|running| running.changes.values());
+        changes.any(Change::changes_voters)
+    }
+
     /// Whether the leader has no request to carry out and no step to take, and the last step is
     /// committed.
     pub(crate) fn are_voters_settled(&self) -> bool {
-        let running = self.own_nodes().iter().flat_map(|node| &node.running);
-        let mut changes = running.flat_map(|running| running.changes.values());
-        !changes.any(Change::changes_voters)
+        !self.is_change_asked()
             && self.leading_core().is_some_and(|raft| {
                 raft.voters_record().is_none_or(|record| {
                     record.reassignment.is_none() && raft.high_watermark() > Some(record.offset)

@@ -40,15 +40,22 @@ impl World {
                 && other.older_release.is_none()
                 && stored.is_ok_and(|stored| stored.history.id != 0)
         };
-        let mut voters = self.voters_of_leader().into_iter().map(place_of_id);
-        let is_met = |other: usize| other == node || self.has_met(other, node);
         self.nodes[self.scenario.nodes()].running.is_none()
             && !self.scenario.has_nameless_processes()
             && self.nodes[node].outage.is_none()
             && self.nodes[node].is_up()
             && self.can_do_without(node)
             && self.own_nodes().iter().all(has_history)
-            && (voters.all(is_met) || !self.voters_of_leader().contains(&id_of(node)))
+            && self.is_met_by_voters(node)
+    }
+
+    /// Whether all other voters have met `node`, if it is a voter and processes have names.
+    pub(crate) fn is_met_by_voters(&self, node: usize) -> bool {
+        let voters = self.voters_of_leader();
+        let mut others = voters.iter().map(|id| place_of_id(*id));
+        self.scenario.has_nameless_processes()
+            || !voters.contains(&id_of(node))
+            || others.all(|other| other == node || self.has_met(other, node))
     }
 
     /// Whether `other` has stored the data directory of `node`, and its current start.
