@@ -101,7 +101,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Append(args) => append::run(args),
         Command::Tail(args) => tail::run(args),
         Command::Checkpoint(args) => checkpoint::run(args),
-        Command::Snapshot(SnapshotCommand::Save(args)) => snapshot::save(&args),
+        Command::Snapshot(SnapshotCommand::Save(args)) => return snapshot::save(&args),
         Command::Snapshot(SnapshotCommand::Inspect(args)) => snapshot::inspect(&args),
         Command::Log(LogCommand::Dump(args)) => log::dump(&args),
         Command::Log(LogCommand::Verify(args)) => log::verify(&args),

@@ -138,12 +138,6 @@ pub enum CliError {
         /// How long deletions are kept.
         ms: u64,
     },
-    /// The backup would have a replaced policy.
-    #[error(
-        "the policy changed during each attempt, so no backup was made. Save again when nobody \
-         changes it"
-    )]
-    PolicyChanged,
     /// A batch that cannot be printed.
     #[error("the batch at offset {offset} cannot be read: {source}")]
     Batch {

@@ -4,6 +4,7 @@ use super::CliError;
 use super::args::{Addresses, InspectArgs, SaveArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::copy::{copy_log, lowest_served, policy};
+use super::error::Failure;
 use super::output::Output;
 use quorate_config::meta_properties::java_date;
 use quorate_net::ListenerKind;
@@ -25,9 +26,15 @@ use std::path::Path;
 const ATTEMPTS: u32 = 3;
 
 /// Writes the backup, reads it again and says what it holds.
-pub(super) fn save(args: &SaveArgs) -> Result<(), CliError> {
-    run_on_quorum(async |search| write(args, search).await)?;
-    show(&args.file, false, false)
+pub(super) fn save(args: &SaveArgs) -> Result<(), Failure> {
+    if !run_on_quorum(async |search| write(args, search).await)? {
+        return Err(Failure::Refused(
+            "the policy changed during each attempt, so no backup was made. Save again when \
+             nobody changes it"
+                .to_owned(),
+        ));
+    }
+    Ok(show(&args.file, false, false)?)
 }
 
 /// Says what a snapshot file holds.
@@ -35,7 +42,8 @@ pub(super) fn inspect(args: &InspectArgs) -> Result<(), CliError> {
     show(&args.file, args.json, args.progress)
 }
 
-async fn write(args: &SaveArgs, search: Search) -> Result<(), CliError> {
+/// As [`write_once`], with several attempts.
+async fn write(args: &SaveArgs, search: Search) -> Result<bool, CliError> {
     let Addresses(bootstrap) = &args.bootstrap_server;
     let options = options(&args.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
@@ -49,7 +57,7 @@ async fn write(args: &SaveArgs, search: Search) -> Result<(), CliError> {
                 tracing::warn!("retention has removed records that were not saved: starting again");
                 attempt += 1;
             }
-            Err(CliError::PolicyChanged) if attempt < ATTEMPTS => {
+            Ok(false) if attempt < ATTEMPTS => {
                 tracing::warn!("the policy has changed during the copy: starting again");
                 attempt += 1;
             }
@@ -58,7 +66,8 @@ async fn write(args: &SaveArgs, search: Search) -> Result<(), CliError> {
     }
 }
 
-async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<(), CliError> {
+/// Whether the backup is written. It is not if the policy has changed meanwhile.
+async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<bool, CliError> {
     let cluster_id = client.describe_cluster().await?.cluster_id;
     let policy = policy(client).await?;
     let quorum = client.describe_quorum().await?;
@@ -74,10 +83,13 @@ async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<(), CliError
     }
     let add = |_: &BatchHeader, batch: &[u8]| Ok(backup.add(batch)?);
     match copy_log(client, start, policy, &mut meter, add).await {
-        Ok(copied) if copied.policy == policy => Ok(backup.finish(copied.end).map(drop)?),
+        Ok(copied) if copied.policy == policy => {
+            backup.finish(copied.end)?;
+            Ok(true)
+        }
         failed => {
             backup.give_up();
-            Err(failed.err().unwrap_or(CliError::PolicyChanged))
+            failed.map(|_| false)
         }
     }
 }
