@@ -5,6 +5,7 @@
 //! that a stranger sends can do more than end this connection.
 //! `connection_set.rs` has the sockets. The raft loop of the node takes the requests.
 
+mod login;
 mod streaming;
 mod too_large;
 
@@ -13,11 +14,9 @@ use crate::frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, FrameStart, LENGTH_SIZE, write_frame,
 };
 use crate::security::{Login, SecurityError, Speaker};
-use crate::wire::sasl_authenticate::SaslAuthenticateResponse;
-use crate::wire::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use crate::wire::{ApiKey, EncodeError, Reader, RequestHeader, ResponseHeader, Writer};
 use bytes::Bytes;
-use quorate_raft::ErrorCode;
+use login::{may_come_early, not_logged_in};
 use std::collections::VecDeque;
 
 /// How many output buffers are kept for reuse.
@@ -171,6 +170,9 @@ pub struct Connection {
     answer_lost: Option<EncodeError>,
     /// The login that this listener asks for.
     login: Option<Box<Login>>,
+    hashes_elsewhere: bool,
+    /// For the response to the password that is being checked.
+    login_slot: Option<Slot>,
     /// The request that is being discarded.
     too_large: Option<Box<too_large::Discarded>>,
     is_kafka_python: bool,
@@ -193,6 +195,8 @@ impl Connection {
             buffers: Vec::new(),
             answer_lost: None,
             login: None,
+            hashes_elsewhere: false,
+            login_slot: None,
             too_large: None,
             is_kafka_python: false,
         }
@@ -243,6 +247,7 @@ impl Connection {
         if let Some(error) = &self.answer_lost {
             return Err(ConnectionError::AnswerLost(error.clone()));
         }
+        self.finish_check()?;
         while self.may_take_request() {
             if let Some(inbound) = self.finish_discarded()? {
                 return Ok(Some(inbound));
@@ -296,7 +301,7 @@ impl Connection {
 
     fn on_frame(&mut self, frame: &Bytes) -> Result<Option<Inbound>, ConnectionError> {
         if self.login().is_some_and(Login::is_bare) {
-            return self.on_bare_message(frame).map(|()| None);
+            return self.on_login_message(None, frame).map(|()| None);
         }
         let mut reader = Reader::new(frame);
         let mut header = RequestHeader::decode_start(&mut reader).map_err(RequestError::Header)?;
@@ -323,7 +328,7 @@ impl Connection {
             }
             ApiRequest::SaslAuthenticate(request) => {
                 let message = request.auth_bytes.as_deref().unwrap_or_default();
-                return self.on_login_message(slot, message).map(|()| None);
+                return self.on_login_message(Some(slot), message).map(|()| None);
             }
             ApiRequest::ApiVersions(request) => {
                 self.is_kafka_python |= request.client_software_name == "kafka-python";
@@ -541,68 +546,6 @@ impl Connection {
         self.input.is_empty()
     }
 
-    /// The client chooses how to log in.
-    fn on_handshake(
-        &mut self,
-        slot: Slot,
-        request: &SaslHandshakeRequest,
-    ) -> Result<(), ConnectionError> {
-        let mut response = SaslHandshakeResponse::default();
-        let mut refused = None;
-        match &mut self.login {
-            None => response.error_code = ErrorCode::ILLEGAL_SASL_STATE,
-            Some(login) => {
-                response.mechanisms = login.mechanisms();
-                if let Err(error) = login.choose(&request.mechanism, slot.version) {
-                    response.error_code = error;
-                    refused = Some(SecurityError::new(format!(
-                        "it wants to log in by {:?}, which sasl.enabled.mechanisms does not name",
-                        request.mechanism
-                    )));
-                }
-            }
-        }
-        self.say(slot, &response.into())?;
-        refused.map_or(Ok(()), |error| Err(ConnectionError::Login(error)))
-    }
-
-    /// The client's next message in a login.
-    fn on_login_message(&mut self, slot: Slot, message: &[u8]) -> Result<(), ConnectionError> {
-        let outcome = self.login.as_mut().map(|login| login.on_message(message));
-        let (response, refused) = match outcome {
-            None => (refusal(ErrorCode::ILLEGAL_SASL_STATE), None),
-            Some(Ok(answer)) => {
-                let response = SaslAuthenticateResponse {
-                    auth_bytes: Some(answer.message.into()),
-                    session_lifetime_ms: i64::try_from(answer.lifetime_ms).unwrap_or(i64::MAX),
-                    ..Default::default()
-                };
-                (response, None)
-            }
-            Some(Err(error)) => (refusal(ErrorCode::SASL_AUTHENTICATION_FAILED), Some(error)),
-        };
-        self.say(slot, &response.into())?;
-        refused.map_or(Ok(()), |error| Err(ConnectionError::Login(error)))
-    }
-
-    /// The same without headers, for clients that began with version 0.
-    fn on_bare_message(&mut self, message: &Bytes) -> Result<(), ConnectionError> {
-        let login = self.login.as_mut().expect("checked by the caller");
-        let answer = login.on_message(message).map_err(ConnectionError::Login)?;
-        let mut out = Writer::appending_to(std::mem::take(&mut self.output));
-        let written = write_frame(&mut out, |out| -> Result<(), EncodeError> {
-            out.put(&answer.message);
-            Ok(())
-        });
-        self.output = out.into_bytes();
-        written.map_err(ConnectionError::AnswerLost)
-    }
-
-    fn say(&mut self, slot: Slot, response: &ApiResponse) -> Result<(), ConnectionError> {
-        let said = self.respond_with(slot, response);
-        said.map_err(ConnectionError::AnswerLost)
-    }
-
     fn has_fetches_enough(&self) -> bool {
         self.fetches >= self.limits.fetches_in_flight_max
     }
@@ -610,33 +553,7 @@ impl Connection {
     fn may_take_request(&self) -> bool {
         self.answers.len() < self.limits.requests_in_flight_max
             && self.unsent() < self.limits.output_bytes_max
-    }
-}
-
-/// What a client may ask before it has logged in.
-fn may_come_early(api: ApiKey) -> bool {
-    matches!(
-        api,
-        ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate
-    )
-}
-
-fn not_logged_in(api: ApiKey) -> ConnectionError {
-    ConnectionError::Login(SecurityError::new(format!(
-        "it sent {api} without a login. Set its security.protocol to that of the listener"
-    )))
-}
-
-/// Who fails does not learn why: it would tell who is a user.
-fn refusal(error_code: ErrorCode) -> SaslAuthenticateResponse {
-    let text = match error_code {
-        ErrorCode::ILLEGAL_SASL_STATE => "this listener asks for no login",
-        _ => "the login has failed. Check user name and password",
-    };
-    SaslAuthenticateResponse {
-        error_code,
-        error_message: Some(text.to_owned()),
-        ..Default::default()
+            && !self.is_checking_password()
     }
 }
 

@@ -21,11 +21,12 @@ mod pauses;
 mod pressure;
 mod starved;
 mod told;
+mod waits;
 
 pub use budget::{AnswerBudget, AnswerRoom, ConnectionCount, RequestBudget};
 pub use origin::{ConnectionId, Origin};
 
-use crate::security::{Gate, SecurityError, Verdict, Visitor};
+use crate::security::{Gate, Verdict, Visitor};
 use crate::{ApiRequest, ApiResponse, Connection, ConnectionError, Limits, ListenerKind};
 use leaving::Leaving;
 use open::{Entry, Open};
@@ -129,6 +130,7 @@ pub struct ConnectionSet {
     now: Instant,
     stats: SetStats,
     told: Told,
+    waits: waits::Waits,
 }
 
 impl ConnectionSet {
@@ -162,6 +164,7 @@ impl ConnectionSet {
             now: Instant(0),
             stats: SetStats::default(),
             told: Told::default(),
+            waits: waits::Waits::default(),
         }
     }
 
@@ -204,7 +207,7 @@ impl ConnectionSet {
         // Another loop may make the room that these wait for.
         let waits = self.waits_for_answers() || !self.starved.is_empty();
         let retry = waits.then(|| self.now.plus_ms(EXHAUSTED_RETRY_MS));
-        let pause = self.pauses.end;
+        let pause = Instant::earliest([self.pauses.end, self.waits.due]);
         Instant::earliest([accept, sweep, retry, pause, self.leaving.next_deadline()])
     }
 
@@ -214,6 +217,9 @@ impl ConnectionSet {
         self.now = now;
         if self.pauses.end.is_some_and(|end| end <= now) {
             self.end_pause();
+        }
+        if self.waits.due.is_some_and(|due| due <= now) {
+            self.end_waits();
         }
         let is_waiting =
             !self.silent_listeners.is_empty() || self.leaving.next_deadline().is_some();
@@ -276,7 +282,7 @@ impl ConnectionSet {
         });
         self.stats.accepted += 1;
         self.open += 1;
-        let protocol = Connection::new(self.kind, self.limits.connection);
+        let protocol = Connection::new(self.kind, self.limits.connection).hashing_elsewhere();
         let gate = self.gates.get(listener);
         let entered = gate.map(|gate| Visitor::enter(gate, told::host_of(&socket)));
         let (visitor, login, fault) = match entered {
@@ -396,7 +402,7 @@ impl ConnectionSet {
             };
             open.is_ready = false;
             // What leaves makes it ready again.
-            if open.closing || (is_tight && open.counted.answers >= SHARE_BYTES) {
+            if open.closing || open.is_held || (is_tight && open.counted.answers >= SHARE_BYTES) {
                 continue;
             }
             match open.protocol.next_request() {
@@ -407,13 +413,7 @@ impl ConnectionSet {
                     match open.visitor.judge(self.now, login, request, version) {
                         Verdict::Pass => {}
                         Verdict::Answer(response) => {
-                            let said = open.protocol.respond_with(inbound.slot, &response);
-                            self.mark_ready(index);
-                            self.settle(index);
-                            if let Err(error) = said {
-                                tracing::error!(%error, "cannot encode a refusal");
-                                self.close(index);
-                            }
+                            self.respond_for_guard(index, inbound, *response);
                             continue;
                         }
                         Verdict::HangUp(error) => {
@@ -446,11 +446,12 @@ impl ConnectionSet {
                     self.settle(index);
                     return Some((origin, inbound.request));
                 }
+                Ok(None) if open.protocol.is_checking_password() => self.wait_for_password(index),
                 Ok(None) => {
                     open.visitor.note_login(self.now, open.protocol.login());
                     self.settle(index);
                 }
-                Err(ConnectionError::Login(error)) => self.refuse(index, &error),
+                Err(ConnectionError::Login(error)) => self.refuse_login(index, error),
                 Err(error) => {
                     self.told.broken(self.now, &*open.socket, &error);
                     self.stats.broken += 1;
@@ -565,22 +566,6 @@ impl ConnectionSet {
         }
     }
 
-    /// Ends a connection whose other end has not proved who it is, or lacks a right. It still gets
-    /// the reason.
-    fn refuse(&mut self, index: u32, error: &SecurityError) {
-        let Some(open) = self.slots[index as usize].open.as_mut() else {
-            return;
-        };
-        self.stats.broken += 1;
-        self.told.refused_entry(self.now, &*open.socket, error);
-        if let Some(last) = open.visitor.channel.take_output(&mut open.protocol) {
-            // It is short, and the kernel has room for it: nothing large was sent before.
-            let flags = rustix::net::SendFlags::DONTWAIT | rustix::net::SendFlags::NOSIGNAL;
-            let _ = rustix::net::send(&open.socket, &last, flags);
-        }
-        self.close(index);
-    }
-
     fn close(&mut self, index: u32) {
         let entry = &mut self.slots[index as usize];
         let Some(open) = entry.open.as_mut() else {
@@ -619,6 +604,9 @@ impl ConnectionSet {
             open.is_dirty = false;
             if open.closing {
                 self.release(index);
+                continue;
+            }
+            if open.is_held {
                 continue;
             }
             let user = self.tag | u64::from(index);

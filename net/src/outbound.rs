@@ -189,6 +189,12 @@ impl Outbound {
         self
     }
 
+    /// See [`ClientLogin::lacks_hash`].
+    #[cfg(feature = "server")]
+    pub(crate) fn lacks_hash(&self) -> bool {
+        self.login.as_ref().is_some_and(ClientLogin::lacks_hash)
+    }
+
     /// How long the login counts from the moment when this was ready, in ms; 0 for ever. Then the
     /// server closes the connection, so use another one before.
     #[must_use]

@@ -21,7 +21,7 @@ pub use traffic::{Total, Traffic};
 
 use crate::problems::Problems;
 use crate::raft_wire::{self, Identity};
-use crate::security::Guard;
+use crate::security::{ClientLogin, FileSet, Guard};
 use crate::wire::api_versions::PeerProcess;
 use crate::wire::describe_cluster::DescribeClusterRequest;
 use crate::{ApiRequest, ApiResponse, Outbound, QUORATE_PEER_FEATURE};
@@ -279,6 +279,9 @@ impl Peers {
                 return;
             }
         };
+        if let (Some(own), Some(guard)) = (&mut self.own, &self.guard) {
+            own.security_files = guard.reported_files();
+        }
         let outbound = match &self.own {
             Some(own) => Outbound::introducing(&self.client_id, own.clone()),
             None => Outbound::new(&self.client_id),
@@ -291,7 +294,7 @@ impl Peers {
             failure: None,
             waiting_since: now,
             channel,
-            outbound: outbound.with_login(security.login()),
+            outbound: outbound.with_login(security.login().map(ClientLogin::on_loop)),
             login_ends: None,
             requests: VecDeque::from([(id, request)]),
             on_the_wire: VecDeque::new(),
@@ -413,6 +416,9 @@ impl Peers {
                     }
                     break;
                 }
+                Err(_) if link.outbound.lacks_hash() => {
+                    return self.fail(index, RequestFailure::Disconnected);
+                }
                 Err(error) => {
                     tracing::warn!(
                         peer = link.peer.id,
@@ -446,11 +452,7 @@ impl Peers {
                 let endpoints = raft_wire::client_endpoints(&response);
                 let from = link.peer.id;
                 if let Some(guard) = &self.guard {
-                    let address = link.peer.endpoint.to_string();
-                    guard.compare(now, from, &address, response.security_checksum);
-                    for node in &response.brokers {
-                        guard.learn(node.broker_id, &node.listeners, node.broker_id == from);
-                    }
+                    guard.on_described(now, &link.peer, &response);
                 }
                 link.has_told_endpoints = true;
                 self.note_cluster(from, response.cluster_id);
@@ -590,7 +592,10 @@ impl Peers {
             let versions = link.outbound.peer_versions();
             if let (Some(guard), Some(peer)) = (&self.guard, versions) {
                 for process in &peer.process {
-                    guard.learn(process.node_id, &process.client_listeners, true);
+                    guard.on_introduced(now, process);
+                }
+                if !is_quorate {
+                    guard.on_files_reported(now, id, FileSet::default());
                 }
             }
             let process = versions.and_then(|peer| raft_wire::process_from_wire(&peer.process));
@@ -640,6 +645,10 @@ impl Peers {
             let wire = ApiRequest::DescribeCluster(DescribeClusterRequest {
                 endpoint_type: raft_wire::ENDPOINT_TYPE_BROKER,
                 security_checksum: self.guard.as_ref().map_or(0, |guard| guard.checksum()),
+                security_files: self
+                    .guard
+                    .as_ref()
+                    .map_or(0, |guard| guard.reported_files()),
                 ..Default::default()
             });
             if link.outbound.enqueue(&wire, correlation).is_ok() {

@@ -10,8 +10,10 @@ mod account;
 mod certificate;
 mod channel;
 mod client;
+mod encrypted_key;
 mod error;
 mod files;
+mod hashing;
 mod login;
 mod pem;
 pub mod properties;
@@ -20,6 +22,7 @@ mod settings;
 mod stores;
 mod tls;
 mod users;
+mod verifier;
 
 #[cfg(feature = "server")]
 mod addresses;
@@ -32,8 +35,13 @@ mod guard;
 #[cfg(feature = "server")]
 mod keeper;
 #[cfg(feature = "server")]
+mod missing;
+#[cfg(feature = "server")]
 mod names;
 #[cfg(feature = "server")]
+mod principal;
+#[cfg(feature = "server")]
+mod rewrite;
 #[cfg(feature = "server")]
 mod rights;
 #[cfg(feature = "server")]
@@ -61,9 +69,17 @@ pub use desk::answer_without_security;
 #[cfg(feature = "server")]
 pub use guard::{Gate, Guard};
 #[cfg(feature = "server")]
-pub use keeper::{Keeper, change_file};
+pub use keeper::Keeper;
+#[cfg(feature = "server")]
+pub(crate) use keeper::Written;
+#[cfg(feature = "server")]
+pub(crate) use missing::FileSet;
+#[cfg(feature = "server")]
+pub use rewrite::{change_file, install_file};
 #[cfg(feature = "server")]
 pub use rules::{Operation, Pattern, Resource, Rights, Rule, Rules, parse_rules};
+#[cfg(feature = "server")]
+pub use state::security_of_node;
 #[cfg(feature = "server")]
 pub use visitor::{Verdict, Visitor};
 

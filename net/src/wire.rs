@@ -67,7 +67,8 @@ mod tests;
 
 pub use api_key::ApiKey;
 pub use common::{
-    BrokerEndpoint, LeaderEndpoint, LeaderIdAndEpoch, NodeEndpoint, NodeStamp, TargetError,
+    BrokerEndpoint, LeaderEndpoint, LeaderIdAndEpoch, NodeEndpoint, NodeStamp, RequestSender,
+    TargetError,
 };
 pub use error::{DecodeError, EncodeError};
 pub use field::{Few, Name};

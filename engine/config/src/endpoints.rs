@@ -270,6 +270,22 @@ pub(super) fn security_protocol(map: Option<&str>, name: &str) -> Result<String,
     Ok(if names_itself { name } else { "PLAINTEXT" }.into())
 }
 
+/// The listeners that `map` names, in capitals.
+///
+/// # Errors
+/// As [`security_protocol`].
+pub(super) fn mapped_listeners(map: Option<&str>) -> Result<Vec<String>, ValueFault> {
+    let name = |item| {
+        Ok(split_prefix(item, ":", "a listener name and ':'")?
+            .0
+            .to_uppercase())
+    };
+    map.map_or(Ok(Vec::new()), items)?
+        .into_iter()
+        .map(name)
+        .collect()
+}
+
 fn split_prefix<'a>(
     item: &'a str,
     separator: &str,

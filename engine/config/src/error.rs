@@ -29,8 +29,8 @@ pub enum ConfigError {
     },
     /// A key that does not exist.
     #[error(
-        "{}:{line}: unknown key {key:?} (value {}). {}",
-        path.display(), shown(key, value), unknown::advice(key)
+        "{}:{line}: unknown key {key:?}. {}",
+        path.display(), unknown::advice(key)
     )]
     UnknownKey {
         /// The file.
@@ -39,7 +39,7 @@ pub enum ConfigError {
         line: usize,
         /// The key.
         key: String,
-        /// Its value.
+        /// Its value. No message has it: a misspelt key may hold a secret.
         value: String,
         /// The key that is spelt most like it.
         nearest: &'static str,
@@ -81,9 +81,10 @@ pub enum ConfigError {
     },
     /// A key under two names, with two values.
     #[error(
-        "{}: {} (line {}, {:?}) and {} (line {}, {:?}) are two names of the same key, but their \
+        "{}: {} (line {}, {}) and {} (line {}, {}) are two names of the same key, but their \
          values differ. Remove one of them",
-        path.display(), first.key, first.line, first.value, second.key, second.line, second.value
+        path.display(), first.key, first.line, shown(&first.key, &first.value),
+        second.key, second.line, shown(&second.key, &second.value)
     )]
     AliasConflict {
         /// The file.

@@ -147,7 +147,8 @@ keys! {
         ),
         Derived("PLAINTEXT for every name that is not itself a protocol"),
         "The security protocol of each listener: SSL encrypts it, and SASL asks for a login \
-         ([security.md](security.md)). Entries for other names have no effect.";
+         ([security.md](security.md)). If the map leaves out a listener, it may name no \
+         other one, except those that are named like a protocol.";
     SSL_KEYSTORE_TYPE = "ssl.keystore.type", Kind::OneOf(&["PEM"]), Value("PEM"),
         "The type of the key store. For a JKS or PKCS12 store, the node prints the command that \
          converts it. This key, and each one below that begins with `ssl.` or `sasl.`, may also \

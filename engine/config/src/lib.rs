@@ -17,6 +17,7 @@ pub mod format;
 pub mod keys;
 mod listeners;
 pub mod meta_properties;
+mod security;
 mod unknown;
 pub mod uuid;
 mod values;
@@ -28,7 +29,6 @@ pub use quorate_net::security::properties;
 
 use error::Faults;
 use listeners::WildcardHosts;
-use quorate_net::ListenerKind;
 use quorate_net::security::{NodeSettings, text_of, with_home};
 use quorate_net::wire::describe_configs::DescribedConfig;
 use quorate_raft::{Endpoint, HandOver, NodeId, SlowDisk, Voter, VoterSet};
@@ -243,7 +243,7 @@ impl ServerConfig {
         let hosts = WildcardHosts::new(node_id, &voters, host_name);
         let (controller_listeners, client_listeners) =
             faults.take(listeners::read(&values, &hosts));
-        let security = read_security(
+        let security = security::read_security(
             &values,
             node_id,
             &controller_listeners,
@@ -330,7 +330,8 @@ impl ServerConfig {
         };
         check_order_of_limits(&values, &mut faults);
         faults.finish(path, config.next_steps())?;
-        Ok((config, values.warnings))
+        let unused = security::without_effect(&values, &config.security);
+        Ok((config, [values.warnings, unused].concat()))
     }
 
     /// The steps that a file for a controller of Kafka needs after its faults are corrected.
@@ -450,49 +451,6 @@ fn check_roles(values: &Values) -> Result<(), ConfigError> {
 fn read_voters(values: &Values) -> Result<VoterSet, ConfigError> {
     let voters = parsed(values, &keys::VOTERS, endpoints::parse_voters)?;
     Ok(voters.unwrap_or_default())
-}
-
-fn read_security(
-    values: &Values,
-    node_id: NodeId,
-    controllers: &[Listener],
-    clients: &[Listener],
-    faults: &mut Faults,
-) -> NodeSettings {
-    let mut listeners = faults.take(listeners::secured(
-        values,
-        ListenerKind::Controller,
-        controllers,
-    ));
-    listeners.extend(faults.take(listeners::secured(values, ListenerKind::Client, clients)));
-    let log_dir = faults.take(read_log_dir(values));
-    let path = |key, name: &str| match values.entry(key) {
-        Some(given) => with_home(Path::new(&given.value)),
-        None => log_dir.join(name),
-    };
-    let super_users = faults
-        .take(values.text(&keys::SUPER_USERS))
-        .unwrap_or_default()
-        .split(';');
-    let super_users = super_users.map(str::trim).filter(|user| !user.is_empty());
-    let rules_file = path(&keys::ACLS_FILE, "acls.txt");
-    let has_rules = match faults.take(values.text(&keys::AUTHORIZER)) {
-        None => false,
-        Some(_) => faults.take(values.one_of(&keys::AUTHORIZER, AUTHORIZERS)),
-    };
-    // Its range is checked here, and its value for each listener where it is used.
-    faults.take(values.set_int::<u64>(&keys::MAX_REAUTH));
-    NodeSettings {
-        node_id,
-        topic: faults.take(read_topic_name(values)),
-        listeners,
-        values: values.security(),
-        users_file: path(&keys::USERS_FILE, "users.txt"),
-        rules_file: has_rules.then_some(rules_file),
-        super_users: super_users.map(str::to_owned).collect(),
-        allows_without_rule: faults.take(values.bool(&keys::ALLOW_EVERYONE)),
-        takes_plain_peers: faults.take(values.bool(&keys::PLAINTEXT_PEERS)),
-    }
 }
 
 fn read_priorities(values: &Values) -> Result<Vec<(NodeId, u32)>, ConfigError> {

@@ -110,7 +110,18 @@ impl Named {
 
     fn check_protocols(&self, map: Option<&str>) -> Result<(), ValueFault> {
         let mut names = self.0.iter().map(|(name, _)| name);
-        names.try_for_each(|name| protocol_of(map, name).map(drop))
+        names.try_for_each(|name| protocol_of(map, name).map(drop))?;
+        let mapped = endpoints::mapped_listeners(map)?;
+        endpoints::refuse_twice(&mapped, |name| format!("listener {name}"))?;
+        // A name that is no listener may be a slip for one that the map leaves open. Kafka's usual
+        // map also has the names of protocols.
+        let is_open = |name: &String| protocol_of(None, name) == Ok(Protocol::Plaintext);
+        let mut unmapped = self.0.iter().filter(|(name, _)| !mapped.contains(name));
+        if unmapped.any(|(name, _)| is_open(name)) {
+            let mut own = mapped.iter().filter(|name| Protocol::find(name).is_none());
+            own.try_for_each(|name| self.position(name).map(drop))?;
+        }
+        Ok(())
     }
 }
 

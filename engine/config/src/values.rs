@@ -17,7 +17,7 @@ pub(super) struct Values {
     path: PathBuf,
     entries: BTreeMap<&'static str, Property>,
     /// Keys behind `listener.name.NAME.`, in small letters.
-    of_listeners: BTreeMap<String, String>,
+    pub(super) of_listeners: BTreeMap<String, Property>,
     /// Values that are allowed, but may not mean what the operator expects.
     pub(super) warnings: Vec<String>,
 }
@@ -75,6 +75,18 @@ fn listener_key(name: &str) -> Option<String> {
     })
 }
 
+/// Two names of one key must have the same value.
+fn check_repeated(path: &Path, earlier: &Property, property: Property) -> Result<(), ConfigError> {
+    if earlier.value == property.value {
+        return Ok(());
+    }
+    Err(ConfigError::AliasConflict {
+        path: path.to_owned(),
+        first: Box::new(earlier.clone()),
+        second: Box::new(property),
+    })
+}
+
 impl Values {
     /// Matches the entries of `text` with the table. Lines that do not match go to `faults`.
     pub(super) fn new(path: &Path, text: &str, faults: &mut Faults) -> Self {
@@ -104,8 +116,8 @@ impl Values {
 
     fn add(&mut self, property: Property) -> Result<(), ConfigError> {
         if let Some(key) = listener_key(&property.key) {
-            self.of_listeners.insert(key, property.value);
-            return Ok(());
+            let earlier = self.of_listeners.entry(key).or_insert(property.clone());
+            return check_repeated(&self.path, earlier, property);
         }
         let Some(key) = keys::find(&property.key) else {
             return Err(ConfigError::UnknownKey {
@@ -116,18 +128,8 @@ impl Values {
                 value: property.value,
             });
         };
-        let Some(earlier) = self.entries.get(key.name) else {
-            self.entries.insert(key.name, property);
-            return Ok(());
-        };
-        if earlier.value == property.value {
-            return Ok(());
-        }
-        Err(ConfigError::AliasConflict {
-            path: self.path.clone(),
-            first: Box::new(earlier.clone()),
-            second: Box::new(property),
-        })
+        let earlier = self.entries.entry(key.name).or_insert(property.clone());
+        check_repeated(&self.path, earlier, property)
     }
 
     /// Path of the file.
@@ -150,7 +152,8 @@ impl Values {
             let value = self.entries.get(key)?.value.clone();
             Some(((*key).to_owned(), value))
         });
-        let all = common.chain(self.of_listeners.clone());
+        let own = self.of_listeners.iter();
+        let all = common.chain(own.map(|(key, entry)| (key.clone(), entry.value.clone())));
         // There an empty value says something.
         let says = |key: &str| key.ends_with("ssl.endpoint.identification.algorithm");
         all.filter(|(key, value)| !value.is_empty() || says(key))

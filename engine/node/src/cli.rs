@@ -26,7 +26,9 @@ mod voters;
 
 pub use error::{CliError, RecoverError};
 
-use args::{Cli, Command, LogCommand, LogFormat, LogLevel, QuorumCommand, SnapshotCommand};
+use args::{
+    Cli, Command, LogCommand, LogFormat, LogLevel, QuorumCommand, SecurityCommand, SnapshotCommand,
+};
 use clap::Parser;
 use clap::error::ErrorKind;
 use error::Failure;
@@ -107,6 +109,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Log(LogCommand::Verify(args)) => log::verify(&args),
         Command::User(command) => security::user(&command),
         Command::Acl(command) => security::acl(&command),
+        Command::Security(SecurityCommand::Copy(args)) => security::copy(&args),
         Command::Certs(args) => security::certs(&args),
         Command::Completions(args) => manual::completions(&args),
         Command::Man(args) => manual::man(&args),

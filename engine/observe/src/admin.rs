@@ -252,6 +252,7 @@ impl Eyes {
     fn readiness(&self, now: Now) -> Vec<Check> {
         let mut checks = health::readiness(now.instant, self.known());
         checks.extend(health::snapshots(self.admin.inquirer.snapshot_failures()));
+        checks.extend(health::security(self.admin.shared.guard.as_deref()));
         checks
     }
 

@@ -155,6 +155,13 @@ fn cut(bytes: &[u8]) -> Vec<u8> {
     line
 }
 
+/// An event as one line. Its texts may come from strangers, who must not forge further lines.
+fn one_line(event: &[u8]) -> String {
+    let event = String::from_utf8_lossy(event);
+    let text = event.strip_suffix('\n').unwrap_or(&event);
+    text.replace('\n', "\\n").replace('\r', "\\r") + "\n"
+}
+
 /// The line that stands for dropped ones.
 fn notice(dropped: u64, format: Format) -> String {
     let mut at = String::new();
@@ -187,9 +194,10 @@ struct LineWriter;
 
 impl Write for LineWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let line = one_line(bytes);
         match QUEUE.get() {
-            Some(queue) => queue.push(bytes),
-            None => io::stderr().write_all(bytes)?,
+            Some(queue) => queue.push(line.as_bytes()),
+            None => io::stderr().write_all(line.as_bytes())?,
         }
         Ok(bytes.len())
     }
@@ -275,6 +283,11 @@ mod tests {
         let mut out = Vec::new();
         queue.write_out(&mut out, Format::Text);
         String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn a_line_break_in_a_name_forges_no_line() {
+        assert_eq!(one_line(b"CN=a\r\nINFO b\n"), "CN=a\\r\\nINFO b\n");
     }
 
     #[test]

@@ -122,6 +122,8 @@ pub struct Raft {
     pub(crate) shutdown: Shutdown,
     /// A flush failed: this replica acknowledges and appends nothing more, and never stands again.
     pub(crate) has_storage_failed: bool,
+    /// The node can serve clients as a leader.
+    pub(crate) may_lead: bool,
     /// There is no room for the log to go on: see `full_disk`.
     pub(crate) is_disk_full: bool,
     /// Records that cannot be read.

@@ -73,6 +73,7 @@ impl Raft {
             lost_elections: 0,
             shutdown: Shutdown::NotAsked,
             has_storage_failed: false,
+            may_lead: true,
             is_disk_full: false,
             damaged: None,
             has_led_ailing: false,

@@ -21,6 +21,9 @@ impl Raft {
         if self.state_deadline().is_some_and(|due| due <= now) {
             self.on_timer(now, out);
         }
+        if !self.may_lead && matches!(self.state, State::Leader(_)) {
+            self.resign(now, "this node cannot serve clients", out);
+        }
         self.maybe_correct_address(now, out);
         self.maybe_take_step(now, out);
         self.maybe_finish_transfer(now, out);
@@ -188,11 +191,26 @@ impl Raft {
         self.address_of(id).cloned()
     }
 
+    /// A replica that may not lead resigns with its next input, and stands for no election. It
+    /// still votes and follows.
+    #[doc(hidden)]
+    pub fn set_may_lead(&mut self, may_lead: bool) {
+        self.may_lead = may_lead;
+    }
+
+    /// See [`Raft::set_may_lead`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_lead(&self) -> bool {
+        self.may_lead
+    }
+
     /// Whether this replica may stand for election at all.
     pub(crate) fn may_stand(&self) -> bool {
         self.is_voter()
             && self.shutdown == Shutdown::NotAsked
             && !self.has_storage_failed
+            && self.may_lead
             && !self.is_only_voter_of_the_past()
     }
 

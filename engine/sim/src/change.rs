@@ -81,6 +81,7 @@ impl Change {
                     configs: policy.settings().map(config).into(),
                 };
                 let request = IncrementalAlterConfigsRequest {
+                    sender: Vec::new(),
                     resources: vec![resource],
                     validate_only: false,
                 };

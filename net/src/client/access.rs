@@ -1,9 +1,10 @@
 //! Reads and changes the files of users and rules that each node has, for administrators.
 //!
-//! A node answers a change before it has written it. So whoever asks looks until it is there.
+//! A node responds to a change when it is written. Release 0.2.0 responds before that, so whoever
+//! asks also looks until the change is there.
 
 use super::blocking_client::BlockingClient;
-use crate::security::{ClientSecurity, Hash, Rule, SecurityError};
+use crate::security::{ClientSecurity, Hash, Rule, SecurityError, text_of};
 use crate::wire::create_acls::AclCreation;
 use crate::wire::delete_acls::DeleteAclsFilter;
 use crate::wire::describe_acls::DescribeAclsRequest;
@@ -16,7 +17,7 @@ use std::thread;
 use std::time::Duration;
 
 /// How long a node may take for each answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PATIENCE: Duration = Duration::from_secs(15);
 
 /// How often and how soon it is asked whether it has written its file.
 const LOOKS: usize = 40;
@@ -188,6 +189,33 @@ pub fn ask(
     let client = BlockingClient::open_secured(host, *port, "quorate", PATIENCE, security);
     let asked = client.and_then(|mut client| client.ask(request));
     asked.map_err(|error| SecurityError::new(error.to_string()))
+}
+
+/// The texts of a node's users and rules. A file that the node does not have is `None`.
+///
+/// # Errors
+/// It does not respond, or refuses.
+#[doc(hidden)]
+pub fn fetch_files(
+    address: &(String, u16),
+    security: &ClientSecurity,
+) -> Result<[Option<String>; 2], SecurityError> {
+    let request = DescribeUserScramCredentialsRequest {
+        wants_files: true,
+        ..Default::default()
+    };
+    let ApiResponse::DescribeUserScramCredentials(mut response) =
+        ask(address, &request.into(), security)?
+    else {
+        return Err(SecurityError::new("it responds to something else"));
+    };
+    if let Some(failure) = failure(response.error_code, &response.error_message) {
+        return Err(SecurityError::new(failure));
+    }
+    let files = response.files.pop().ok_or_else(|| {
+        SecurityError::new("its release gives no files. Choose another node, or copy them by hand")
+    })?;
+    Ok([files.users, files.rules].map(|file| file.as_deref().map(text_of)))
 }
 
 /// Has a node change its file, and waits until it counts.

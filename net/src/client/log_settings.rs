@@ -70,6 +70,7 @@ impl Session {
             value: value.clone(),
         });
         let request = IncrementalAlterConfigsRequest {
+            sender: Vec::new(),
             resources: vec![AlteredResource {
                 resource_type: TOPIC_RESOURCE,
                 resource_name: self.topic.clone(),

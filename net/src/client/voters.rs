@@ -134,6 +134,7 @@ impl Session {
         voter_directory_id: DirectoryId,
     ) -> Result<(), ClientError> {
         let request = AddRaftVoterRequest {
+            sender: Vec::new(),
             cluster_id: None,
             timeout_ms: self.patience_ms(),
             voter_id,
@@ -153,6 +154,7 @@ impl Session {
         voter_directory_id: DirectoryId,
     ) -> Result<(), ClientError> {
         let request = RemoveRaftVoterRequest {
+            sender: Vec::new(),
             cluster_id: None,
             voter_id,
             voter_directory_id,

@@ -35,6 +35,8 @@ pub(super) struct Open {
     /// It is in `starved`.
     pub(super) is_starved: bool,
     pub(super) closing: bool,
+    /// Its login has failed, and it waits to be refused.
+    pub(super) is_held: bool,
     pub(super) requests_open: usize,
     /// When it began.
     pub(super) since: Instant,
@@ -92,6 +94,7 @@ impl Open {
             is_dirty: false,
             is_starved: false,
             closing: false,
+            is_held: false,
             requests_open: 0,
             in_flight_bytes: 0,
             counted: Account::default(),

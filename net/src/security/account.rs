@@ -1,10 +1,40 @@
 //! The client's side of a login (SASL): a user with a password, and the messages that prove it.
 
 use super::SecurityError;
+use super::hashing;
 use super::login::Mechanism;
-use super::scram::ClientExchange;
+use super::scram::{ClientExchange, Salting};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Hashed passwords that a node keeps for its logins at other nodes.
+const HASHED_MAX: usize = 64;
+
+/// Each password with the way to hash it, and the result.
+static HASHED: Mutex<Vec<(String, Salting, Vec<u8>)>> = Mutex::new(Vec::new());
+
+/// The hashed password, if it is known. Otherwise another thread finds it for the next login.
+fn hashed_earlier(password: &str, way: Salting) -> Option<Vec<u8>> {
+    let known = || HASHED.lock().unwrap_or_else(PoisonError::into_inner);
+    let find = move |password: &str, way: &Salting| {
+        let known = known();
+        let found = known.iter().find(|one| one.0 == password && one.1 == *way);
+        found.map(|one| one.2.clone())
+    };
+    let found = find(password, &way);
+    if found.is_none() {
+        let password = password.to_owned();
+        hashing::later(move || {
+            if find(&password, &way).is_none() {
+                let salted = way.of(&password);
+                let mut known = known();
+                known.truncate(HASHED_MAX - 1);
+                known.insert(0, (password, way, salted));
+            }
+        });
+    }
+    found
+}
 
 /// Who logs in, and how.
 #[derive(Clone)]
@@ -81,6 +111,9 @@ pub struct ClientLogin {
     account: Arc<Account>,
     scram: Option<ClientExchange>,
     has_answered: bool,
+    /// It runs on a loop, which hashes no password.
+    is_on_loop: bool,
+    lacks_hash: bool,
 }
 
 impl fmt::Debug for ClientLogin {
@@ -99,7 +132,22 @@ impl ClientLogin {
             account,
             scram,
             has_answered: false,
+            is_on_loop: false,
+            lacks_hash: false,
         }
+    }
+
+    /// The first login fails, while another thread hashes the password for all later ones.
+    #[cfg(feature = "server")]
+    pub(crate) fn on_loop(mut self) -> Self {
+        self.is_on_loop = true;
+        self
+    }
+
+    /// Whether the login has failed only because the password was not hashed yet.
+    #[cfg(feature = "server")]
+    pub(crate) fn lacks_hash(&self) -> bool {
+        self.lacks_hash
     }
 
     /// Name of the mechanism.
@@ -128,7 +176,16 @@ impl ClientLogin {
         if std::mem::replace(&mut self.has_answered, true) {
             return exchange.check(message).map(|()| None);
         }
-        exchange.answer(message, &self.account.password).map(Some)
+        let password = &self.account.password;
+        let salted = |way: Salting| {
+            if !self.is_on_loop {
+                return Ok(way.of(password));
+            }
+            let salted = hashed_earlier(password, way);
+            self.lacks_hash = salted.is_none();
+            salted.ok_or_else(|| SecurityError::new("the password is not hashed yet"))
+        };
+        exchange.answer(message, salted).map(Some)
     }
 }
 

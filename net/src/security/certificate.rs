@@ -3,7 +3,8 @@
 use super::SecurityError;
 use rustls::pki_types::CertificateDer;
 use std::fmt::Write as _;
-use x509_parser::prelude::{FromDer, X509Certificate};
+use x509_parser::asn1_rs::Tag;
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Version};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 /// The attributes that have names in RFC 2253. All others are written as numbers.
@@ -24,6 +25,15 @@ const KEYWORDS: [(&str, &str); 9] = [
 pub(super) struct Details {
     /// Its owner, as Java writes the name.
     pub(super) subject: String,
+    /// Its owner, as release 0.2.0 wrote the name: T61String and BMPString were numbers.
+    pub(super) former_subject: String,
+    /// Its CN, if it has no DNS name.
+    pub(super) host_by_name: Option<String>,
+    /// Its version is 3, the only one that rustls takes from the other side.
+    pub(super) is_version_3: bool,
+    /// The uses that its extensions allow.
+    pub(super) is_for_servers: bool,
+    pub(super) is_for_clients: bool,
     /// Who signed it.
     pub(super) issuer: String,
     /// The time in which it counts, in seconds since 1970.
@@ -36,9 +46,25 @@ impl Details {
         let (_, certificate) = X509Certificate::from_der(der)
             .map_err(|_| SecurityError::new("a certificate cannot be read"))?;
         let validity = certificate.validity();
+        let unreadable = |_| SecurityError::new("an extension of a certificate cannot be read");
+        let purposes = certificate.extended_key_usage().map_err(unreadable)?;
+        let purposes = purposes.map(|extension| extension.value);
+        let usage = certificate.key_usage().map_err(unreadable)?;
+        let is_for_tls = usage.map(|extension| extension.value).is_none_or(|usage| {
+            usage.digital_signature() || usage.key_encipherment() || usage.key_agreement()
+        });
+        let hosts = certificate.subject_alternative_name().map_err(unreadable)?;
+        let mut hosts = hosts.iter().flat_map(|hosts| &hosts.value.general_names);
+        let has_dns_name = hosts.any(|host| matches!(host, GeneralName::DNSName(_)));
+        let common_name = certificate.subject().iter_common_name().last();
         Ok(Self {
-            subject: name(certificate.subject()),
-            issuer: name(certificate.issuer()),
+            subject: name(certificate.subject(), text_of),
+            former_subject: name(certificate.subject(), plain_text_of),
+            host_by_name: common_name.filter(|_| !has_dns_name).and_then(text_of),
+            is_version_3: certificate.version() == X509Version::V3,
+            is_for_servers: is_for_tls && purposes.is_none_or(|all| all.server_auth || all.any),
+            is_for_clients: is_for_tls && purposes.is_none_or(|all| all.client_auth || all.any),
+            issuer: name(certificate.issuer(), text_of),
             not_before_s: validity.not_before.timestamp(),
             not_after_s: validity.not_after.timestamp(),
         })
@@ -59,22 +85,43 @@ impl Details {
     }
 }
 
+/// Reads the value of an attribute, if it is a text.
+type TextOf = fn(&AttributeTypeAndValue<'_>) -> Option<String>;
+
+fn plain_text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+    attribute.as_str().ok().map(str::to_owned)
+}
+
+fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+    let value = attribute.attr_value();
+    let bytes = value.as_bytes();
+    match value.tag() {
+        Tag::T61String => Some(bytes.iter().map(|byte| char::from(*byte)).collect()),
+        Tag::BmpString => {
+            let (units, rest) = bytes.as_chunks::<2>();
+            let units: Vec<u16> = units.iter().map(|two| u16::from_be_bytes(*two)).collect();
+            String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+        }
+        _ => plain_text_of(attribute),
+    }
+}
+
 /// The name in the form of `X500Principal.getName`, which Kafka's rules are written for.
-fn name(name: &X509Name<'_>) -> String {
+fn name(name: &X509Name<'_>, text_of: TextOf) -> String {
     let parts: Vec<_> = name.iter_rdn().collect();
     let part = |rdn: &&x509_parser::x509::RelativeDistinguishedName<'_>| {
-        let attributes: Vec<String> = rdn.iter().map(attribute).collect();
+        let attributes: Vec<String> = rdn.iter().map(|one| attribute(one, text_of)).collect();
         attributes.join("+")
     };
     let parts: Vec<String> = parts.iter().rev().map(part).collect();
     parts.join(",")
 }
 
-fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
+fn attribute(attribute: &AttributeTypeAndValue<'_>, text_of: TextOf) -> String {
     let number = attribute.attr_type().to_id_string();
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == number);
-    match (keyword, attribute.as_str()) {
-        (Some((_, keyword)), Ok(value)) => format!("{keyword}={}", escaped(value)),
+    match (keyword, text_of(attribute)) {
+        (Some((_, keyword)), Some(value)) => format!("{keyword}={}", escaped(&value)),
         _ => {
             let value = attribute.attr_value();
             let bytes = value.as_bytes();
@@ -137,6 +184,34 @@ mod tests {
             (DnType::CommonName, "a=b#c+d"),
         ];
         assert_eq!(details(&names).subject, r"CN=a\=b\#c\+d,O=Ex\, Inc");
+    }
+
+    /// The expected names are those of Java 25.
+    #[test]
+    fn older_kinds_of_strings_are_texts_and_keep_their_former_names() {
+        for (value, subject, former) in [
+            (
+                DnValue::TeletexString("a_b".try_into().unwrap()),
+                "CN=a_b",
+                "2.5.4.3=#1403615f62",
+            ),
+            (
+                DnValue::BmpString("ü€".try_into().unwrap()),
+                "CN=ü€",
+                "2.5.4.3=#1e0400fc20ac",
+            ),
+        ] {
+            let mut parameters = CertificateParams::default();
+            parameters
+                .distinguished_name
+                .push(DnType::CommonName, value);
+            let signed = parameters.self_signed(&KeyPair::generate().unwrap());
+            let details = Details::read(signed.unwrap().der()).unwrap();
+            assert_eq!(
+                (&*details.subject, &*details.former_subject),
+                (subject, former)
+            );
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Changes of users and rules that an administrator asks for.
 
 use super::SecurityError;
+use super::missing::FileSet;
 use super::rules::{Operation, Pattern, Rule, parse_rules};
 use super::scram::{Credential, Hash, ITERATIONS};
 use super::users::{UserChange, user_name};
@@ -33,6 +34,16 @@ pub enum Change {
     Users(Vec<UserChange>),
     /// Rules to add, and rules to remove.
     Rules(Vec<Rule>, Vec<Rule>),
+}
+
+impl Change {
+    /// Whether it changes one of these files.
+    pub(super) fn is_in(&self, files: FileSet) -> bool {
+        match self {
+            Self::Users(_) => files.users,
+            Self::Rules(..) => files.rules,
+        }
+    }
 }
 
 impl Rule {

@@ -88,6 +88,13 @@ impl ClientSecurity {
         self.takes_plain.then(Self::default)
     }
 
+    /// The same without a way back to plain connections, if it encrypts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_encrypted(self) -> Option<Self> {
+        self.tls.is_some().then(|| self.or_plain(false))
+    }
+
     /// The user that logs in.
     #[must_use]
     pub fn user(&self) -> Option<&str> {

@@ -1,10 +1,10 @@
 //! Answers requests about users and rules, and passes changes on to whoever writes the files.
 //!
-//! A change is answered before it is written: no loop waits for a disk. Whoever asked for it looks
-//! again until it is there.
+//! The response to a change waits in its connection until the change is written.
 
 use super::change::{ALLOW, Change, DENY, is_for_this_node, user_changes};
 use super::guard::Guard;
+use super::keeper::Written;
 use super::rules::Rule;
 use super::state::State;
 use crate::apis::refusals;
@@ -21,10 +21,12 @@ use crate::wire::describe_acls::{
 };
 use crate::wire::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
-    DescribedUser,
+    DescribedUser, SecurityFiles,
 };
 use quorate_raft::ErrorCode;
+use std::collections::BTreeSet;
 use std::sync::PoisonError;
+use std::sync::mpsc::sync_channel;
 
 /// Any of them, in a filter.
 const ANY: i8 = 1;
@@ -36,6 +38,9 @@ const ELSEWHERE: &str = "each node has its own file of rules. Use `quorate acl a
                          acl remove`, which change the files of all nodes";
 const USERS_ELSEWHERE: &str = "each node has its own file of users. Use `quorate user add` and \
                                `quorate user remove`, which change the files of all nodes";
+
+const NOT_PRIVATE: &str = "a node gives its files only over TLS, and only to a user with a \
+                           certificate or a login";
 
 /// What a filter asks for.
 struct Filter<'a> {
@@ -108,127 +113,146 @@ pub fn answer_without_security(request: &ApiRequest) -> ApiResponse {
 }
 
 impl Guard {
-    /// The answer to a request about users or rules; `None` for all others.
-    pub(super) fn answer(&self, request: &ApiRequest) -> Option<ApiResponse> {
-        let state = self.state();
-        let is_about_rules = matches!(
-            request,
+    /// The response to a request about users or rules; `None` for all others. That to a change
+    /// holds only if the change is written. `is_private`: the sender has a name, and TLS.
+    pub(super) fn answer(
+        &self,
+        request: &ApiRequest,
+        is_private: bool,
+    ) -> Option<(ApiResponse, Option<Written>)> {
+        let refuse =
+            |error, text: &str| Some((refusals::with_error(request, 0, error, text)?, None));
+        let invalid = |text: &str| refuse(ErrorCode::INVALID_REQUEST, text);
+        let (response, change) = match request {
             ApiRequest::DescribeAcls(_) | ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_)
-        );
-        if is_about_rules && state.rules().is_none() {
-            return Some(answer_without_security(request));
-        }
-        let refuse = |text| refusals::with_error(request, 0, ErrorCode::INVALID_REQUEST, text);
-        match request {
+                if self.settings.rules_file.is_none() =>
+            {
+                return Some((answer_without_security(request), None));
+            }
             ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_) if !is_for_this_node(request) => {
-                refuse(ELSEWHERE)
+                return invalid(ELSEWHERE);
             }
             ApiRequest::AlterUserScramCredentials(_) if !is_for_this_node(request) => {
-                refuse(USERS_ELSEWHERE)
+                return invalid(USERS_ELSEWHERE);
             }
-            ApiRequest::DescribeAcls(request) => Some(describe(&state, &request.into())),
-            ApiRequest::CreateAcls(request) => Some(self.add(&request.creations)),
-            ApiRequest::DeleteAcls(request) => Some(self.remove(&state, &request.filters)),
-            ApiRequest::DescribeUserScramCredentials(request) => Some(users(&state, request)),
-            ApiRequest::AlterUserScramCredentials(request) => Some(self.alter_users(request)),
-            _ => None,
-        }
-    }
-
-    /// Has the files changed. Whether somebody does it.
-    fn hand_on(&self, change: Change) -> ErrorCode {
-        let changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner);
-        match changes.as_ref().map(|changes| changes.try_send(change)) {
-            Some(Ok(())) => ErrorCode::NONE,
-            _ => ErrorCode::REQUEST_TIMED_OUT,
-        }
-    }
-
-    fn add(&self, creations: &[AclCreation]) -> ApiResponse {
-        let rules: Vec<_> = creations.iter().map(Rule::from_wire).collect();
-        let good: Vec<Rule> = rules.iter().flatten().cloned().collect();
-        let error_code = self.hand_on(Change::Rules(good, Vec::new()));
-        let results = rules.iter().map(|rule| match rule {
-            Ok(_) => AclCreationResult {
-                error_code,
-                error_message: None,
-            },
-            Err(error) => AclCreationResult {
-                error_code: ErrorCode::INVALID_REQUEST,
-                error_message: Some(error.to_string()),
-            },
-        });
-        CreateAclsResponse {
-            results: results.collect(),
-            ..Default::default()
-        }
-        .into()
-    }
-
-    fn remove(&self, state: &State, filters: &[DeleteAclsFilter]) -> ApiResponse {
-        let mut removed = Vec::new();
-        let mut results = Vec::new();
-        for filter in filters {
-            let filter = Filter::from(filter);
-            let rules = state.rules().into_iter().flat_map(|rules| &rules.rules);
-            let found: Vec<&Rule> = rules
-                .filter(|rule| filter.covers(&rule.to_wire()))
-                .collect();
-            let deleted = found.iter().map(|rule| {
-                let wire = rule.to_wire();
-                DeletedAcl {
-                    resource_type: wire.resource_type,
-                    resource_name: wire.resource_name,
-                    pattern_type: wire.resource_pattern_type,
-                    principal: wire.principal,
-                    host: wire.host,
-                    operation: wire.operation,
-                    permission_type: wire.permission_type,
-                    ..Default::default()
+            ApiRequest::DescribeAcls(request) => {
+                return Some((describe(&self.state(), &request.into()), None));
+            }
+            ApiRequest::DescribeUserScramCredentials(request) if !request.wants_files => {
+                return Some((users(&self.state(), request), None));
+            }
+            ApiRequest::DescribeUserScramCredentials(_) if !is_private => {
+                return invalid(NOT_PRIVATE);
+            }
+            ApiRequest::DescribeUserScramCredentials(_) => {
+                return match self.check_complete() {
+                    Ok(()) => Some((files(&self.state()), None)),
+                    Err(error) => invalid(&error.to_string()),
+                };
+            }
+            ApiRequest::CreateAcls(request) => add(&request.creations),
+            ApiRequest::DeleteAcls(request) => remove(&self.state(), &request.filters),
+            ApiRequest::AlterUserScramCredentials(request) => match user_changes(request) {
+                Ok(changes) => (altered_users(request), Change::Users(changes)),
+                Err(error) => {
+                    return refuse(ErrorCode::UNSUPPORTED_SASL_MECHANISM, &error.to_string());
                 }
-            });
-            results.push(DeleteAclsFilterResult {
-                matching_acls: deleted.collect(),
-                ..Default::default()
-            });
-            removed.extend(found.into_iter().cloned());
-        }
-        let error_code = self.hand_on(Change::Rules(Vec::new(), removed));
-        for result in &mut results {
-            result.error_code = error_code;
-        }
-        DeleteAclsResponse {
-            filter_results: results,
-            ..Default::default()
-        }
-        .into()
-    }
-
-    fn alter_users(&self, request: &AlterUserScramCredentialsRequest) -> ApiResponse {
-        let (error_code, error_message) = match user_changes(request) {
-            Ok(changes) => (self.hand_on(Change::Users(changes)), None),
-            Err(error) => (
-                ErrorCode::UNSUPPORTED_SASL_MECHANISM,
-                Some(error.to_string()),
-            ),
+            },
+            _ => return None,
         };
-        let removed = request.deletions.iter().map(|one| &one.name);
-        let mut names: Vec<_> = removed
-            .chain(request.upsertions.iter().map(|one| &one.name))
-            .collect();
-        names.sort();
-        names.dedup();
-        let results = names.into_iter().map(|name| AlteredUser {
-            user: name.clone(),
-            error_code,
-            error_message: error_message.clone(),
-        });
-        AlterUserScramCredentialsResponse {
-            results: results.collect(),
-            ..Default::default()
+        if let Err(error) = self.check_complete() {
+            return invalid(&error.to_string());
         }
-        .into()
+        let (sender, written) = sync_channel(1);
+        let changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner);
+        match changes
+            .as_ref()
+            .map(|queue| queue.try_send((change, sender)))
+        {
+            Some(Ok(())) => Some((response, Some(written))),
+            _ => refuse(
+                ErrorCode::REQUEST_TIMED_OUT,
+                "too many changes wait. Repeat this one",
+            ),
+        }
     }
+}
+
+fn add(creations: &[AclCreation]) -> (ApiResponse, Change) {
+    let rules: Vec<_> = creations.iter().map(Rule::from_wire).collect();
+    let results = rules.iter().map(|rule| match rule {
+        Ok(_) => AclCreationResult::default(),
+        Err(error) => AclCreationResult {
+            error_code: ErrorCode::INVALID_REQUEST,
+            error_message: Some(error.to_string()),
+        },
+    });
+    let response = CreateAclsResponse {
+        results: results.collect(),
+        ..Default::default()
+    };
+    let good = rules.into_iter().flatten().collect();
+    (response.into(), Change::Rules(good, Vec::new()))
+}
+
+fn remove(state: &State, filters: &[DeleteAclsFilter]) -> (ApiResponse, Change) {
+    let mut removed = Vec::new();
+    let mut results = Vec::new();
+    for filter in filters {
+        let filter = Filter::from(filter);
+        let rules = state.rules().into_iter().flat_map(|rules| &rules.rules);
+        let found: Vec<&Rule> = rules
+            .filter(|rule| filter.covers(&rule.to_wire()))
+            .collect();
+        let deleted = found.iter().map(|rule| {
+            let wire = rule.to_wire();
+            DeletedAcl {
+                resource_type: wire.resource_type,
+                resource_name: wire.resource_name,
+                pattern_type: wire.resource_pattern_type,
+                principal: wire.principal,
+                host: wire.host,
+                operation: wire.operation,
+                permission_type: wire.permission_type,
+                ..Default::default()
+            }
+        });
+        results.push(DeleteAclsFilterResult {
+            matching_acls: deleted.collect(),
+            ..Default::default()
+        });
+        removed.extend(found.into_iter().cloned());
+    }
+    let response = DeleteAclsResponse {
+        filter_results: results,
+        ..Default::default()
+    };
+    (response.into(), Change::Rules(Vec::new(), removed))
+}
+
+fn altered_users(request: &AlterUserScramCredentialsRequest) -> ApiResponse {
+    let removed = request.deletions.iter().map(|one| &one.name);
+    let set = request.upsertions.iter().map(|one| &one.name);
+    let names: BTreeSet<&String> = removed.chain(set).collect();
+    let results = names.into_iter().map(|name| AlteredUser {
+        user: name.clone(),
+        ..Default::default()
+    });
+    AlterUserScramCredentialsResponse {
+        results: results.collect(),
+        ..Default::default()
+    }
+    .into()
+}
+
+fn files(state: &State) -> ApiResponse {
+    let bytes = |text: &str| text.as_bytes().to_vec().into();
+    let [users, rules] = state.texts().map(|text| text.map(bytes));
+    DescribeUserScramCredentialsResponse {
+        files: vec![SecurityFiles { users, rules }],
+        ..Default::default()
+    }
+    .into()
 }
 
 fn describe(state: &State, filter: &Filter<'_>) -> ApiResponse {

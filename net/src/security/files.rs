@@ -95,9 +95,18 @@ fn read(path: &Path) -> Result<Vec<u8>, SecurityError> {
     fs::read(path).map_err(|error| fault(&error))
 }
 
-/// Bytes as text, in the encoding that they have.
+/// Bytes as text, in the encoding that they have. Lines end with LF.
 #[must_use]
 pub fn text_of(bytes: &[u8]) -> String {
+    let text = decoded(bytes);
+    // Lines that end with CR alone would be one line, and a comment would hide them all.
+    match text.contains('\r') {
+        true => text.replace("\r\n", "\n").replace('\r', "\n"),
+        false => text,
+    }
+}
+
+fn decoded(bytes: &[u8]) -> String {
     let units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = bytes
             .chunks_exact(2)
@@ -138,6 +147,7 @@ mod tests {
         for bytes in saved {
             assert_eq!(text_of(bytes), "Jürgen");
         }
+        assert_eq!(text_of(b"# a\rb\r\nc\n"), "# a\nb\nc\n");
     }
 
     #[test]

@@ -3,20 +3,29 @@
 //! All loops share one [`Guard`]. Its files can change while the node runs; `keeper.rs` reads them
 //! again. A connection keeps the certificates with which it began. Rules count at once.
 
-use super::SecurityError;
+mod denials;
+mod lockout;
+
 use super::addresses::Addresses;
+use super::change::Change;
 use super::channel::Channel;
 use super::client::ClientSecurity;
 use super::login::Login;
+use super::missing::{FileSet, Missing, Standing};
+use super::principal::Principal;
 use super::settings::{ListenerSettings, NodeSettings};
 use super::state::{KnownVoter, State};
+use super::{SecurityError, hashing};
 use crate::apis::ListenerKind;
 use crate::problems::{Problem, ProblemKind, Problems};
 use crate::wire::LeaderEndpoint;
-use quorate_raft::{Instant, NodeId};
+use crate::wire::api_versions::PeerProcess;
+use crate::wire::describe_cluster::DescribeClusterResponse;
+use quorate_raft::{Instant, NodeId, Peer};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
@@ -28,20 +37,29 @@ const DIFFERENCE_MS: u64 = 60_000;
 struct Seen {
     addresses: Addresses,
     /// Under which name and from where a node connects.
-    nodes: BTreeMap<NodeId, (String, IpAddr)>,
+    nodes: BTreeMap<NodeId, (Principal, IpAddr)>,
     voters: Vec<NodeId>,
     /// Since when a node has other users or rules.
     differs_since: BTreeMap<NodeId, Instant>,
+    missing: Missing,
+    standing: Standing,
 }
+
+/// A change, and where the result goes when it is written and counts.
+pub(super) type Order = (Change, SyncSender<Result<(), SecurityError>>);
 
 /// The security of a node.
 pub struct Guard {
     pub(super) settings: NodeSettings,
     state: RwLock<Arc<State>>,
-    /// Rises with each new state.
+    /// Rises with each new state, and when the node is locked or opened.
     generation: AtomicU64,
     seen: Mutex<Seen>,
-    pub(super) changes: Mutex<Option<SyncSender<super::change::Change>>>,
+    pub(super) changes: Mutex<Option<SyncSender<Order>>>,
+    /// Where the node notes which files it has loaded.
+    data_dir: Option<PathBuf>,
+    is_locked: AtomicBool,
+    denials: denials::Denials,
     problems: Problems,
 }
 
@@ -51,18 +69,48 @@ impl Guard {
     /// # Errors
     /// A setting or a file is wrong, or the rules would deny this node to take part.
     pub fn open(settings: NodeSettings, problems: Problems) -> Result<Arc<Self>, SecurityError> {
+        Self::open_in(settings, problems, None)
+    }
+
+    /// The same for a node that remembers in its data directory which files it has loaded.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    #[doc(hidden)]
+    pub fn open_in(
+        settings: NodeSettings,
+        problems: Problems,
+        data_dir: Option<PathBuf>,
+    ) -> Result<Arc<Self>, SecurityError> {
         let guard = Self {
             state: RwLock::new(Arc::new(State::load(&settings)?)),
             settings,
             generation: AtomicU64::new(1),
             seen: Mutex::default(),
             changes: Mutex::default(),
+            data_dir,
+            is_locked: AtomicBool::new(false),
+            denials: denials::Denials::default(),
             problems,
         };
         guard
             .seen()
             .addresses
             .learn(guard.settings.node_id, &guard.own_listeners());
+        if let Some(dir) = &guard.data_dir {
+            guard.seen().missing.loaded = FileSet::loaded_in(dir);
+        } else {
+            // No raft loop will name a leader.
+            let id = guard.settings.node_id;
+            guard.seen().missing.on_tick(Instant(0), id, Some(id));
+        }
+        guard.note_files();
+        if let Some(doubt) = &guard.state().doors.doubt {
+            tracing::warn!("{doubt}");
+        }
+        if guard.settings.has_login() {
+            hashing::start();
+        }
         Ok(Arc::new(guard))
     }
 
@@ -92,6 +140,7 @@ impl Guard {
     pub(super) fn reload(&self) -> Vec<SecurityError> {
         let (state, faults) = self.state().again(&self.settings, &self.known_voters());
         *self.state.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(state);
+        self.note_files();
         self.generation.fetch_add(1, Ordering::AcqRel);
         faults
     }
@@ -168,13 +217,38 @@ impl Guard {
 
     /// Takes the voters of now. Rules must not stop them.
     pub fn know_voters(&self, voters: impl Iterator<Item = NodeId>) {
-        if self.settings.rules_file.is_some() {
-            self.seen().voters = voters.collect();
+        let mut seen = self.seen();
+        seen.voters = voters.collect();
+        self.review(&mut seen);
+    }
+
+    pub(super) fn note_node(&self, node: NodeId, principal: &Principal, host: IpAddr) {
+        self.seen().nodes.insert(node, (principal.clone(), host));
+    }
+
+    /// Another node has introduced itself on a controller listener.
+    pub(crate) fn on_introduced(&self, now: Instant, process: &PeerProcess) {
+        self.learn(process.node_id, &process.client_listeners, true);
+        if let Some(files) = FileSet::from_wire(process.security_files) {
+            self.on_files_reported(now, process.node_id, files);
         }
     }
 
-    pub(super) fn note_node(&self, node: NodeId, principal: &str, host: IpAddr) {
-        self.seen().nodes.insert(node, (principal.to_owned(), host));
+    /// Another node has responded to this node's DescribeCluster.
+    pub(crate) fn on_described(
+        &self,
+        now: Instant,
+        peer: &Peer,
+        response: &DescribeClusterResponse,
+    ) {
+        let (address, checksum) = (peer.endpoint.to_string(), response.security_checksum);
+        self.compare(now, peer.id, &address, checksum);
+        if response.error_code.is_none() {
+            self.on_checksum_reported(now, peer.id, (response.security_files, checksum));
+        }
+        for node in &response.brokers {
+            self.learn(node.broker_id, &node.listeners, node.broker_id == peer.id);
+        }
     }
 
     /// Voters that have connected. Rules must not stop them.
@@ -244,6 +318,9 @@ impl Gate {
 
     /// This end of a new connection, and the login that it asks for.
     pub(super) fn open(&self) -> Result<(Channel, Option<Login>), SecurityError> {
+        if self.listener().kind == ListenerKind::Client {
+            self.guard.check_serving()?;
+        }
         let state = self.guard.state();
         let gate = &state.doors.gates[self.index];
         let channel = match &gate.tls {

@@ -3,16 +3,11 @@
 
 use super::SecurityError;
 use super::change::Change;
-use super::files::{Contents, text_of};
-use super::guard::Guard;
-use super::rules::{changed_rules, parse_rules};
+use super::files::Contents;
+use super::guard::{Guard, Order};
+use super::rewrite::{changed, rewrite};
 use super::state::State;
 use super::stores::now_s;
-use super::users::{Users, changed_users};
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
-use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -30,10 +25,13 @@ const CHANGES_MAX: usize = 64;
 const WARN_DAYS: i64 = 30;
 const DAY_S: i64 = 86_400;
 
+/// Gets the result of a change when it is written and counts.
+pub(crate) type Written = Receiver<Result<(), SecurityError>>;
+
 /// See the head of this file.
 pub struct Keeper {
     guard: Arc<Guard>,
-    changes: Receiver<Change>,
+    changes: Receiver<Order>,
     /// The files at the last look.
     seen: Contents,
     /// What was wrong at the last load, so that it is said once.
@@ -62,11 +60,13 @@ impl Keeper {
     /// Waits for a change, or until it is time to look. `must_load` has it look at once.
     pub fn turn(&mut self, must_load: impl Fn() -> bool) {
         match self.changes.recv_timeout(LOOK_INTERVAL) {
-            Ok(change) => {
-                if let Err(error) = self.write(&change) {
+            Ok((change, written)) => {
+                let result = self.write(&change);
+                if let Err(error) = &result {
                     tracing::error!(%error, "cannot write a change of users or rules");
                 }
                 self.load(true);
+                let _ = written.send(result);
             }
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {
                 self.look(must_load());
@@ -99,6 +99,9 @@ impl Keeper {
                 "cannot load the changed certificates, users or rules. The previous ones stay"
             );
         }
+        if let Some(reason) = self.guard.lock_reason() {
+            tracing::error!("{reason}");
+        }
         let summary = summary(&self.guard.state());
         tracing::info!("loaded certificates, users and rules: {summary}");
         self.faults = faults;
@@ -107,9 +110,12 @@ impl Keeper {
 
     fn write(&self, change: &Change) -> Result<(), SecurityError> {
         let settings = &self.guard.settings;
+        let must_exist = change.is_in(self.guard.loaded_files());
         match (change, &settings.rules_file) {
-            (Change::Users(_), _) => rewrite(&settings.users_file, |text| changed(text, change)),
-            (Change::Rules(..), Some(path)) => rewrite(path, |text| {
+            (Change::Users(_), _) => rewrite(&settings.users_file, must_exist, |text| {
+                changed(text, change)
+            }),
+            (Change::Rules(..), Some(path)) => rewrite(path, must_exist, |text| {
                 let new = changed(text, change)?;
                 self.guard.check_rules(&new)?;
                 Ok(new)
@@ -141,76 +147,4 @@ fn summary(state: &State) -> String {
     let users = state.users().iter().count();
     let rules = state.rules().map_or(0, |rules| rules.rules.len());
     format!("{certificates} listeners with certificates, {users} users, {rules} rules")
-}
-
-/// The text of a file after a change, if all of it is right then.
-fn changed(text: &str, change: &Change) -> Result<String, SecurityError> {
-    match change {
-        Change::Users(changes) => {
-            let new = changed_users(text, changes);
-            Users::parse(&new).map(|_| new)
-        }
-        Change::Rules(added, removed) => {
-            let new = changed_rules(text, added, removed);
-            parse_rules(&new).map(|_| new)
-        }
-    }
-}
-
-/// Changes a file of users or rules that a node does not have open, and makes it if need be.
-///
-/// # Errors
-/// It cannot be read or written, or has a wrong line.
-pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
-    rewrite(path, |text| changed(text, change))
-}
-
-/// Replaces the text of a file durably, or leaves it as it is.
-fn rewrite(
-    path: &Path,
-    change: impl FnOnce(&str) -> Result<String, SecurityError>,
-) -> Result<(), SecurityError> {
-    // A link leads to the file that is meant.
-    let place = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    let replaced = match fs::read(&place) {
-        Ok(bytes) => change(&text_of(&bytes)).map(|text| replace(&place, &text)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            change("").map(|text| replace(&place, &text))
-        }
-        Err(error) => Ok(Err(error)),
-    };
-    replaced
-        .and_then(|replaced| replaced.map_err(|error| SecurityError::new(error.to_string())))
-        .map_err(|error| error.at(path.display()))
-}
-
-/// Puts a new file in the place of one, whose owner and rights it gets. One that was not there is
-/// for its owner alone.
-fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let rights = match fs::metadata(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        rights => Some(rights?),
-    };
-    let mut name = path.to_owned().into_os_string();
-    name.push(".new");
-    let new = PathBuf::from(name);
-    let mut options = File::options();
-    let mut file = options
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&new)?;
-    file.write_all(text.as_bytes())?;
-    if let Some(rights) = rights {
-        file.set_permissions(fs::Permissions::from_mode(rights.mode()))?;
-        // Only root may give a file away. Others have written their own.
-        let _ = std::os::unix::fs::fchown(&file, Some(rights.uid()), Some(rights.gid()));
-    }
-    file.sync_all()?;
-    fs::rename(&new, path)?;
-    match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => File::open(parent)?.sync_all(),
-        _ => Ok(()),
-    }
 }

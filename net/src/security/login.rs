@@ -2,11 +2,13 @@
 //! long.
 
 use super::SecurityError;
-use super::scram::{Hash, ServerExchange, random};
+use super::hashing;
+use super::scram::{Hash, ServerExchange};
 use super::users::Users;
 use quorate_raft::ErrorCode;
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, TryRecvError};
 
 /// A way to log in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +49,8 @@ enum State {
     Idle,
     Chosen(Mechanism),
     Scram(ServerExchange),
+    /// Another thread checks a password, and gives the user.
+    Checking(Receiver<Result<String, SecurityError>>),
 }
 
 /// Gives the users as they are now.
@@ -80,12 +84,6 @@ pub struct LoginAnswer {
     pub message: Vec<u8>,
     /// How long the login counts, if it is complete; 0 for ever.
     pub lifetime_ms: u64,
-}
-
-/// A secret of this process, for users who are not there.
-fn secret() -> &'static [u8] {
-    static SECRET: OnceLock<[u8; 32]> = OnceLock::new();
-    SECRET.get_or_init(random)
 }
 
 impl Login {
@@ -162,14 +160,14 @@ impl Login {
             lifetime_ms: 0,
         };
         match std::mem::replace(&mut self.state, State::Idle) {
-            State::Idle => Err(SecurityError::new("no mechanism was chosen")),
+            State::Idle | State::Checking(_) => Err(SecurityError::new("no mechanism was chosen")),
             State::Chosen(Mechanism::Plain) => {
-                let user = self.check_plain(message)?;
+                let user = check_plain(&self.users, message)?;
                 self.finish(user, Vec::new())
             }
             State::Chosen(Mechanism::Scram(hash)) => {
-                let find = |name: &str| self.users.get(name, hash).cloned();
-                let (exchange, answer) = ServerExchange::begin(hash, message, secret(), find)?;
+                let find = |name: &str| self.users.credential(name, hash);
+                let (exchange, answer) = ServerExchange::begin(hash, message, find)?;
                 self.state = State::Scram(exchange);
                 Ok(go_on(answer))
             }
@@ -180,21 +178,33 @@ impl Login {
         }
     }
 
-    fn check_plain(&self, message: &[u8]) -> Result<String, SecurityError> {
-        let parts: Option<Vec<&str>> = message
-            .split(|byte| *byte == 0)
-            .map(|part| std::str::from_utf8(part).ok())
-            .collect();
-        let Some([other, user, password]) = parts.as_deref() else {
-            return Err(SecurityError::new("a message of the login is not valid"));
+    /// Has another thread check the message, if that takes a hash of the password. Returns whether
+    /// it does: [`Self::take_checked`] then has the result.
+    pub(crate) fn check_later(&mut self, message: &[u8]) -> bool {
+        let is_plain = matches!(self.state, State::Chosen(Mechanism::Plain));
+        if is_plain {
+            let (users, message) = (Arc::clone(&self.users), message.to_vec());
+            self.state = State::Checking(hashing::later(move || check_plain(&users, &message)));
+        }
+        is_plain
+    }
+
+    pub(crate) fn is_checking(&self) -> bool {
+        matches!(self.state, State::Checking(_))
+    }
+
+    /// What [`Self::on_message`] would have given, once the other thread is done.
+    pub(crate) fn take_checked(&mut self) -> Option<Result<LoginAnswer, SecurityError>> {
+        let State::Checking(result) = &self.state else {
+            return None;
         };
-        if !other.is_empty() && other != user {
-            return Err(SecurityError::new("a user cannot log in as another one"));
-        }
-        match self.users.fits(user, password) {
-            true => Ok((*user).to_owned()),
-            false => Err(wrong_password(user)),
-        }
+        let user = match result.try_recv() {
+            Err(TryRecvError::Empty) => return None,
+            Err(TryRecvError::Disconnected) => Err(SecurityError::new("too many logins wait")),
+            Ok(user) => user,
+        };
+        self.state = State::Idle;
+        Some(user.and_then(|user| self.finish(user, Vec::new())))
     }
 
     fn finish(&mut self, user: String, message: Vec<u8>) -> Result<LoginAnswer, SecurityError> {
@@ -210,6 +220,23 @@ impl Login {
             message,
             lifetime_ms: self.lifetime_ms,
         })
+    }
+}
+
+fn check_plain(users: &Users, message: &[u8]) -> Result<String, SecurityError> {
+    let parts: Option<Vec<&str>> = message
+        .split(|byte| *byte == 0)
+        .map(|part| std::str::from_utf8(part).ok())
+        .collect();
+    let Some([other, user, password]) = parts.as_deref() else {
+        return Err(SecurityError::new("a message of the login is not valid"));
+    };
+    if !other.is_empty() && other != user {
+        return Err(SecurityError::new("a user cannot log in as another one"));
+    }
+    match users.fits(user, password) {
+        true => Ok((*user).to_owned()),
+        false => Err(wrong_password(user)),
     }
 }
 

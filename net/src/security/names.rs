@@ -1,10 +1,9 @@
 //! Short names for the owners of certificates (`ssl.principal.mapping.rules`).
 
 use super::SecurityError;
+use super::certificate::Details;
+use super::principal::Principal;
 use regex::Regex;
-
-/// Who has no name.
-pub(super) const ANONYMOUS: &str = "User:ANONYMOUS";
 
 /// Rules of which the first that matches counts.
 #[derive(Clone, Debug)]
@@ -64,6 +63,15 @@ impl NameRules {
             rules.push(NameRule::Default);
         }
         Ok(Self(rules))
+    }
+
+    /// The user of a certificate, if a rule matches.
+    pub(super) fn principal(&self, details: &Details) -> Option<Principal> {
+        let user = |subject| self.short(subject).map(|name| format!("User:{name}"));
+        let (name, former) = (user(&details.subject), user(&details.former_subject));
+        let name = name.or_else(|| former.clone())?;
+        let former = former.filter(|former| *former != name);
+        Some(Principal { name, former })
     }
 
     /// The short name, if a rule matches.

@@ -1,9 +1,9 @@
 //! Certificates and keys as PEM text. In a configuration file such a text stands in one line.
 
 use super::SecurityError;
+use super::encrypted_key::{CONVERT_KEY, decrypt};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use pkcs8::EncryptedPrivateKeyInfo;
 use rustls::pki_types::{
     CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer,
 };
@@ -27,10 +27,8 @@ fn blocks(text: &str) -> Result<Vec<Block>, SecurityError> {
         let end = format!("-----END {label}-----");
         let (body, after) = after.split_once(&end).ok_or_else(cut)?;
         if body.contains("Proc-Type") {
-            return Err(SecurityError::new(
-                "the private key is encrypted in an old format. Convert it: openssl pkcs8 -topk8 \
-                 -in OLD -out NEW",
-            ));
+            let text = format!("the private key is encrypted in an old format. {CONVERT_KEY}");
+            return Err(SecurityError::new(text));
         }
         let digits: String = body.chars().filter(|c| !c.is_whitespace()).collect();
         let der = STANDARD.decode(digits);
@@ -45,9 +43,25 @@ fn blocks(text: &str) -> Result<Vec<Block>, SecurityError> {
 
 /// All certificates of a text, in their order.
 pub(super) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
-    let is_certificate = |block: &Block| block.label.ends_with("CERTIFICATE");
-    let found = blocks(text)?.into_iter().filter(is_certificate);
-    Ok(found.map(|block| block.der.into()).collect())
+    let mut found = Vec::new();
+    for Block { label, der } in blocks(text)? {
+        let has_more =
+            x509_parser::parse_x509_certificate(&der).is_ok_and(|(rest, _)| !rest.is_empty());
+        let fault = match label.as_str() {
+            "TRUSTED CERTIFICATE" if has_more => {
+                "it has a TRUSTED CERTIFICATE with OpenSSL's trust settings, which would not \
+                 count. Convert it: openssl x509 -in OLD -out NEW"
+            }
+            "X509 CRL" => "it has a revocation list, which would not count. Remove the list",
+            "PKCS7" => "it is PKCS #7. Convert it: openssl pkcs7 -print_certs -in OLD -out NEW",
+            label => {
+                found.extend(label.ends_with("CERTIFICATE").then(|| der.into()));
+                continue;
+            }
+        };
+        return Err(SecurityError::new(fault));
+    }
+    Ok(found)
 }
 
 /// The private key of a text.
@@ -60,25 +74,13 @@ pub(super) fn private_key(
             "PRIVATE KEY" => Ok(PrivatePkcs8KeyDer::from(der).into()),
             "RSA PRIVATE KEY" => Ok(PrivatePkcs1KeyDer::from(der).into()),
             "EC PRIVATE KEY" => Ok(PrivateSec1KeyDer::from(der).into()),
-            "ENCRYPTED PRIVATE KEY" => decrypted(&der, password),
+            "ENCRYPTED PRIVATE KEY" => decrypt(&der, password),
             _ => continue,
         };
     }
-    Err(SecurityError::new("there is no private key"))
-}
-
-fn decrypted(der: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, SecurityError> {
-    let Some(password) = password else {
-        return Err(SecurityError::new(
-            "the private key is encrypted. Set ssl.key.password",
-        ));
-    };
-    let unknown = |_| SecurityError::new("the private key is encrypted in an unknown way");
-    let key = EncryptedPrivateKeyInfo::try_from(der).map_err(unknown)?;
-    let key = key.decrypt(password).map_err(|_| {
-        SecurityError::new("the private key cannot be decrypted. Check ssl.key.password")
-    })?;
-    Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
+    Err(SecurityError::new(
+        "there is no private key. Put the key and the certificate into one file",
+    ))
 }
 
 #[cfg(test)]

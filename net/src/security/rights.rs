@@ -2,8 +2,8 @@
 
 use super::rules::{Operation, Resource, Rights};
 use crate::apis::{ApiRequest, ListenerKind};
-use crate::wire::ApiKey;
 use crate::wire::describe_configs::TOPIC_RESOURCE;
+use crate::wire::{ApiKey, RequestSender};
 use quorate_raft::NodeId;
 
 /// A right.
@@ -89,6 +89,11 @@ fn need_of(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Need
         ApiRequest::Fetch(_) if kind == ListenerKind::Controller => {
             cluster(Operation::ClusterAction)
         }
+        // Java's admin client begins with it, and Kafka's brokers ask for no right.
+        ApiRequest::DescribeCluster(_) if kind == ListenerKind::Client => NOTHING,
+        ApiRequest::DescribeUserScramCredentials(request) if request.wants_files => {
+            cluster(Operation::ClusterAction)
+        }
         // A leader that is told to resign. Other voters speak of themselves.
         ApiRequest::EndQuorumEpoch(request)
             if (request.topics.iter())
@@ -104,7 +109,8 @@ fn need_of(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Need
     }
 }
 
-/// What nodes pass on for their clients, whose rights they have checked, and ask for themselves.
+/// What nodes pass on for their clients, and ask for themselves. A request that names its sender
+/// also needs the rights of that sender.
 const FROM_NODES: [ApiKey; 5] = [
     ApiKey::AddRaftVoter,
     ApiKey::RemoveRaftVoter,
@@ -113,26 +119,35 @@ const FROM_NODES: [ApiKey; 5] = [
     ApiKey::DescribeCluster,
 ];
 
-/// Whether these rights are enough for a request to node `own`.
-pub(super) fn is_allowed(
+/// The right that a request to node `own` needs, if it is not among `rights`.
+pub(super) fn missing_right(
     kind: ListenerKind,
     request: &ApiRequest,
     own: NodeId,
     rights: Rights,
-) -> bool {
+) -> Option<Need> {
+    let is_missing = |need: &Need| !is_enough(kind, request.api(), rights, *need);
     match request {
         // The configuration of a node belongs to the cluster.
         ApiRequest::DescribeConfigs(request) if !request.resources.is_empty() => {
-            request.resources.iter().all(|one| {
-                let resource = match one.resource_type {
-                    TOPIC_RESOURCE => Resource::Topic,
-                    _ => Resource::Cluster,
-                };
-                rights.has(resource, Operation::DescribeConfigs)
-            })
+            let resources = request.resources.iter().map(|one| match one.resource_type {
+                TOPIC_RESOURCE => Resource::Topic,
+                _ => Resource::Cluster,
+            });
+            let mut needs = resources.map(|resource| (resource, Operation::DescribeConfigs));
+            needs.find(is_missing)
         }
-        _ => need_of(kind, request, own)
-            .is_none_or(|need| is_enough(kind, request.api(), rights, need)),
+        _ => need_of(kind, request, own).filter(is_missing),
+    }
+}
+
+/// The sender's place in a request that nodes pass on to the leader.
+pub(super) fn sender_in(request: &mut ApiRequest) -> Option<&mut Vec<RequestSender>> {
+    match request {
+        ApiRequest::AddRaftVoter(request) => Some(&mut request.sender),
+        ApiRequest::RemoveRaftVoter(request) => Some(&mut request.sender),
+        ApiRequest::IncrementalAlterConfigs(request) => Some(&mut request.sender),
+        _ => None,
     }
 }
 

@@ -2,9 +2,11 @@
 //!
 //! `allow READ,WRITE topic * User:alice`. The columns are allow or deny, operations, a resource
 //! (`cluster`, `topic`, `topic:NAME` or `topic:PREFIX*`), an address or `*`, and the user. The user
-//! is the rest of the line, so the name may contain spaces. Lines that begin with `#` are comments.
+//! is the rest of the line, so the name may contain spaces. A comment begins with `#`, at the start
+//! of a line or after a space.
 
 use super::SecurityError;
+use super::principal::{Principal, parse_principal, written_principal};
 use std::fmt;
 use std::net::IpAddr;
 
@@ -103,6 +105,7 @@ impl Pattern {
         match (kind.to_lowercase().as_str(), name) {
             ("cluster", "*" | "kafka-cluster") => Some(Self::Cluster),
             ("topic", "*") => Some(Self::Topic("*".to_owned())),
+            ("topic", "") => None,
             ("topic", name) => Some(match name.strip_suffix('*') {
                 Some(prefix) => Self::Prefix(prefix.to_owned()),
                 None => Self::Topic(name.to_owned()),
@@ -151,13 +154,14 @@ impl fmt::Display for Rule {
         let word = if self.is_deny { "deny" } else { "allow" };
         let host = self.host.map_or("*".to_owned(), |host| host.to_string());
         let (operation, pattern) = (self.operation.name(), &self.pattern);
-        write!(f, "{word} {operation} {pattern} {host} {}", self.principal)
+        let principal = written_principal(&self.principal);
+        write!(f, "{word} {operation} {pattern} {host} {principal}")
     }
 }
 
 impl Rule {
-    fn is_for(&self, principal: &str, host: IpAddr) -> bool {
-        (self.principal == "User:*" || self.principal == principal)
+    fn is_for(&self, principal: &Principal, host: IpAddr) -> bool {
+        (self.principal == "User:*" || principal.is(&self.principal))
             && self.host.is_none_or(|own| own == host.to_canonical())
     }
 }
@@ -194,11 +198,7 @@ fn line(text: &str) -> Result<Vec<Rule>, String> {
             )
         }
     };
-    let principal = principal.trim();
-    let principal = match principal.split_once(':') {
-        Some((kind, name)) if kind.eq_ignore_ascii_case("user") => format!("User:{name}"),
-        _ => format!("User:{principal}"),
-    };
+    let principal = parse_principal(principal.trim())?;
     let rule = |name: &str| {
         Ok(Rule {
             is_deny,
@@ -209,11 +209,11 @@ fn line(text: &str) -> Result<Vec<Rule>, String> {
             principal: principal.clone(),
         })
     };
-    operations
-        .split(',')
-        .filter(|name| !name.is_empty())
-        .map(rule)
-        .collect()
+    let names = operations.split(',').filter(|name| !name.is_empty());
+    let rules: Vec<Rule> = names.map(rule).collect::<Result<_, String>>()?;
+    Some(rules)
+        .filter(|rules| !rules.is_empty())
+        .ok_or_else(form)
 }
 
 fn is_comment(text: &str) -> bool {
@@ -296,7 +296,47 @@ impl Rules {
     /// What `principal` may do from `host`.
     #[must_use]
     pub fn rights(&self, principal: &str, host: IpAddr) -> Rights {
-        if self.super_users.iter().any(|user| user == principal) {
+        let name = principal.to_owned();
+        self.rights_of(&Principal { name, former: None }, host)
+    }
+
+    /// Refuses a rule that has no effect, if the node is more open for that than its author meant.
+    pub(super) fn check_effect(&self) -> Result<(), SecurityError> {
+        let covers_log = |rule: &Rule| rule.pattern.covers(Resource::Topic, &self.topic);
+        let is_log_open = self.allows_without_rule && !self.rules.iter().any(covers_log);
+        for rule in &self.rules {
+            let is_cluster = rule.pattern == Pattern::Cluster;
+            let why = match rule.operation {
+                _ if !is_cluster && !covers_log(rule) && (rule.is_deny || is_log_open) => {
+                    format!("the topic of this log is {}", self.topic)
+                }
+                _ if !rule.is_deny => continue,
+                Operation::Read | Operation::Write | Operation::Delete if is_cluster => {
+                    "this operation belongs to the topic".to_owned()
+                }
+                Operation::ClusterAction if !is_cluster => {
+                    "this operation belongs to the cluster".to_owned()
+                }
+                _ if rule.host.is_some_and(|host| host.is_unspecified()) => {
+                    "only * stands for all addresses".to_owned()
+                }
+                _ if self.super_users.contains(&rule.principal) => {
+                    "super.users names this user".to_owned()
+                }
+                _ => continue,
+            };
+            let text = format!("the rule `{rule}` has no effect: {why}. Correct or remove it");
+            return Err(SecurityError::new(text));
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_super_user(&self, principal: &Principal) -> bool {
+        self.super_users.iter().any(|user| principal.is(user))
+    }
+
+    pub(super) fn rights_of(&self, principal: &Principal, host: IpAddr) -> Rights {
+        if self.is_super_user(principal) {
             return Rights::ALL;
         }
         let mut rights = Rights::default();
@@ -323,7 +363,7 @@ impl Rules {
 fn decide<'a>(
     rules: impl Iterator<Item = &'a Rule>,
     operation: Operation,
-    principal: &str,
+    principal: &Principal,
     host: IpAddr,
 ) -> bool {
     let mut is_allowed = false;
@@ -393,6 +433,23 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_that_denies_nothing_is_refused() {
+        for text in [
+            "deny WRITE topic:lgo * eve",
+            "deny WRITE cluster * eve",
+            "deny CLUSTER_ACTION topic * eve",
+            "deny WRITE topic 0.0.0.0 eve",
+            "deny WRITE topic * root",
+        ] {
+            assert!(rules(text).check_effect().is_err(), "{text}");
+        }
+        let mut other_topic = rules("allow WRITE topic:lgo * bob\ndeny ALL cluster * eve");
+        assert_eq!(other_topic.check_effect(), Ok(()));
+        other_topic.allows_without_rule = true;
+        assert!(other_topic.check_effect().is_err());
+    }
+
+    #[test]
     fn a_wrong_line_is_named() {
         for (text, part) in [
             ("allow READ topic *", "line 1: it is not allow|deny"),
@@ -401,6 +458,7 @@ mod tests {
                 "allow FLY topic * a",
                 "\"FLY\" is not one of Kafka's operations",
             ),
+            ("deny , topic * a", "it is not allow|deny"),
             ("allow READ group * a", "\"group\" is not cluster"),
             (
                 "allow READ topic here a",

@@ -141,15 +141,28 @@ impl Credential {
         }
     }
 
-    /// That of a user who is not there: the same for each try, so that nobody learns who is.
-    fn of_nobody(hash: Hash, secret: &[u8], name: &str) -> Self {
-        let salt = hash.hmac(secret, name.as_bytes());
+    /// That of a user who is not there. It looks like `model`, and is the same on each node with
+    /// this secret. So nobody learns who is a user.
+    pub(super) fn of_nobody(secret: &[u8], name: &str, model: Option<&Self>) -> Self {
+        let (model_salt, iterations) = match model {
+            Some(model) => (&model.salt[..], model.iterations),
+            None => (&[0; SALT_BYTES][..], ITERATIONS),
+        };
+        let mut salt = Hash::Sha512.hmac(secret, &[model_salt, name.as_bytes()].concat());
+        salt.truncate(model_salt.len());
         Self {
-            stored_key: hash.hmac(secret, &salt),
-            server_key: hash.hmac(secret, b""),
-            salt: salt[..SALT_BYTES].to_vec(),
-            iterations: ITERATIONS,
+            salt,
+            stored_key: Vec::new(),
+            server_key: Vec::new(),
+            iterations,
         }
+    }
+
+    /// A secret that all nodes with this credential share, and one number of it for each name.
+    pub(super) fn secret_for(&self, name: &str) -> (Vec<u8>, usize) {
+        let secret = Hash::Sha256.hmac(&self.stored_key, name.as_bytes());
+        let number = u32::from_be_bytes(*secret.first_chunk().expect("it has 32 bytes"));
+        (secret, number as usize)
     }
 
     /// Reads what [`fmt::Display`] writes, in any order.
@@ -221,7 +234,7 @@ pub(super) struct ServerExchange {
     hash: Hash,
     pub(super) user: String,
     credential: Credential,
-    is_known: bool,
+    client_nonce: String,
     nonce: String,
     /// `n,,` and the like, in base64.
     binding: String,
@@ -234,8 +247,7 @@ impl ServerExchange {
     pub(super) fn begin(
         hash: Hash,
         first: &[u8],
-        secret: &[u8],
-        find: impl FnOnce(&str) -> Option<Credential>,
+        find: impl FnOnce(&str) -> Credential,
     ) -> Result<(Self, Vec<u8>), SecurityError> {
         let first = text(first)?;
         let mut parts = first.splitn(3, ',');
@@ -248,10 +260,9 @@ impl ServerExchange {
         if other.is_some_and(|other| other != user) {
             return Err(SecurityError::new("a user cannot log in as another one"));
         }
-        let nonce = format!("{}{}", field(bare, 'r')?, nonce());
-        let found = find(&user);
-        let is_known = found.is_some();
-        let credential = found.unwrap_or_else(|| Credential::of_nobody(hash, secret, &user));
+        let client_nonce = field(bare, 'r')?.to_owned();
+        let nonce = format!("{client_nonce}{}", nonce());
+        let credential = find(&user);
         let salt = STANDARD.encode(&credential.salt);
         let answer = format!("r={nonce},s={salt},i={}", credential.iterations);
         let binding = STANDARD.encode(&first[..first.len() - bare.len()]);
@@ -259,7 +270,7 @@ impl ServerExchange {
             hash,
             user,
             credential,
-            is_known,
+            client_nonce,
             nonce,
             binding,
             opening: format!("{bare},{answer}"),
@@ -271,7 +282,11 @@ impl ServerExchange {
     pub(super) fn finish(&self, last: &[u8]) -> Result<Option<Vec<u8>>, SecurityError> {
         let last = text(last)?;
         let (bare, _) = last.rsplit_once(",p=").ok_or_else(broken)?;
-        if field(last, 'r')? != self.nonce || field(last, 'c')? != self.binding {
+        // librdkafka before 2.6.1 sends its own nonce once more. The proof covers ours either way.
+        let before_nonce = field(last, 'r')?.strip_suffix(&self.nonce);
+        let has_nonce =
+            before_nonce.is_some_and(|text| text.is_empty() || text == self.client_nonce);
+        if !has_nonce || field(last, 'c')? != self.binding {
             return Err(broken());
         }
         let proof = bytes_of(last, 'p')?;
@@ -285,7 +300,21 @@ impl ServerExchange {
             .hash
             .hmac(&self.credential.server_key, message.as_bytes());
         let answer = format!("v={}", STANDARD.encode(signed)).into_bytes();
-        Ok((fits && self.is_known).then_some(answer))
+        Ok(fits.then_some(answer))
+    }
+}
+
+/// How a server wants the password hashed.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Salting {
+    hash: Hash,
+    salt: Vec<u8>,
+    iterations: u32,
+}
+
+impl Salting {
+    pub(super) fn of(&self, password: &str) -> Vec<u8> {
+        self.hash.salted(password, &self.salt, self.iterations)
     }
 }
 
@@ -314,11 +343,11 @@ impl ClientExchange {
         format!("n,,{}", self.bare).into_bytes()
     }
 
-    /// The last message, after the server's first one.
+    /// The last message, after the server's first one. `salted` hashes the password.
     pub(super) fn answer(
         &mut self,
         first: &[u8],
-        password: &str,
+        salted: impl FnOnce(Salting) -> Result<Vec<u8>, SecurityError>,
     ) -> Result<Vec<u8>, SecurityError> {
         let first = text(first)?;
         let iterations: u32 = field(first, 'i')?.parse().map_err(|_| broken())?;
@@ -332,9 +361,11 @@ impl ClientExchange {
                  {ITERATIONS} protect nothing"
             )));
         }
-        let salted = self
-            .hash
-            .salted(password, &bytes_of(first, 's')?, iterations);
+        let salted = salted(Salting {
+            hash: self.hash,
+            salt: bytes_of(first, 's')?,
+            iterations,
+        })?;
         let bare = format!("c=biws,r={nonce}");
         let message = format!("{},{first},{bare}", self.bare);
         let client_key = self.hash.hmac(&salted, b"Client Key");
@@ -376,7 +407,9 @@ mod tests {
         client.bare = format!("n=user,r={}", client.nonce);
         let first = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                      s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
-        let last = client.answer(first.as_bytes(), "pencil").unwrap();
+        let last = client
+            .answer(first.as_bytes(), |way| Ok(way.of("pencil")))
+            .unwrap();
         let expected = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                         p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
         assert_eq!(String::from_utf8(last).unwrap(), expected);
@@ -388,10 +421,13 @@ mod tests {
     fn log_in(hash: Hash, user: &str, password: &str) -> Result<bool, SecurityError> {
         let known = Credential::of_password(hash, "secret");
         let mut client = ClientExchange::new(hash, user);
-        let find = |name: &str| (name == "a=b,c").then_some(known);
-        let (server, first) = ServerExchange::begin(hash, &client.first(), b"key", find)?;
+        let find = |name: &str| match name {
+            "a=b,c" => known,
+            _ => Credential::of_nobody(b"key", name, Some(&known)),
+        };
+        let (server, first) = ServerExchange::begin(hash, &client.first(), find)?;
         assert_eq!(server.user, user);
-        let last = server.finish(&client.answer(&first, password)?)?;
+        let last = server.finish(&client.answer(&first, |way| Ok(way.of(password)))?)?;
         last.map_or(Ok(false), |last| client.check(&last).map(|()| true))
     }
 

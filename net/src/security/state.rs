@@ -5,7 +5,9 @@
 use super::client::ClientSecurity;
 use super::files::{Contents, Files};
 use super::login::Mechanism;
-use super::names::{ANONYMOUS, NameRules};
+use super::missing::FileSet;
+use super::names::NameRules;
+use super::principal::{Principal, parse_principal};
 use super::rules::{Operation, Resource, Rules, parse_rules};
 use super::settings::{ListenerSettings, NodeSettings, Protocol};
 use super::stores::Stores;
@@ -20,7 +22,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// A voter, its principal, and from where it connects.
-pub(super) type KnownVoter = (NodeId, String, IpAddr);
+pub(super) type KnownVoter = (NodeId, Principal, IpAddr);
 
 /// What one listener asks for.
 pub(super) struct GateState {
@@ -36,7 +38,9 @@ pub(super) struct Doors {
     /// How this node reaches other voters.
     pub(super) peers: ClientSecurity,
     /// How they know it.
-    own_principal: String,
+    own_principal: Principal,
+    /// Why this node would refuse its own certificate. Other nodes may still take it.
+    pub(super) doubt: Option<SecurityError>,
     /// When certificates end, in seconds since 1970, by listener.
     pub(super) expiries: Vec<(String, i64)>,
 }
@@ -49,20 +53,22 @@ pub(super) struct State {
     pub(super) files: Contents,
     /// Of users and rules; 0 if this node has none.
     pub(super) checksum: i64,
+    /// Files that the configuration needs, and that are not there.
+    pub(super) absent: FileSet,
 }
 
 /// What a file says.
 struct Loaded<T> {
     value: Arc<T>,
-    /// It may not vanish: nobody would be a user any more, or every rule be gone.
-    is_there: bool,
+    /// `None` if there is no file.
+    text: Option<Arc<str>>,
 }
 
 impl<T> Clone for Loaded<T> {
     fn clone(&self) -> Self {
         Self {
             value: Arc::clone(&self.value),
-            is_there: self.is_there,
+            text: self.text.clone(),
         }
     }
 }
@@ -75,16 +81,14 @@ impl<T> Loaded<T> {
         parse: impl FnOnce(&str) -> Result<T, SecurityError>,
     ) -> Result<Self, SecurityError> {
         let text = files.text_if_any(path)?;
-        let is_there = text.is_some();
-        if !is_there && before.is_some_and(|before| before.is_there) {
-            let text = "the file is not there any more. If it is to have no entries, write an \
-                        empty one";
-            return Err(SecurityError::new(text).at(path.display()));
+        if let (None, Some(before)) = (&text, before) {
+            // The node is locked, but other nodes keep their rights.
+            return Ok(before.clone());
         }
-        let value = parse(&text.unwrap_or_default()).map_err(|error| error.at(path.display()))?;
+        let value = parse(text.as_deref().unwrap_or_default());
         Ok(Self {
-            value: Arc::new(value),
-            is_there,
+            value: Arc::new(value.map_err(|error| error.at(path.display()))?),
+            text: text.map(Arc::from),
         })
     }
 }
@@ -93,6 +97,7 @@ impl State {
     /// Reads everything, for a node that starts.
     pub(super) fn load(settings: &NodeSettings) -> Result<Self, SecurityError> {
         let files = Files::default();
+        check_super_users(settings)?;
         let doors = Doors::load(settings, &files)?;
         let users = load_users(settings, &files, None)?;
         let rules = load_rules(settings, &files, None)?;
@@ -118,7 +123,10 @@ impl State {
         }
         let files = Files::default();
         let mut faults = Vec::new();
-        let doors = Doors::load(settings, &files).map(Arc::new);
+        let doors = Doors::load(settings, &files).and_then(|doors| match doors.doubt {
+            Some(doubt) if self.doors.doubt.is_none() => Err(doubt),
+            _ => Ok(Arc::new(doors)),
+        });
         let mut doors = pick(&self.doors, doors, &mut faults);
         let users = load_users(settings, &files, Some(&self.users));
         let users = pick(&self.users, users, &mut faults);
@@ -144,10 +152,16 @@ impl State {
         let is_compared = settings.has_login() || rules.is_some();
         let rules_now = rules.as_ref().map(|rules| &*rules.value);
         let checksum = is_compared.then(|| checksum(&users.value, rules_now));
+        let is_absent = |path: &Path| files.text_if_any(path) == Ok(None);
+        let absent = FileSet {
+            users: settings.has_login() && is_absent(&settings.users_file),
+            rules: settings.rules_file.as_deref().is_some_and(is_absent),
+        };
         Self {
             doors,
             users,
             rules,
+            absent,
             files: files.contents(),
             checksum: checksum.unwrap_or_default(),
         }
@@ -155,6 +169,26 @@ impl State {
 
     pub(super) fn users(&self) -> Arc<Users> {
         Arc::clone(&self.users.value)
+    }
+
+    /// The texts of users and rules, as they were loaded.
+    pub(super) fn texts(&self) -> [Option<&str>; 2] {
+        let rules = self.rules.as_ref().and_then(|rules| rules.text.as_deref());
+        [self.users.text.as_deref(), rules]
+    }
+
+    /// The files that were loaded.
+    pub(super) fn present(&self) -> FileSet {
+        let [users, rules] = self.texts().map(|text| text.is_some());
+        FileSet { users, rules }
+    }
+
+    /// The files that have entries.
+    pub(super) fn filled(&self) -> FileSet {
+        FileSet {
+            users: self.users.value.iter().next().is_some(),
+            rules: self.rules().is_some_and(|rules| !rules.rules.is_empty()),
+        }
     }
 
     /// The rules, if rules count.
@@ -171,7 +205,7 @@ impl State {
     ) -> Result<(), SecurityError> {
         let rules = Loaded {
             value: Arc::new(rules_of(settings, text)?),
-            is_there: true,
+            text: Some(text.into()),
         };
         check_voters(settings, Some(&rules), &self.doors, voters)
     }
@@ -188,6 +222,7 @@ impl Doors {
         }
         let (peers, own_principal) = load_peers(settings, files, &gates)?;
         Ok(Self {
+            doubt: try_own_listener(settings, files, &gates)?,
             gates,
             peers,
             own_principal,
@@ -205,7 +240,7 @@ fn load_users(
         true => Loaded::read(&settings.users_file, files, before, Users::parse),
         false => Ok(Loaded {
             value: Arc::default(),
-            is_there: false,
+            text: None,
         }),
     }
 }
@@ -221,12 +256,52 @@ fn load_rules(
 }
 
 fn rules_of(settings: &NodeSettings, text: &str) -> Result<Rules, SecurityError> {
-    Ok(Rules {
+    let rules = Rules {
         rules: parse_rules(text)?,
         super_users: settings.super_users.clone(),
         allows_without_rule: settings.allows_without_rule,
         topic: settings.topic.clone(),
-    })
+    };
+    rules.check_effect().map(|()| rules)
+}
+
+fn check_super_users(settings: &NodeSettings) -> Result<(), SecurityError> {
+    let is_wrong = |user: &&String| parse_principal(user).as_ref() != Ok(user);
+    match settings.super_users.iter().find(is_wrong) {
+        Some(user) if settings.rules_file.is_some() => Err(SecurityError::new(format!(
+            "super.users has {user:?}, which is not the name of one user. Write User:NAME, and \
+             separate users by semicolons"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Shakes hands with the listener of the voters, as they will. Returns a fault that they need not
+/// share.
+fn try_own_listener(
+    settings: &NodeSettings,
+    files: &Files,
+    gates: &[GateState],
+) -> Result<Option<SecurityError>, SecurityError> {
+    let mut listeners = settings.listeners.iter().zip(gates);
+    let raft = listeners.find(|(listener, _)| listener.kind == ListenerKind::Controller);
+    let Some((listener, GateState { tls: Some(own), .. })) = raft else {
+        return Ok(None);
+    };
+    let get = |key: &str| settings.value(&listener.name, key);
+    let client = tls::for_client(Stores::read(&get, files)?)?;
+    let Err(error) = tls::shake_hands(client, Arc::clone(own), &listener.advertised.host) else {
+        return Ok(None);
+    };
+    let fault = SecurityError::new(format!(
+        "listener {}: other nodes with these settings would refuse this node: {}",
+        listener.name,
+        tls::explain(&error)
+    ));
+    match tls::may_pass_elsewhere(&error) {
+        true => Ok(Some(fault)),
+        false => Err(fault),
+    }
 }
 
 fn load_gate(
@@ -277,11 +352,11 @@ fn load_peers(
     settings: &NodeSettings,
     files: &Files,
     gates: &[GateState],
-) -> Result<(ClientSecurity, String), SecurityError> {
+) -> Result<(ClientSecurity, Principal), SecurityError> {
     let mut listeners = settings.listeners.iter().zip(gates);
     let raft = listeners.find(|(listener, _)| listener.kind == ListenerKind::Controller);
     let Some((listener, gate)) = raft else {
-        return Ok((ClientSecurity::default(), ANONYMOUS.to_owned()));
+        return Ok((ClientSecurity::default(), Principal::anonymous()));
     };
     let get = |key: &str| settings.value(&listener.name, key);
     let load = || {
@@ -291,14 +366,14 @@ fn load_peers(
             .then(|| settings.account(&listener.name));
         let account = account.transpose()?;
         let principal = match &account {
-            Some(account) => Some(account.user.clone()),
+            Some(account) => Some(Principal::user(&account.user)),
             None if protocol.is_encrypted() => {
                 let identity = Stores::read(&get, files)?.identity;
-                identity.and_then(|own| gate.names.short(&own.details.subject))
+                identity.and_then(|own| gate.names.principal(&own.details))
             }
             None => None,
         };
-        let principal = principal.map_or(ANONYMOUS.to_owned(), |name| format!("User:{name}"));
+        let principal = principal.unwrap_or_else(Principal::anonymous);
         let security = ClientSecurity::new(protocol, &get, files, account)?;
         Ok((security.or_plain(settings.takes_plain_peers), principal))
     };
@@ -312,17 +387,23 @@ fn check_voters(
     doors: &Doors,
     voters: &[KnownVoter],
 ) -> Result<(), SecurityError> {
-    let Some(Loaded { value: rules, .. }) = rules else {
+    let Some(Loaded { value: rules, text }) = rules else {
         return Ok(());
     };
-    let may_act = |principal: &str, host: IpAddr| {
-        let rights = rules.rights(principal, host);
+    let may_act = |principal: &Principal, host: IpAddr| {
+        let rights = rules.rights_of(principal, host);
         rights.has(Resource::Cluster, Operation::ClusterAction)
     };
-    let refuse = |node: NodeId, principal: &str| {
+    let refuse = |node: NodeId, Principal { name, .. }: &Principal| {
+        let missing = settings.rules_file.as_ref().filter(|_| text.is_none());
+        let missing = missing.map(|path| {
+            let path = path.display();
+            format!("{path} is missing (`quorate security copy` copies it from another node), so ")
+        });
         Err(SecurityError::new(format!(
-            "the rules deny CLUSTER_ACTION to {principal}, which is node {node}. Add: allow \
-             CLUSTER_ACTION cluster * {principal}"
+            "{}the rules deny CLUSTER_ACTION to {name}, which is node {node}. Add: allow \
+             CLUSTER_ACTION cluster * {name}",
+            missing.unwrap_or_default()
         )))
     };
     // Others see this node from an address that it does not know.
@@ -352,4 +433,13 @@ fn checksum(users: &Users, rules: Option<&Rules>) -> i64 {
     let digest = digest::digest(&digest::SHA256, lines.join("\n").as_bytes());
     let first = digest.as_ref().first_chunk().expect("it has 32 bytes");
     i64::from_be_bytes(*first) | 1
+}
+
+/// How the node of these settings reaches others. Its users and rules are not read.
+///
+/// # Errors
+/// A setting or a certificate is wrong.
+#[doc(hidden)]
+pub fn security_of_node(settings: &NodeSettings) -> Result<ClientSecurity, SecurityError> {
+    Ok(Doors::load(settings, &Files::default())?.peers)
 }

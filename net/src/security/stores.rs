@@ -29,6 +29,11 @@ pub const STORE_KEYS: &[&str] = &[
     "ssl.enabled.protocols",
 ];
 
+/// The cause and the remedy for what `openssl x509 -req` makes by default before OpenSSL 3.2.
+pub(super) const NOT_VERSION_3: &str = "has version 1, and only version 3 is read. Sign it again \
+    with an extension: echo subjectAltName=DNS:HOST > ext && openssl x509 -req -extfile ext -in \
+    REQUEST -CA CA_CERTIFICATE -CAkey CA_KEY -out NEW";
+
 /// A certificate with its key, and those who signed it.
 pub(super) struct Identity {
     pub(super) chain: Vec<CertificateDer<'static>>,
@@ -129,6 +134,10 @@ fn read_identity(get: &Lookup<'_>, files: &Files) -> Result<Option<Identity>, Se
         let key = pem::private_key(&key, password.as_deref())?;
         let chain = pem::certificates(&chain)?;
         let details = check_chain(&chain)?;
+        if !details.is_version_3 {
+            let text = format!("the certificate of {} {NOT_VERSION_3}", details.subject);
+            return Err(SecurityError::new(text));
+        }
         Ok(Identity {
             chain,
             key,
@@ -221,6 +230,10 @@ fn store_text(
     let bytes = files.bytes(Path::new(&location))?;
     match bytes[..] {
         [0xfe, 0xed, 0xfe, 0xed, ..] => Err(must_convert("JKS", &location).at(&location)),
+        _ if x509_parser::parse_x509_certificate(&bytes).is_ok() => {
+            Err(from_der("certificate", "x509", &location))
+        }
+        _ if PrivateKeyDer::try_from(&bytes[..]).is_ok() => Err(from_der("key", "pkey", &location)),
         [0x30, length, ..] if length >= 0x80 => {
             Err(must_convert("PKCS12", &location).at(&location))
         }
@@ -233,9 +246,21 @@ fn store_text(
     }
 }
 
+fn quoted(path: &str) -> String {
+    format!("'{}'", path.replace('\'', r"'\''"))
+}
+
+/// Names the command that makes a PEM file of a single certificate or key.
+fn from_der(what: &str, command: &str, path: &str) -> SecurityError {
+    let (old, new) = (quoted(path), quoted(&format!("{path}.pem")));
+    SecurityError::new(format!(
+        "{path}: Quorate reads PEM stores, and this is a {what} in DER. Convert it: openssl \
+         {command} -inform DER -in {old} -out {new}"
+    ))
+}
+
 /// Names the commands that make a PEM file of another store.
 fn must_convert(kind: &str, path: &str) -> SecurityError {
-    let quoted = |path: &str| format!("'{}'", path.replace('\'', r"'\''"));
     let (pem, p12) = (
         quoted(&format!("{path}.pem")),
         quoted(&format!("{path}.p12")),

@@ -545,7 +545,7 @@ fn rules_that_stop_a_voter_are_refused_whole() {
     let (dir, guard) = guarded(OWN);
     let path = dir.path().join("acls.txt");
     let load = || guard.reload().pop().map_or(Ok(()), Err);
-    guard.note_node(2, "User:two", HERE);
+    guard.note_node(2, &principal::Principal::user("two"), HERE);
     fs::write(&path, format!("{OWN}allow READ topic * User:x")).unwrap();
     load().expect("node 2 is no voter");
     guard.know_voters([1, 2].into_iter());

@@ -1,18 +1,21 @@
 //! TLS for listeners and clients, and its failures in an operator's words.
 
 use super::SecurityError;
-use super::stores::{ClientAuth, Identity, Stores};
+use super::stores::{ClientAuth, Identity, NOT_VERSION_3, Stores};
+use super::verifier::{ClientVerifier, ServerVerifier};
 use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
-    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, Error, InvalidMessage,
-    PeerIncompatible, RootCertStore, ServerConfig, SignatureScheme,
+    AlertDescription, CertificateError, ClientConfig, ClientConnection, Connection, Error,
+    InvalidMessage, PeerIncompatible, RootCertStore, ServerConfig, ServerConnection,
 };
 use std::sync::Arc;
+
+const WRONG_USAGE: &str = "is not meant for this use. A node needs keyUsage=digitalSignature and \
+    extendedKeyUsage=serverAuth,clientAuth, or neither extension. A client needs clientAuth";
 
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
@@ -32,8 +35,12 @@ fn roots(trusted: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, Secu
 fn certified(identity: Identity) -> Result<Arc<SingleCertAndKey>, SecurityError> {
     let subject = identity.details.subject;
     let key = provider().key_provider.load_private_key(identity.key);
-    let key = key
-        .map_err(|error| SecurityError::new(format!("the private key cannot be used: {error}")))?;
+    let key = key.map_err(|_| {
+        SecurityError::new(
+            "the private key is not RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519. Make \
+             another key and its certificate: openssl req -newkey rsa:2048",
+        )
+    })?;
     let certified = CertifiedKey::new(identity.chain, key);
     match certified.keys_match() {
         Ok(()) | Err(Error::InconsistentKeys(rustls::InconsistentKeys::Unknown)) => {
@@ -57,6 +64,12 @@ pub(super) fn for_listener(stores: Stores) -> Result<Arc<ServerConfig>, Security
             "an encrypted listener needs a certificate. Set ssl.keystore.location",
         ));
     };
+    if !identity.details.is_for_servers {
+        return Err(SecurityError::new(format!(
+            "the certificate of {} {WRONG_USAGE}",
+            identity.details.subject
+        )));
+    }
     let builder = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&stores.versions)
         .map_err(unusable)?;
@@ -74,7 +87,10 @@ pub(super) fn for_listener(stores: Stores) -> Result<Arc<ServerConfig>, Security
         if stores.client_auth == ClientAuth::Requested {
             verifier = verifier.allow_unauthenticated();
         }
-        builder.with_client_cert_verifier(verifier.build().map_err(unusable)?)
+        builder.with_client_cert_verifier(Arc::new(ClientVerifier {
+            inner: verifier.build().map_err(unusable)?,
+            trusted: stores.trusted,
+        }))
     };
     Ok(Arc::new(builder.with_cert_resolver(certified(identity)?)))
 }
@@ -91,8 +107,9 @@ pub(super) fn for_client(stores: Stores) -> Result<Arc<ClientConfig>, SecurityEr
         ));
     }
     let verifier = WebPkiServerVerifier::builder_with_provider(roots(&trusted)?, provider());
-    let verifier = Verifier {
+    let verifier = ServerVerifier {
         inner: verifier.build().map_err(unusable)?,
+        trusted,
         checks_names: stores.checks_names,
     };
     let builder = ClientConfig::builder_with_provider(provider())
@@ -106,61 +123,42 @@ pub(super) fn for_client(stores: Stores) -> Result<Arc<ClientConfig>, SecurityEr
     }))
 }
 
-/// Checks who signed a server's certificate and, unless told otherwise, its name.
-#[derive(Debug)]
-struct Verifier {
-    inner: Arc<WebPkiServerVerifier>,
-    checks_names: bool,
+/// Has a client and a listener of this process shake hands.
+pub(super) fn shake_hands(
+    client: Arc<ClientConfig>,
+    listener: Arc<ServerConfig>,
+    host: &str,
+) -> Result<(), Error> {
+    let host = ServerName::try_from(host.to_owned());
+    let host = host.map_err(|_| CertificateError::NotValidForName)?;
+    let mut from = Connection::from(ClientConnection::new(client, host)?);
+    let mut to = Connection::from(ServerConnection::new(listener)?);
+    while from.wants_write() {
+        let mut bytes = Vec::new();
+        while from.write_tls(&mut bytes).is_ok_and(|count| count > 0) {}
+        let mut rest = &bytes[..];
+        while !rest.is_empty() {
+            let read = to.read_tls(&mut rest);
+            read.map_err(|error| Error::General(error.to_string()))?;
+            to.process_new_packets()?;
+        }
+        std::mem::swap(&mut from, &mut to);
+    }
+    Ok(())
 }
 
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let verified = self.inner.verify_server_cert(
-            end_entity,
-            intermediates,
-            server_name,
-            ocsp_response,
-            now,
-        );
-        match verified {
-            // The name is looked at last: everything else is in order.
-            Err(Error::InvalidCertificate(
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if !self.checks_names => Ok(ServerCertVerified::assertion()),
-            verified => verified,
-        }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.inner
-            .verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.inner
-            .verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.inner.supported_verify_schemes()
-    }
+/// Whether other nodes may take a certificate that its own node does not: they may have another
+/// trust store, or know the node by another name.
+pub(super) fn may_pass_elsewhere(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::InvalidCertificate(
+            CertificateError::UnknownIssuer
+                | CertificateError::BadSignature
+                | CertificateError::NotValidForName
+                | CertificateError::NotValidForNameContext { .. }
+        )
+    )
 }
 
 /// A failure of a handshake or a connection as an operator knows it.
@@ -179,6 +177,30 @@ pub(super) fn explain(error: &Error) -> String {
                 "its certificate is not valid yet. Check the clocks"
             }
             Bad::UnknownIssuer => "no certificate in ssl.truststore has signed its certificate",
+            Bad::NotValidForNameContext {
+                expected,
+                presented,
+            } if presented.is_empty() => {
+                return format!(
+                    "its certificate has no subjectAltName for {}. Its CN counts only for a host \
+                     name. Make another one with -addext subjectAltName=DNS:HOST,IP:ADDRESS",
+                    expected.to_str()
+                );
+            }
+            Bad::InvalidPurpose | Bad::InvalidPurposeContext { .. } => {
+                return format!("its certificate {WRONG_USAGE}");
+            }
+            Bad::UnsupportedSignatureAlgorithmContext { .. } => {
+                "its certificate has a weak or unknown signature, such as SHA-1. Sign it again \
+                 with -sha256"
+            }
+            Bad::Other(other) if other.to_string() == "UnsupportedCertVersion" => {
+                return format!("its certificate {NOT_VERSION_3}");
+            }
+            Bad::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
+                "its certificate is that of an authority (CA:TRUE). Put it into ssl.truststore, or \
+                 make it again with openssl req -addext basicConstraints=CA:FALSE"
+            }
             Bad::NotValidForNameContext {
                 expected,
                 presented,

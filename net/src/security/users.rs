@@ -7,6 +7,9 @@ use super::SecurityError;
 use super::scram::{Credential, Hash};
 use std::collections::BTreeMap;
 
+/// A user who is not there looks like one of the first so many.
+const MODELS_MAX: usize = 64;
+
 /// Who can log in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Users(BTreeMap<String, BTreeMap<Hash, Credential>>);
@@ -88,21 +91,24 @@ impl Users {
         self.0.get(name)?.get(&hash)
     }
 
-    /// Whether this is a user with this password.
+    /// What a login is checked with. A user who is not there gets a credential that no password
+    /// fits, and that looks like that of another user.
+    pub(super) fn credential(&self, name: &str, hash: Hash) -> Credential {
+        let any = self.0.values().flat_map(BTreeMap::values).next();
+        let (secret, number) = any.map(|any| any.secret_for(name)).unwrap_or_default();
+        let mut models = self.0.values().take(MODELS_MAX);
+        let model = models.nth(number % self.0.len().clamp(1, MODELS_MAX));
+        let model = model.and_then(|of_user| of_user.get(&hash));
+        let nobody = Credential::of_nobody(&secret, name, model);
+        self.get(name, hash).cloned().unwrap_or(nobody)
+    }
+
+    /// Whether this is a user with this password. It takes as long if there is no such user.
     #[must_use]
     pub fn fits(&self, name: &str, password: &str) -> bool {
-        let of_user = self
-            .0
-            .get(name)
-            .and_then(|of_user| of_user.first_key_value());
-        match of_user {
-            Some((hash, credential)) => credential.fits(*hash, password),
-            None => {
-                // As long as for a user who is there.
-                let _ = Credential::of_password(Hash::Sha256, password);
-                false
-            }
-        }
+        let hash = self.0.get(name).and_then(|of_user| of_user.keys().next());
+        let hash = hash.copied().unwrap_or(Hash::Sha256);
+        self.credential(name, hash).fits(hash, password)
     }
 
     /// All users with their mechanisms.
@@ -151,6 +157,17 @@ mod tests {
             ["Bob the builder"]
         );
         assert!(text.starts_with("# our users\n\n"));
+    }
+
+    /// Release 0.2.0 gave each user a random count of iterations.
+    #[test]
+    fn a_user_who_is_not_there_looks_like_one_who_is() {
+        let credential = Credential::of_salted(Hash::Sha256, b"x", b"salt", 5000);
+        let users = Users::parse(&format!("SCRAM-SHA-256 {credential} alice")).unwrap();
+        let of = |name| users.credential(name, Hash::Sha256);
+        assert_eq!(of("bob").iterations(), 5000);
+        assert_eq!(of("bob"), of("bob"));
+        assert_ne!(of("bob"), of("eve"));
     }
 
     #[test]

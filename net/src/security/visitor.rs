@@ -4,14 +4,15 @@
 use super::SecurityError;
 use super::channel::Channel;
 use super::guard::Gate;
+use super::keeper::Written;
 use super::login::Login;
-use super::names::ANONYMOUS;
-use super::rights::is_allowed;
+use super::principal::{ANONYMOUS, Principal};
+use super::rights::{missing_right, sender_in};
 use super::rules::{Operation, Resource, Rights};
 use crate::apis::refusals;
 use crate::apis::{ApiRequest, ApiResponse, ListenerKind};
-use crate::wire::Uuid;
 use crate::wire::metadata::{MetadataRequest, MetadataTopicRequest};
+use crate::wire::{RequestSender, Uuid};
 use quorate_raft::{ErrorCode, Instant, NodeId};
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -39,7 +40,7 @@ pub struct Visitor {
 struct Known {
     gate: Gate,
     host: IpAddr,
-    principal: Option<String>,
+    principal: Option<Principal>,
     rights: Rights,
     /// The generation of the rules that gave him these rights.
     generation: u64,
@@ -48,6 +49,8 @@ struct Known {
     /// When he must log in again.
     until: Option<Instant>,
     logins: u32,
+    /// Of the change that was judged last.
+    written: Option<Written>,
 }
 
 impl Visitor {
@@ -66,6 +69,7 @@ impl Visitor {
             node: None,
             until: None,
             logins: 0,
+            written: None,
         };
         let known = Some(Box::new(known));
         Ok((Self { channel, known }, login))
@@ -84,6 +88,17 @@ impl Visitor {
             Some(known) => known
                 .judge(now, &self.channel, login, request, version)
                 .unwrap_or_else(|error| Verdict::HangUp(Some(error))),
+        }
+    }
+
+    /// The last [`Verdict::Answer`] must wait for this, if it is about a change.
+    pub(crate) fn take_written(&mut self) -> Option<Written> {
+        self.known.as_mut()?.written.take()
+    }
+
+    pub(crate) fn on_login_failed(&self) {
+        if let Some(known) = &self.known {
+            known.gate.guard.on_login_failed();
         }
     }
 
@@ -153,14 +168,12 @@ impl Known {
                 "its login has expired (connections.max.reauth.ms), and it did not log in again",
             ));
         }
-        let guard = &self.gate.guard;
-        let listener = self.gate.listener();
-        let (kind, own) = (listener.kind, guard.settings.node_id);
-        let is_allowed = is_allowed(kind, request, own, self.rights);
+        let is_allowed = self.is_allowed(now, request);
+        let (guard, kind) = (&self.gate.guard, self.gate.listener().kind);
         match request {
             ApiRequest::ApiVersions(request) => {
                 let is_node = self.rights.has(Resource::Cluster, Operation::ClusterAction);
-                if !is_node {
+                if !is_node || kind == ListenerKind::Client {
                     // Only nodes say who they are, and only their word counts.
                     request.process.clear();
                 }
@@ -169,7 +182,7 @@ impl Known {
                 {
                     self.node = Some(process.node_id);
                     guard.note_node(process.node_id, principal, self.host);
-                    guard.learn(process.node_id, &process.client_listeners, true);
+                    guard.on_introduced(now, process);
                 }
             }
             // Clients need the addresses to see the error.
@@ -185,14 +198,63 @@ impl Known {
                 if let Some(node) = self.node.filter(|_| request.security_checksum != 0) {
                     guard.compare(now, node, &self.host.to_string(), request.security_checksum);
                 }
+                if let Some(node) = self.node {
+                    let said = (request.security_files, request.security_checksum);
+                    guard.on_checksum_reported(now, node, said);
+                }
             }
             request => {
-                if let Some(response) = guard.answer(request) {
+                let has_name = |user: &Principal| user.name != ANONYMOUS;
+                let is_private =
+                    channel.is_encrypted() && self.principal.as_ref().is_some_and(has_name);
+                if let Some((response, written)) = guard.answer(request, is_private) {
+                    self.written = written;
                     return Ok(Verdict::Answer(Box::new(response)));
                 }
             }
         }
         Ok(Verdict::Pass)
+    }
+
+    /// Checks the rights of this connection, and those of the client that a node speaks for.
+    fn is_allowed(&self, now: Instant, request: &mut ApiRequest) -> bool {
+        let (guard, kind) = (&self.gate.guard, self.gate.listener().kind);
+        let Some(principal) = &self.principal else {
+            return matches!(request, ApiRequest::ApiVersions(_));
+        };
+        let check = |request: &ApiRequest, kind, sender: (&Principal, IpAddr), rights| {
+            let missing = missing_right(kind, request, guard.settings.node_id, rights);
+            // Every client asks for metadata to find the nodes.
+            let is_probe = matches!(request, ApiRequest::Metadata(asked)
+                if asked.topics.as_ref().is_none_or(Vec::is_empty));
+            if let Some(need) = missing.filter(|_| !is_probe) {
+                guard.on_denied(now, sender, request.api(), need);
+            }
+            missing.is_none()
+        };
+        if !check(request, kind, (principal, self.host), self.rights) {
+            return false;
+        }
+        let Some(sender) = sender_in(request) else {
+            return true;
+        };
+        if kind == ListenerKind::Client {
+            *sender = vec![RequestSender {
+                principal: principal.name.clone(),
+                former_principal: principal.former.clone(),
+                host: self.host.to_string(),
+            }];
+            return true;
+        }
+        let Some(sender) = sender.pop() else {
+            return true;
+        };
+        let (name, former) = (sender.principal, sender.former_principal);
+        let principal = Principal { name, former };
+        sender.host.parse().is_ok_and(|host| {
+            let rights = guard.rights_of(&principal, host);
+            check(request, ListenerKind::Client, (&principal, host), rights)
+        })
     }
 
     fn note_login(&mut self, now: Instant, login: Option<&Login>) {
@@ -210,7 +272,7 @@ impl Known {
         let guard = &self.gate.guard;
         if self.principal.is_none() {
             self.principal = match login {
-                Some(login) => login.user().map(|user| format!("User:{user}")),
+                Some(login) => login.user().map(Principal::user),
                 None => Some(self.principal_of(channel)?),
             };
         }
@@ -218,25 +280,25 @@ impl Known {
         if let Some(principal) = &self.principal
             && self.generation != generation
         {
-            let state = guard.state();
-            let rights = state
-                .rules()
-                .map(|rules| rules.rights(principal, self.host));
-            self.rights = rights.unwrap_or(Rights::ALL);
+            if self.gate.listener().kind == ListenerKind::Client {
+                guard.check_serving()?;
+            }
+            self.rights = guard.rights_of(principal, self.host);
             self.generation = generation;
         }
         Ok(())
     }
 
-    fn principal_of(&self, channel: &Channel) -> Result<String, SecurityError> {
+    fn principal_of(&self, channel: &Channel) -> Result<Principal, SecurityError> {
         let Some(certificate) = channel.certificate() else {
-            return Ok(ANONYMOUS.to_owned());
+            return Ok(Principal::anonymous());
         };
-        let subject = super::certificate::Details::read(certificate)?.subject;
+        let details = super::certificate::Details::read(certificate)?;
         let state = self.gate.guard.state();
-        let short = state.doors.gates[self.gate.index].names.short(&subject);
-        short.map(|name| format!("User:{name}")).ok_or_else(|| {
-            let text = format!("no rule of ssl.principal.mapping.rules matches {subject}");
+        let names = &state.doors.gates[self.gate.index].names;
+        names.principal(&details).ok_or_else(|| {
+            let subject = &details.subject;
+            let text = format!("no rule of ssl.principal.mapping.rules matches {subject:?}");
             SecurityError::new(text)
         })
     }
@@ -265,6 +327,7 @@ impl Known {
                     unreachable!("it was one")
                 };
                 cluster.security_checksum = guard.checksum();
+                cluster.security_files = guard.reported_files();
                 for node in &mut cluster.brokers {
                     node.listeners = guard.listeners_of(node.broker_id);
                 }
@@ -275,6 +338,7 @@ impl Known {
                 };
                 for process in &mut versions.process {
                     process.client_listeners = guard.own_listeners();
+                    process.security_files = guard.reported_files();
                 }
             }
             _ => {}

@@ -24,6 +24,8 @@ message! {
         listeners: Vec<LeaderEndpoint> [0 +];
         /// Whether the response waits for the commit, not only for the append.
         ack_when_committed: bool [1 +] [default true];
+        /// The client, if a node passes its request on.
+        sender: Vec<super::common::RequestSender> [0 +] [tag 10000] [ignorable];
     }
 
     /// Response to an AddRaftVoter.

@@ -48,6 +48,8 @@ message! {
         loads_snapshots: bool [3 +] [tag 0] [ignorable];
         /// All its client listeners.
         client_listeners: Vec<LeaderEndpoint> [3 +] [tag 1] [ignorable];
+        /// In which of its files of users and rules it has entries; 0 if it does not say it.
+        security_files: i8 [3 +] [tag 2] [ignorable];
     }
 
     /// What the server speaks.

@@ -14,6 +14,16 @@ message! {
         port: u16 [0 +];
     }
 
+    /// The client for which a node passes a request on. Not part of Kafka's protocol.
+    pub struct RequestSender {
+        /// Its user, as `User:NAME`.
+        principal: String [0 +];
+        /// Another name of the same user, or null.
+        former_principal: Option<String> [0 +] [nullable 0];
+        /// Its IP address.
+        host: String [0 +];
+    }
+
     /// The history of a Quorate node's log, and the log versions that it knows. Not part of Kafka's
     /// protocol.
     pub struct NodeStamp {

@@ -27,6 +27,8 @@ message! {
         /// Of the users and rules of the node that asks; 0 if it has none. Not part of Kafka's
         /// protocol.
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
+        /// In which of those two files it has entries; 0 if it does not say it.
+        security_files: i8 [0 +] [tag 10001] [ignorable];
     }
 
     /// The nodes of the cluster.
@@ -50,6 +52,8 @@ message! {
         /// Of the users and rules of the node that answers, for other nodes. Not part of Kafka's
         /// protocol.
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
+        /// In which of those two files it has entries; 0 if it does not say it.
+        security_files: i8 [0 +] [tag 10001] [ignorable];
     }
 
     /// A node.

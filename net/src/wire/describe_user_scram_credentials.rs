@@ -13,6 +13,8 @@ message! {
     pub struct DescribeUserScramCredentialsRequest {
         /// Their names; null for all.
         users: Option<Vec<UserName>> [0 +] [nullable 0];
+        /// Asks for the files of users and rules instead. Not part of Kafka's protocol.
+        wants_files: bool [0 +] [tag 10000] [ignorable];
     }
 
     /// A user.
@@ -31,6 +33,16 @@ message! {
         error_message: Option<String> [0 +] [nullable 0];
         /// By user.
         results: Vec<DescribedUser> [0 +];
+        /// The files that the node has loaded, if they were asked for.
+        files: Vec<SecurityFiles> [0 +] [tag 10000] [ignorable];
+    }
+
+    /// The texts of a node's files. Not part of Kafka's protocol.
+    pub struct SecurityFiles {
+        /// Its users; null if it has no such file.
+        users: Option<bytes::Bytes> [0 +] [nullable 0];
+        /// Its rules; null if it has no such file.
+        rules: Option<bytes::Bytes> [0 +] [nullable 0];
     }
 
     /// How one user can log in.

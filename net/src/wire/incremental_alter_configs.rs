@@ -19,6 +19,8 @@ message! {
         resources: Vec<AlteredResource> [0 +];
         /// Whether to check the request only.
         validate_only: bool [0 +];
+        /// The client, if a node passes its request on.
+        sender: Vec<super::common::RequestSender> [1 +] [tag 10000] [ignorable];
     }
 
     /// A topic, a node or another resource.

@@ -17,6 +17,8 @@ message! {
         voter_id: NodeId [0 +];
         /// Its data directory.
         voter_directory_id: DirectoryId [0 +];
+        /// The client, if a node passes its request on.
+        sender: Vec<super::common::RequestSender> [0 +] [tag 10000] [ignorable];
     }
 
     /// Response to a RemoveRaftVoter.

@@ -4,7 +4,7 @@ mod recover;
 mod security;
 
 pub(super) use recover::{Gap, RecoverArgs};
-pub(super) use security::{AclCommand, CertsArgs, Place, UserCommand};
+pub(super) use security::{AclCommand, CertsArgs, CopyArgs, Place, SecurityCommand, UserCommand};
 
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use quorate_config::{parse_first_voters, parse_remotes};
@@ -110,6 +110,9 @@ pub(super) enum Command {
     /// Add, remove or list the access rules
     #[command(subcommand)]
     Acl(AclCommand),
+    /// Copy users and access rules from another node
+    #[command(subcommand)]
+    Security(SecurityCommand),
     /// Make certificates for nodes and clients, signed by an authority of your own
     Certs(CertsArgs),
     /// Print a completion script for a shell
@@ -137,6 +140,7 @@ impl Command {
             Self::Checkpoint(args) => Some(&args.access),
             Self::Snapshot(SnapshotCommand::Save(args)) => Some(&args.access),
             Self::User(command) => Some(&command.place().access),
+            Self::Security(SecurityCommand::Copy(args)) => Some(&args.access),
             Self::Acl(command) => Some(&command.place().access),
             _ => None,
         }

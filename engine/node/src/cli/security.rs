@@ -1,20 +1,20 @@
-//! `quorate user`, `quorate acl` and `quorate certs`.
+//! `quorate user`, `quorate acl`, `quorate security` and `quorate certs`.
 //!
-//! Each node has its own files of users and rules. A change goes to every node, and the command
-//! looks until it is there.
+//! Each node has its own files of users and rules. A change goes to every node.
 
 use super::CliError;
-use super::args::{AclCommand, Addresses, CertsArgs, Place, UserCommand};
+use super::args::{AclCommand, Addresses, CertsArgs, CopyArgs, Place, UserCommand};
 use super::connect::{connect, options, run as run_on_quorum, security};
 use super::node::unix_s;
 use super::output::Output;
+use quorate_config::ServerConfig;
 use quorate_dev::certs::Authority;
 use quorate_net::client::access::{
-    Listed, ask, change_node, exactly, list_rules, list_users, listed, listed_user,
+    Listed, ask, change_node, exactly, fetch_files, list_rules, list_users, listed, listed_user,
 };
 use quorate_net::security::{
     Change, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, UserChange, Users,
-    change_file, parse_rules, random,
+    change_file, install_file, parse_rules, random, security_of_node,
 };
 use quorate_net::wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramDeletion, ScramUpsertion,
@@ -32,16 +32,15 @@ pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
     match command {
         UserCommand::Add(args) => {
             let password = read_password()?;
-            let salt = random::<20>();
-            // The nodes show this number, so that the command sees the new password arrive.
-            let [more, most] = random::<2>();
-            let iterations = ITERATIONS + u32::from(u16::from_be_bytes([more & 0xf, most]));
-            let upsertion = |hash: Hash| ScramUpsertion {
-                name: args.name.clone(),
-                mechanism: hash.code(),
-                iterations: iterations.cast_signed(),
-                salt: Some(salt.to_vec().into()),
-                salted_password: Some(hash.salted(&password, &salt, iterations).into()),
+            let upsertion = |hash: Hash| {
+                let salt = random::<20>();
+                ScramUpsertion {
+                    name: args.name.clone(),
+                    mechanism: hash.code(),
+                    iterations: ITERATIONS.cast_signed(),
+                    salt: Some(salt.to_vec().into()),
+                    salted_password: Some(hash.salted(&password, &salt, ITERATIONS).into()),
+                }
             };
             let set = |hash| {
                 let credential = Credential::of_password(hash, &password);
@@ -53,14 +52,7 @@ pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
                 ..Default::default()
             };
             let change = Change::Users(Hash::ALL.map(set).to_vec());
-            let is_done = |users: &Listed| users.has_hashed(&args.name, iterations.cast_signed());
-            apply(
-                &args.place,
-                &change,
-                &request.into(),
-                &list_users(),
-                is_done,
-            )
+            apply(&args.place, &change, &request.into())
         }
         UserCommand::Remove(args) => {
             let deletion = |hash: Hash| ScramDeletion {
@@ -74,14 +66,7 @@ pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
                 ..Default::default()
             };
             let change = Change::Users(Hash::ALL.map(remove).to_vec());
-            let is_done = |users: &Listed| !users.contains(&args.name);
-            apply(
-                &args.place,
-                &change,
-                &request.into(),
-                &list_users(),
-                is_done,
-            )
+            apply(&args.place, &change, &request.into())
         }
         UserCommand::List(args) => print(&match &args.place.file {
             Some(path) => {
@@ -107,15 +92,7 @@ pub(super) fn acl(command: &AclCommand) -> Result<(), CliError> {
                 for_this_node: true,
             };
             let change = Change::Rules(rules.clone(), Vec::new());
-            let is_done =
-                |known: &Listed| rules.iter().all(|rule| known.contains(&rule.to_string()));
-            apply(
-                &args.place,
-                &change,
-                &request.into(),
-                &list_rules(),
-                is_done,
-            )
+            apply(&args.place, &change, &request.into())
         }
         AclCommand::Remove(args) => {
             let rules: Vec<Rule> = args.rules.iter().flat_map(|text| text.0.clone()).collect();
@@ -124,15 +101,7 @@ pub(super) fn acl(command: &AclCommand) -> Result<(), CliError> {
                 for_this_node: true,
             };
             let change = Change::Rules(Vec::new(), rules.clone());
-            let is_done =
-                |known: &Listed| !rules.iter().any(|rule| known.contains(&rule.to_string()));
-            apply(
-                &args.place,
-                &change,
-                &request.into(),
-                &list_rules(),
-                is_done,
-            )
+            apply(&args.place, &change, &request.into())
         }
         AclCommand::List(args) => print(&match &args.place.file {
             Some(path) => {
@@ -241,34 +210,104 @@ fn ask_any(place: &Place, request: &ApiRequest) -> Result<Listed, CliError> {
     Err(fault.into())
 }
 
+/// What a change adds and what it removes, as [`Listed`] has them.
+fn entries_of(change: &Change) -> (Vec<String>, Vec<String>) {
+    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    match change {
+        Change::Users(changes) => changes.iter().for_each(|change| match change {
+            UserChange::Set(name, ..) => added.push(name.clone()),
+            UserChange::Remove(name, _) => removed.push(name.clone()),
+        }),
+        Change::Rules(more, fewer) => {
+            added.extend(more.iter().map(ToString::to_string));
+            removed.extend(fewer.iter().map(ToString::to_string));
+        }
+    }
+    (added, removed)
+}
+
 /// Changes one file, or those of all nodes.
-fn apply(
-    place: &Place,
-    change: &Change,
-    request: &ApiRequest,
-    list: &ApiRequest,
-    is_done: impl Fn(&Listed) -> bool,
-) -> Result<(), CliError> {
+fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), CliError> {
     if let Some(path) = &place.file {
         change_file(path, change)?;
         return print(&[format!("changed {}", path.display())]);
     }
+    let (what, list) = match change {
+        Change::Users(_) => ("user", list_users()),
+        Change::Rules(..) => ("rule", list_rules()),
+    };
+    let (added, removed) = entries_of(change);
+    let is_done = |known: &Listed| {
+        added.iter().all(|entry| known.contains(entry))
+            && !removed.iter().any(|entry| known.contains(entry))
+    };
+    let mut nowhere = removed.clone();
+    let mut change_one = |address: Option<(String, u16)>| -> Result<bool, SecurityError> {
+        let address = address.ok_or_else(|| SecurityError::new("the leader does not hear it"))?;
+        if !removed.is_empty() {
+            let known = listed(ask(&address, &list, &security())?)?;
+            nowhere.retain(|entry| !known.contains(entry));
+            if is_done(&known) {
+                return Ok(false);
+            }
+        }
+        change_node(&address, &security(), request, &list, is_done).map(|()| true)
+    };
     let (mut lines, mut faults) = (Vec::new(), Vec::new());
     for (id, address) in nodes(place)? {
-        let changed = match &address {
-            Some(address) => change_node(address, &security(), request, list, &is_done),
-            None => Err(SecurityError::new("the leader does not hear it")),
-        };
-        match changed {
-            Ok(()) => lines.push(format!("changed node {id}")),
+        match change_one(address) {
+            Ok(true) => lines.push(format!("changed node {id}")),
+            Ok(false) => lines.push(format!("node {id} has no such {what}")),
             Err(error) => faults.push(format!("node {id} ({error})")),
         }
     }
     print(&lines)?;
-    match faults.is_empty() {
+    if !faults.is_empty() {
+        let nodes = faults.join(", ");
+        return Err(CliError::NotOnAllNodes { nodes });
+    }
+    nowhere.first().map_or(Ok(()), |entry| {
+        let text = format!("no node has the {what} {entry:?}. Check its spelling");
+        Err(SecurityError::new(text).into())
+    })
+}
+
+/// `quorate security copy`
+pub(super) fn copy(args: &CopyArgs) -> Result<(), CliError> {
+    let settings = ServerConfig::from_file(&args.config)?.security;
+    let own = match args.access.command_config {
+        Some(_) => security(),
+        None => security_of_node(&settings).map_err(|error| error.at(args.config.display()))?,
+    };
+    let own = own.only_encrypted().ok_or_else(|| {
+        SecurityError::new(
+            "the files are copied only over TLS, and these settings do not encrypt. Name an \
+             encrypted listener with --from, and its settings with --command-config",
+        )
+    })?;
+    let Addresses(from) = &args.from;
+    let [from] = &from[..] else {
+        return Err(SecurityError::new("--from takes the address of one node").into());
+    };
+    let (node, address) = (from.to_string(), (from.host.to_string(), from.port));
+    let texts = fetch_files(&address, &own).map_err(|error| error.at(&node))?;
+    let users = Some(&settings.users_file).filter(|_| settings.has_login());
+    let needed = [users, settings.rules_file.as_ref()].into_iter().zip(texts);
+    let mut has_any = false;
+    for (path, text) in needed.filter_map(|(path, text)| Some((path?, text))) {
+        has_any |= text.is_some();
+        let shown = path.display();
+        print(&[match text {
+            None => format!("{node} has no file for {shown}"),
+            Some(text) if install_file(path, &text, args.replace)? => format!("wrote {shown}"),
+            Some(_) => format!("{shown} is the same as on {node}"),
+        }])?;
+    }
+    match has_any {
         true => Ok(()),
-        false => Err(CliError::NotOnAllNodes {
-            nodes: faults.join(", "),
-        }),
+        false => {
+            let text = "it has no file that this node's configuration needs. Choose another node";
+            Err(SecurityError::new(text).at(node).into())
+        }
     }
 }

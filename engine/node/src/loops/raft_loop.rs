@@ -10,6 +10,7 @@ mod deadlines;
 mod error;
 mod gauges;
 mod history;
+mod lockout;
 mod open_cluster;
 mod processes;
 
@@ -145,6 +146,7 @@ pub struct RaftLoop {
     refusals: ClusterRefusals,
     open_cluster: OpenCluster,
     history_writer: Option<HistoryWriter>,
+    lockout: Option<lockout::Lockout>,
     failure: Option<LoopError>,
     completions: Vec<Completion>,
     /// The last completions concern more than the log writer.
@@ -179,6 +181,7 @@ impl RaftLoop {
             refusals: ClusterRefusals::default(),
             open_cluster: parts.open_cluster,
             history_writer: None,
+            lockout: None,
             failure: None,
             completions: Vec::new(),
             has_news: false,
@@ -212,6 +215,7 @@ impl RaftLoop {
         if self.controllers.has_ready() {
             self.serve_peers(now);
         }
+        self.obey_guard(now);
         let now = self.serve_clients(now);
         self.tick_connections(now);
         if self.stop.second_signal().is_some() {

@@ -14,7 +14,8 @@ pub(super) fn open_guard(
     config: &ServerConfig,
     problems: &Problems,
 ) -> Result<Arc<Guard>, ServerError> {
-    let opened = Guard::open(config.security.clone(), problems.clone());
+    let data_dir = Some(config.log_dir.clone());
+    let opened = Guard::open_in(config.security.clone(), problems.clone(), data_dir);
     opened.map_err(|source| ServerError::Security {
         config: config.path.clone(),
         source,

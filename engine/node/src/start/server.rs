@@ -396,6 +396,7 @@ impl Node {
         raft.know_start_epoch(opened.log.start_epoch);
         let random = random_u64().map_err(random_failed)?;
         raft.know_history(opened.history, opened.log_version, random);
+        raft.set_may_lead(!self.guard.is_locked());
         raft.start(now.instant, &mut outputs);
         let dir = self.config.topic_dir();
         raft.store_first_history(now.instant, |write| store_history(&dir, write));
@@ -509,7 +510,9 @@ impl Node {
                 Some(self.config.log_dir.clone()).filter(|_| self.meta.cluster_id == FROM_QUORUM),
             ),
         };
-        let result = RaftLoop::new(parts).with_history_writer(history).run();
+        let raft_loop = RaftLoop::new(parts).with_history_writer(history);
+        let guard = self.config.security.is_secured().then_some(self.guard);
+        let result = raft_loop.with_guard(guard).run();
         client_stop.store(true, Ordering::Release);
         Ok(result?)
     }

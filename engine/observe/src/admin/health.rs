@@ -4,6 +4,7 @@
 //! that waits for its peers is live and not ready; restarting it would help nobody.
 
 use super::inquiry::{NodeStatus, Silence};
+use quorate_net::security::Guard;
 use quorate_raft::{Instant, Role};
 use quorate_replica::replica::{LogSize, QuotaLevel, RepairState, SnapshotFailures};
 use serde::Serialize;
@@ -105,6 +106,11 @@ pub(super) fn snapshots(failures: &SnapshotFailures) -> Option<Check> {
     let reason = failures.reason.as_ref()?;
     let says = format!("FAILING: the node cannot make a snapshot, so its log only grows: {reason}");
     Some(Check::new("snapshots", false, says))
+}
+
+/// Says nothing unless a file of users or rules is missing.
+pub(super) fn security(guard: Option<&Guard>) -> Option<Check> {
+    Some(Check::new("security", false, guard?.lock_reason()?))
 }
 
 /// Says nothing as long as there is nothing wrong.

@@ -51,7 +51,7 @@ impl Scrape<'_> {
         self.write_process(&mut page);
         self.write_health(&mut page);
         self.write_problems(&mut page);
-        self.write_certificates(&mut page);
+        self.write_security(&mut page);
         if let Some(status) = self.last {
             write_state(&mut page, status);
             write_snapshot_failures(&mut page, self.snapshot_failures);
@@ -136,6 +136,7 @@ impl Scrape<'_> {
         let live = health::liveness(self.now, self.status.err());
         let mut checks = health::readiness(self.now, self.status);
         checks.extend(health::snapshots(self.snapshot_failures));
+        checks.extend(health::security(self.shared.guard.as_deref()));
         let help = "1 if /livez answers 200.";
         page.one("quorate_live", Kind::Gauge, help, u8::from(live.ok));
         let help = "1 if /readyz answers 200.";
@@ -172,7 +173,7 @@ impl Scrape<'_> {
         }
     }
 
-    fn write_certificates(&self, page: &mut Exposition) {
+    fn write_security(&self, page: &mut Exposition) {
         let name = "quorate_certificate_days";
         let help = "Days until the certificate of an encrypted listener ends.";
         page.family(name, Kind::Gauge, help);
@@ -180,6 +181,16 @@ impl Scrape<'_> {
         for (listener, days) in guard.iter().flat_map(|guard| guard.days_left(self.wall_ms)) {
             page.sample(name, &[("listener", &*listener)], days);
         }
+        let (requests, logins) = guard.map_or((0, 0), |guard| guard.denials());
+        let help = "Requests that were refused because their user lacks a right.";
+        page.one(
+            "quorate_requests_denied_total",
+            Kind::Counter,
+            help,
+            requests,
+        );
+        let help = "Connections that were closed because their login failed or was missing.";
+        page.one("quorate_logins_failed_total", Kind::Counter, help, logins);
     }
 
     fn write_queues(&self, page: &mut Exposition) {

@@ -21,6 +21,14 @@ pub(super) struct LastElection {
 }
 
 impl Replica {
+    /// See [`quorate_raft::Raft::set_may_lead`].
+    #[doc(hidden)]
+    pub fn set_may_lead(&mut self, now: Now, may_lead: bool) {
+        self.raft.set_may_lead(may_lead);
+        self.raft.on_tick(now.instant, &mut self.outputs);
+        self.carry_out(now);
+    }
+
     /// Whether there is no room for the log to go on.
     #[must_use]
     pub fn is_disk_full(&self) -> bool {

@@ -23,7 +23,7 @@ fn with_files(protocol: Protocol, values: &str) -> (TempDir, NodeSettings) {
 }
 
 #[test]
-fn a_wrong_file_keeps_no_other_out_and_a_lost_one_stays() {
+fn a_wrong_file_keeps_no_other_out_and_a_lost_one_locks_the_node() {
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
     let file = |name: &str| dir.path().join(name);
     let guard = Guard::open(settings, Problems::default()).unwrap();
@@ -43,10 +43,13 @@ fn a_wrong_file_keeps_no_other_out_and_a_lost_one_stays() {
     assert!(guard.reload().is_empty());
     fs::remove_file(file("acls.txt")).unwrap();
     for _ in 0..2 {
-        let faults = guard.reload();
-        assert!(faults[0].to_string().contains("not there any more"));
+        guard.reload();
+        assert!(guard.lock_reason().unwrap().contains("acls.txt is missing"));
         assert_eq!(rules(&guard), 1);
     }
+    fs::write(file("acls.txt"), "").unwrap();
+    guard.reload();
+    assert!(!guard.is_locked());
 }
 
 #[test]

@@ -45,6 +45,34 @@ impl AclCommand {
     }
 }
 
+#[derive(Debug, Subcommand)]
+pub(in super::super) enum SecurityCommand {
+    /// Copy the users and access rules of another node to this one, over TLS
+    Copy(CopyArgs),
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Run it on the node that lacks the files, for example after a new disk. The command connects as that
+node does. A running node loads the files by itself. Choose a node that has all changes: an older
+copy brings removed users back.
+
+Example:
+  quorate security copy --config server.properties --from two.example:9093")]
+pub(in super::super) struct CopyArgs {
+    /// The configuration of the node that gets the files
+    #[arg(long, value_name = "FILE")]
+    pub config: PathBuf,
+    /// The controller listener of the node that has the files
+    #[arg(long, value_name = "HOST:PORT", value_parser = addresses)]
+    pub from: Addresses,
+    /// Overwrite files that differ
+    #[arg(long)]
+    pub replace: bool,
+    #[command(flatten)]
+    pub access: Access,
+}
+
 /// The files of all nodes, or one file.
 #[derive(Debug, Args)]
 #[group(skip)]

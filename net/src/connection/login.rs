@@ -1,0 +1,143 @@
+//! The messages of a login on the server's side of a connection.
+
+use super::{Connection, ConnectionError, Slot};
+use crate::apis::ApiResponse;
+use crate::frame::write_frame;
+use crate::security::{LoginAnswer, SecurityError};
+use crate::wire::sasl_authenticate::SaslAuthenticateResponse;
+use crate::wire::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use crate::wire::{ApiKey, EncodeError, Writer};
+use quorate_raft::ErrorCode;
+
+impl Connection {
+    /// Has another thread hash passwords. While [`Self::is_checking_password`], the caller must ask
+    /// for the next request from time to time.
+    #[must_use]
+    pub(crate) fn hashing_elsewhere(mut self) -> Self {
+        self.hashes_elsewhere = true;
+        self
+    }
+
+    pub(crate) fn is_checking_password(&self) -> bool {
+        self.login().is_some_and(|login| login.is_checking())
+    }
+
+    /// The client chooses how to log in.
+    pub(super) fn on_handshake(
+        &mut self,
+        slot: Slot,
+        request: &SaslHandshakeRequest,
+    ) -> Result<(), ConnectionError> {
+        let mut response = SaslHandshakeResponse::default();
+        let mut refused = None;
+        match &mut self.login {
+            None => response.error_code = ErrorCode::ILLEGAL_SASL_STATE,
+            Some(login) => {
+                response.mechanisms = login.mechanisms();
+                if let Err(error) = login.choose(&request.mechanism, slot.version) {
+                    response.error_code = error;
+                    refused = Some(SecurityError::new(format!(
+                        "it wants to log in by {:?}, which sasl.enabled.mechanisms does not name",
+                        request.mechanism
+                    )));
+                }
+            }
+        }
+        self.say(slot, &response.into())?;
+        refused.map_or(Ok(()), |error| Err(ConnectionError::Login(error)))
+    }
+
+    /// The client's next message in a login. It has no slot if the client began with version 0.
+    pub(super) fn on_login_message(
+        &mut self,
+        slot: Option<Slot>,
+        message: &[u8],
+    ) -> Result<(), ConnectionError> {
+        let Some(login) = &mut self.login else {
+            let slot = slot.expect("only a login has bare messages");
+            return self.say(slot, &refusal(ErrorCode::ILLEGAL_SASL_STATE).into());
+        };
+        if self.hashes_elsewhere && login.check_later(message) {
+            self.login_slot = slot;
+            return Ok(());
+        }
+        let outcome = login.on_message(message);
+        self.answer_login(slot, outcome)
+    }
+
+    /// Responds to a password that another thread has checked.
+    pub(super) fn finish_check(&mut self) -> Result<(), ConnectionError> {
+        match self.login.as_mut().and_then(|login| login.take_checked()) {
+            Some(outcome) => self.answer_login(self.login_slot, outcome),
+            None => Ok(()),
+        }
+    }
+
+    fn answer_login(
+        &mut self,
+        slot: Option<Slot>,
+        outcome: Result<LoginAnswer, SecurityError>,
+    ) -> Result<(), ConnectionError> {
+        match (slot, outcome) {
+            (Some(slot), Ok(answer)) => {
+                let response = SaslAuthenticateResponse {
+                    auth_bytes: Some(answer.message.into()),
+                    session_lifetime_ms: i64::try_from(answer.lifetime_ms).unwrap_or(i64::MAX),
+                    ..Default::default()
+                };
+                self.say(slot, &response.into())
+            }
+            (None, Ok(answer)) => {
+                let mut out = Writer::appending_to(std::mem::take(&mut self.output));
+                let written = write_frame(&mut out, |out| -> Result<(), EncodeError> {
+                    out.put(&answer.message);
+                    Ok(())
+                });
+                self.output = out.into_bytes();
+                written.map_err(ConnectionError::AnswerLost)
+            }
+            (slot, Err(error)) => {
+                if let Some(slot) = slot {
+                    self.say(slot, &refusal(ErrorCode::SASL_AUTHENTICATION_FAILED).into())?;
+                }
+                Err(ConnectionError::Login(error))
+            }
+        }
+    }
+
+    pub(super) fn say(
+        &mut self,
+        slot: Slot,
+        response: &ApiResponse,
+    ) -> Result<(), ConnectionError> {
+        let said = self.respond_with(slot, response);
+        said.map_err(ConnectionError::AnswerLost)
+    }
+}
+
+/// What a client may ask before it has logged in.
+pub(super) fn may_come_early(api: ApiKey) -> bool {
+    matches!(
+        api,
+        ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate
+    )
+}
+
+pub(super) fn not_logged_in(api: ApiKey) -> ConnectionError {
+    ConnectionError::Login(SecurityError::new(format!(
+        "it sent {api} without a login. Set its security.protocol to that of the listener"
+    )))
+}
+
+/// Who fails does not learn why: it would tell who is a user.
+fn refusal(error_code: ErrorCode) -> SaslAuthenticateResponse {
+    let text = match error_code {
+        ErrorCode::ILLEGAL_SASL_STATE => "this listener asks for no login",
+        _ => "the login has failed. Check user name and password",
+    };
+    SaslAuthenticateResponse {
+        error_code,
+        error_message: Some(text.to_owned()),
+        ..Default::default()
+    }
+}

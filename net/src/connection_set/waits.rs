@@ -1,0 +1,125 @@
+//! Responses and refusals of the guard. Some must wait: for the hash of a password, for a change of
+//! users or rules to be written, or for the pause after a failed login.
+
+use super::{ConnectionId, ConnectionSet};
+use crate::apis::refusals::with_error;
+use crate::security::{SecurityError, Written};
+use crate::{ApiResponse, Inbound};
+use quorate_raft::{ErrorCode, Instant};
+use std::sync::mpsc::TryRecvError;
+
+/// The response to a failed login waits this long. It is Kafka's default.
+const FAILED_LOGIN_MS: u64 = 100;
+
+/// Between two looks at the results of other threads.
+const POLL_MS: u64 = 2;
+
+enum Wait {
+    Password,
+    Refusal(Instant, SecurityError),
+    Change(Box<(Inbound, ApiResponse)>, Written),
+}
+
+#[derive(Default)]
+pub(super) struct Waits {
+    waiting: Vec<(ConnectionId, Wait)>,
+    pub(super) due: Option<Instant>,
+}
+
+impl ConnectionSet {
+    fn wait(&mut self, index: u32, wait: Wait) {
+        let generation = self.slots[index as usize].generation;
+        self.keep_waiting(ConnectionId { index, generation }, wait);
+    }
+
+    fn keep_waiting(&mut self, id: ConnectionId, wait: Wait) {
+        let due = match wait {
+            Wait::Refusal(until, _) => until.max(self.now.plus_ms(POLL_MS)),
+            _ => self.now.plus_ms(POLL_MS),
+        };
+        self.waits.due = Instant::earliest([self.waits.due, Some(due)]);
+        self.waits.waiting.push((id, wait));
+    }
+
+    pub(super) fn wait_for_password(&mut self, index: u32) {
+        self.wait(index, Wait::Password);
+    }
+
+    /// Nothing is sent or taken on this connection until it is refused.
+    pub(super) fn refuse_login(&mut self, index: u32, error: SecurityError) {
+        if let Some(open) = self.slots[index as usize].open.as_mut() {
+            open.is_held = true;
+            open.visitor.on_login_failed();
+        }
+        let until = self.now.plus_ms(FAILED_LOGIN_MS);
+        self.wait(index, Wait::Refusal(until, error));
+    }
+
+    /// Sends the response of the guard: at once, or when its change is written.
+    pub(super) fn respond_for_guard(
+        &mut self,
+        index: u32,
+        inbound: Inbound,
+        response: ApiResponse,
+    ) {
+        let Some(open) = self.slots[index as usize].open.as_mut() else {
+            return;
+        };
+        if let Some(written) = open.visitor.take_written() {
+            return self.wait(index, Wait::Change(Box::new((inbound, response)), written));
+        }
+        let said = open.protocol.respond_with(inbound.slot, &response);
+        self.mark_ready(index);
+        self.settle(index);
+        if let Err(error) = said {
+            tracing::error!(%error, "cannot encode a refusal");
+            self.close(index);
+        }
+    }
+
+    /// Ends a connection whose other end has not proved who it is, or lacks a right. It still gets
+    /// the reason.
+    pub(super) fn refuse(&mut self, index: u32, error: &SecurityError) {
+        let Some(open) = self.slots[index as usize].open.as_mut() else {
+            return;
+        };
+        self.stats.broken += 1;
+        self.told.refused_entry(self.now, &*open.socket, error);
+        if let Some(last) = open.visitor.channel.take_output(&mut open.protocol) {
+            // It is short, and the kernel has room for it: nothing large was sent before.
+            let flags = rustix::net::SendFlags::DONTWAIT | rustix::net::SendFlags::NOSIGNAL;
+            let _ = rustix::net::send(&open.socket, &last, flags);
+        }
+        self.close(index);
+    }
+
+    pub(super) fn end_waits(&mut self) {
+        for (id, wait) in std::mem::take(&mut self.waits).waiting {
+            let entry = &self.slots[id.index as usize];
+            if entry.generation != id.generation || entry.open.is_none() {
+                continue;
+            }
+            match wait {
+                Wait::Password => self.mark_ready(id.index),
+                Wait::Refusal(until, error) if until <= self.now => self.refuse(id.index, &error),
+                Wait::Refusal(..) => self.keep_waiting(id, wait),
+                Wait::Change(exchange, written) => match written.try_recv() {
+                    Err(TryRecvError::Empty) => {
+                        self.keep_waiting(id, Wait::Change(exchange, written));
+                    }
+                    result => {
+                        let (inbound, response) = *exchange;
+                        let result = result.unwrap_or_else(|_| {
+                            Err(SecurityError::new("the node stops. Repeat the change"))
+                        });
+                        let refusal = result.err().and_then(|error| {
+                            let (code, text) = (ErrorCode::INVALID_REQUEST, error.to_string());
+                            with_error(&inbound.request, inbound.slot.version(), code, &text)
+                        });
+                        self.respond_for_guard(id.index, inbound, refusal.unwrap_or(response));
+                    }
+                },
+            }
+        }
+    }
+}

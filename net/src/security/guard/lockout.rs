@@ -1,0 +1,172 @@
+//! Locks a node whose file of users or rules is missing. `missing.rs` has the rule.
+
+use super::{Guard, Seen};
+use crate::problems::{Problem, ProblemKind};
+use crate::security::SecurityError;
+use crate::security::missing::{FileSet, LOADED_NAME, Standing};
+use crate::security::principal::Principal;
+use crate::security::rewrite::replace;
+use crate::security::rules::Rights;
+use quorate_raft::{Instant, NodeId};
+use std::net::IpAddr;
+use std::sync::atomic::Ordering;
+
+/// The remedy for a missing file.
+const COPY_HINT: &str = "Restore the file, or run `quorate security copy \
+    --config FILE --from HOST:PORT` on this node. If it is to have no entries, write an empty one";
+
+impl Guard {
+    /// Whether this node must not lead, because a file is missing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_locked(&self) -> bool {
+        self.is_locked.load(Ordering::Acquire)
+    }
+
+    /// Why this node serves no client, if it is locked.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lock_reason(&self) -> Option<String> {
+        let Standing::Locked(files, voter) = self.standing() else {
+            return None;
+        };
+        let why = match voter {
+            Some(voter) => format!("node {voter} has it"),
+            None => "this node has loaded it before".to_owned(),
+        };
+        Some(format!(
+            "{} is missing, and {why}. So this node serves no client and does not lead. \
+             {COPY_HINT}",
+            self.paths_of(files)
+        ))
+    }
+
+    fn paths_of(&self, files: FileSet) -> String {
+        let users = Some(&self.settings.users_file).filter(|_| files.users);
+        let rules = self.settings.rules_file.as_ref().filter(|_| files.rules);
+        let paths = users.into_iter().chain(rules);
+        let paths: Vec<String> = paths.map(|path| path.display().to_string()).collect();
+        paths.join(" and ")
+    }
+
+    pub(in crate::security) fn standing(&self) -> Standing {
+        self.seen().standing
+    }
+
+    /// The files that this node has ever loaded.
+    pub(in crate::security) fn loaded_files(&self) -> FileSet {
+        self.seen().missing.loaded
+    }
+
+    /// The files in which this node has entries, for other nodes.
+    pub(crate) fn reported_files(&self) -> i8 {
+        self.state().filled().to_wire()
+    }
+
+    /// Refuses while this node does not know its users and rules.
+    pub(in crate::security) fn check_complete(&self) -> Result<(), SecurityError> {
+        let text = match self.standing() {
+            Standing::Open => return Ok(()),
+            Standing::Locked(..) => self.lock_reason().unwrap_or_default(),
+            Standing::Unsure => format!(
+                "{} is missing, and this node does not know yet whether another voter has it. Try \
+                 again when the quorum has a leader",
+                self.paths_of(self.state().absent)
+            ),
+        };
+        Err(SecurityError::new(text))
+    }
+
+    /// Refuses a client, unless a missing file can give it no right.
+    pub(in crate::security) fn check_serving(&self) -> Result<(), SecurityError> {
+        let would_open = self.settings.allows_without_rule && self.state().absent.rules;
+        match self.standing() {
+            Standing::Unsure if !would_open => Ok(()),
+            _ => self.check_complete(),
+        }
+    }
+
+    /// What a user may do by the rules of now. Rules that were never loaded allow nothing.
+    pub(in crate::security) fn rights_of(&self, principal: &Principal, host: IpAddr) -> Rights {
+        let state = self.state();
+        let lacks_rules = self.is_locked() && !state.present().rules;
+        match state.rules() {
+            None => Rights::ALL,
+            Some(rules) if lacks_rules && !rules.is_super_user(principal) => Rights::default(),
+            Some(rules) => rules.rights_of(principal, host),
+        }
+    }
+
+    /// Another node has entries in these files.
+    pub(crate) fn on_files_reported(&self, now: Instant, node: NodeId, files: FileSet) {
+        let mut seen = self.seen();
+        seen.missing.on_report(now, node, files);
+        self.review(&mut seen);
+    }
+
+    /// The same from a DescribeCluster. An older release sends only its checksum. If that differs,
+    /// it may have any file.
+    pub(crate) fn on_checksum_reported(&self, now: Instant, node: NodeId, said: (i8, i64)) {
+        let (bits, checksum) = said;
+        let files = FileSet::from_wire(bits).unwrap_or_else(|| {
+            match checksum == 0 || checksum == self.checksum() {
+                true => FileSet::default(),
+                false => FileSet::BOTH,
+            }
+        });
+        self.on_files_reported(now, node, files);
+    }
+
+    /// Call it a few times a second, and when the leader changes. `leader`: the one that this node
+    /// follows, or this node if it leads.
+    #[doc(hidden)]
+    pub fn on_tick(&self, now: Instant, leader: Option<NodeId>) {
+        let id = self.settings.node_id;
+        let mut seen = self.seen();
+        seen.missing.on_tick(now, id, leader);
+        self.review(&mut seen);
+        drop(seen);
+        let kind = ProblemKind::DifferentRights;
+        let Some(text) = self.lock_reason() else {
+            return self.problems.resolve(kind, id);
+        };
+        let own = self.settings.raft_listener();
+        let address = own.map_or_else(String::new, |own| own.advertised.to_string());
+        let problem = Problem {
+            kind,
+            id,
+            address,
+            text,
+        };
+        self.problems.report(now, problem);
+    }
+
+    /// Takes note of the files of a new state, also on the disk.
+    pub(super) fn note_files(&self) {
+        let state = self.state();
+        let mut seen = self.seen();
+        let loaded = seen.missing.loaded.or(state.present());
+        (seen.missing.absent, seen.missing.loaded) = (state.absent, loaded);
+        self.review(&mut seen);
+        drop(seen);
+        if let Some(dir) = &self.data_dir
+            && FileSet::loaded_in(dir) != loaded
+            && let Err(error) = replace(&dir.join(LOADED_NAME), &loaded.lines())
+        {
+            tracing::warn!(
+                %error,
+                "cannot write {LOADED_NAME}. After a restart, only other voters can tell this \
+                 node that its users or rules are lost"
+            );
+        }
+    }
+
+    pub(super) fn review(&self, seen: &mut Seen) {
+        let standing = seen.missing.standing(&seen.voters);
+        if std::mem::replace(&mut seen.standing, standing) != standing {
+            let is_locked = matches!(standing, Standing::Locked(..));
+            self.is_locked.store(is_locked, Ordering::Release);
+            self.generation.fetch_add(1, Ordering::AcqRel);
+        }
+    }
+}

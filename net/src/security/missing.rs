@@ -1,0 +1,197 @@
+//! Decides whether a node may serve although its file of users or rules is missing.
+//!
+//! A missing file is no empty file. It is harmless only in a first set-up: this node has never
+//! loaded it, and no other voter has entries in it. Otherwise the node is locked. It never fetches
+//! such a file by itself, because the copy of another node could revive a removed user.
+
+use quorate_raft::{Instant, NodeId};
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+/// The file in the data directory that lists which of the two files the node has ever loaded.
+pub(super) const LOADED_NAME: &str = "quorate-security";
+
+/// A node that serves waits this long for a file that another voter has just got.
+const GRACE_MS: u64 = 10_000;
+
+/// Reports that are kept. Each is of another node.
+const REPORTS_MAX: usize = 256;
+
+/// Some of the two files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FileSet {
+    pub(super) users: bool,
+    pub(super) rules: bool,
+}
+
+impl FileSet {
+    pub(super) const BOTH: Self = Self {
+        users: true,
+        rules: true,
+    };
+
+    pub(super) fn is_empty(self) -> bool {
+        !self.users && !self.rules
+    }
+
+    pub(super) fn and(self, other: Self) -> Self {
+        Self {
+            users: self.users && other.users,
+            rules: self.rules && other.rules,
+        }
+    }
+
+    pub(super) fn or(self, other: Self) -> Self {
+        Self {
+            users: self.users || other.users,
+            rules: self.rules || other.rules,
+        }
+    }
+
+    /// Bit 0 is always set, because older releases send 0.
+    pub(crate) fn to_wire(self) -> i8 {
+        1 | i8::from(self.users) << 1 | i8::from(self.rules) << 2
+    }
+
+    pub(crate) fn from_wire(bits: i8) -> Option<Self> {
+        (bits & 1 != 0).then_some(Self {
+            users: bits & 2 != 0,
+            rules: bits & 4 != 0,
+        })
+    }
+
+    /// The files that the node of this data directory has ever loaded. A list that cannot be read
+    /// counts as both.
+    pub(super) fn loaded_in(dir: &Path) -> Self {
+        let text = match fs::read_to_string(dir.join(LOADED_NAME)) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Self::default(),
+            text => text.unwrap_or_default(),
+        };
+        let named = [1, 3, 5].into_iter().filter_map(Self::from_wire);
+        let mut named = named.filter(|set| !set.is_empty());
+        named.find(|set| set.lines() == text).unwrap_or(Self::BOTH)
+    }
+
+    /// The text of [`LOADED_NAME`].
+    pub(super) fn lines(self) -> String {
+        let line = |is_in: bool, line| if is_in { line } else { "" };
+        [line(self.users, "users\n"), line(self.rules, "rules\n")].concat()
+    }
+}
+
+/// Whether a node may serve.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// No file is missing, or this is a first set-up.
+    #[default]
+    Open,
+    /// A file is missing, and the other voters have not said yet whether they have it.
+    Unsure,
+    /// These files are missing. The voter has them; `None`: this node has loaded them before.
+    Locked(FileSet, Option<NodeId>),
+}
+
+/// What a node knows of its missing files.
+#[derive(Debug, Default)]
+pub(super) struct Missing {
+    /// Files that the configuration needs, and that are not there.
+    pub(super) absent: FileSet,
+    /// Files that this node has ever loaded.
+    pub(super) loaded: FileSet,
+    /// The files with entries that other nodes have, and from when on that counts.
+    reports: BTreeMap<NodeId, (FileSet, Instant)>,
+    leader: Option<NodeId>,
+    /// A majority has elected this node, or its leader has reported.
+    has_met_quorum: bool,
+    now: Instant,
+}
+
+impl Missing {
+    /// Another node has entries in these files.
+    pub(super) fn on_report(&mut self, now: Instant, node: NodeId, files: FileSet) {
+        self.now = self.now.max(now);
+        let known = self.reports.get(&node).map(|(files, _)| *files);
+        if known != Some(files) && (known.is_some() || self.reports.len() < REPORTS_MAX) {
+            let grace_ms = if self.has_met_quorum { GRACE_MS } else { 0 };
+            self.reports.insert(node, (files, now.plus_ms(grace_ms)));
+        }
+    }
+
+    /// `leader`: the one that this node follows, or `own` if it leads.
+    pub(super) fn on_tick(&mut self, now: Instant, own: NodeId, leader: Option<NodeId>) {
+        (self.now, self.leader) = (self.now.max(now), leader.or(self.leader));
+        self.has_met_quorum |= leader.is_some_and(|id| id == own || self.reports.contains_key(&id));
+    }
+
+    pub(super) fn standing(&self, voters: &[NodeId]) -> Standing {
+        let lost = self.absent.and(self.loaded);
+        if !lost.is_empty() {
+            return Standing::Locked(lost, None);
+        }
+        for (node, (files, since)) in &self.reports {
+            let counts = voters.contains(node) || self.leader == Some(*node);
+            let lacking = self.absent.and(*files);
+            if counts && *since <= self.now && !lacking.is_empty() {
+                return Standing::Locked(lacking, Some(*node));
+            }
+        }
+        match self.absent.is_empty() || self.has_met_quorum {
+            true => Standing::Open,
+            false => Standing::Unsure,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RULES: FileSet = FileSet {
+        users: false,
+        rules: true,
+    };
+    const VOTERS: &[NodeId] = &[1, 2, 3];
+
+    fn without_rules() -> Missing {
+        Missing {
+            absent: RULES,
+            ..Missing::default()
+        }
+    }
+
+    #[test]
+    fn new_disk_is_locked_by_the_first_voter_that_has_the_file() {
+        let (mut missing, now) = (without_rules(), Instant(5));
+        missing.on_tick(now, 1, Some(2));
+        missing.on_report(now, 7, FileSet::BOTH);
+        assert_eq!(missing.standing(VOTERS), Standing::Unsure);
+        missing.on_report(now, 2, FileSet::BOTH);
+        assert_eq!(missing.standing(&[]), Standing::Locked(RULES, Some(2)));
+    }
+
+    #[test]
+    fn first_set_up_serves_and_has_time_for_its_first_rule() {
+        let (mut missing, now) = (without_rules(), Instant(5));
+        missing.on_report(now, 2, FileSet::default());
+        missing.on_tick(now, 1, Some(2));
+        missing.on_report(now, 2, RULES);
+        assert_eq!(missing.standing(VOTERS), Standing::Open);
+        missing.on_report(now.plus_ms(GRACE_MS), 2, RULES);
+        assert_eq!(missing.standing(VOTERS), Standing::Locked(RULES, Some(2)));
+    }
+
+    #[test]
+    fn damaged_list_of_loaded_files_counts_as_both() {
+        let dir = tempfile::tempdir().unwrap();
+        assert!(FileSet::loaded_in(dir.path()).is_empty());
+        for (text, loaded) in [
+            ("rules\n", RULES),
+            ("", FileSet::BOTH),
+            ("us", FileSet::BOTH),
+        ] {
+            fs::write(dir.path().join(LOADED_NAME), text).unwrap();
+            assert_eq!(FileSet::loaded_in(dir.path()), loaded);
+        }
+    }
+}
