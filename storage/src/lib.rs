@@ -39,6 +39,7 @@ pub use log::dir_watch::{DirGone, DirWatch};
 pub use log::disk_io;
 pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterStats};
 pub use log::group::{GroupIo, GroupLocation};
+pub use log::group_members::GroupMembers;
 pub use log::group_offsets::GroupOffsets;
 pub use log::heal::{FetchRecords, Repaired, SegmentRepair};
 pub use log::history_file::{begin_history, read_history, write_history};

@@ -9,6 +9,8 @@ pub(crate) mod dir_watch;
 pub mod disk_io;
 pub(crate) mod events;
 pub(crate) mod group;
+pub(crate) mod group_bytes;
+pub(crate) mod group_members;
 pub(crate) mod group_offsets;
 pub(crate) mod heal;
 pub(crate) mod history_file;

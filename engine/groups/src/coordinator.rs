@@ -13,6 +13,7 @@ use quorate_net::wire::join_group::JoinGroupRequest;
 use quorate_net::wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse, LeftMember};
 use quorate_net::wire::sync_group::SyncGroupRequest;
 use quorate_raft::{Epoch, ErrorCode, Instant};
+use quorate_storage::GroupMembers;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -38,6 +39,8 @@ pub struct Coordinator<T> {
     joins: u64,
     sweep_at: Option<Instant>,
     warnings: Throttle,
+    /// The members that the log must get, by group.
+    changes: BTreeMap<String, Vec<u8>>,
 }
 
 fn check_name(group: &str) -> Result<(), ErrorCode> {
@@ -74,7 +77,26 @@ impl<T> Coordinator<T> {
             joins: 0,
             sweep_at: None,
             warnings: Throttle::new(1, WARNING_MS),
+            changes: BTreeMap::new(),
         }
+    }
+
+    /// Takes over the groups that the log has stored. The sessions of their members begin now.
+    #[doc(hidden)]
+    pub fn load(&mut self, now: Instant, stored: &GroupMembers) {
+        for (name, members) in stored.iter() {
+            self.change(name, |group| match Group::decode(now, members) {
+                Some(loaded) => *group = loaded,
+                None => group.must_store = true,
+            });
+        }
+    }
+
+    /// The groups whose members the log must store; empty bytes for none. No response of a
+    /// JoinGroup, SyncGroup or LeaveGroup may leave before that is committed.
+    #[doc(hidden)]
+    pub fn take_changes(&mut self) -> BTreeMap<String, Vec<u8>> {
+        std::mem::take(&mut self.changes)
     }
 
     /// When to call [`Self::on_tick`].
@@ -92,6 +114,9 @@ impl<T> Coordinator<T> {
         let group = self.groups.entry(name.to_owned()).or_default();
         self.memory -= group.memory();
         let result = change(group);
+        if std::mem::take(&mut group.must_store) {
+            self.changes.insert(name.to_owned(), group.encode());
+        }
         self.sweep_at = Instant::earliest([self.sweep_at, group.deadline()]);
         match group.memory() {
             0 => drop(self.groups.remove(name)),
@@ -116,7 +141,7 @@ impl<T> Coordinator<T> {
         // The epoch keeps members of earlier leaders apart. Assignors sort by id, so the counter
         // lets the oldest of equal clients keep the partition.
         let client: String = request.client_id.chars().take(CLIENT_ID_CHARS).collect();
-        let new_id = format!("{client}-{}-{:010}", self.epoch, self.joins);
+        let new_id = format!("{client}-{:010}-{:010}", self.epoch.0, self.joins);
         let free_bytes = MEMORY_MAX.saturating_sub(self.memory);
         self.change(&request.group_id.clone(), |group| {
             group.join(now, (token, version), request, (new_id, free_bytes), out);

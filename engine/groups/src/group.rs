@@ -3,6 +3,8 @@
 //! A rebalance has two steps. First all members send JoinGroup, and one of them receives all
 //! subscriptions. Then that member hands in the assignment, and each receives its part (SyncGroup).
 
+mod stored;
+
 use crate::member::{MEMBER_BYTES, Member, Responses, join_error, memory_of, ms, sync_error};
 use bytes::Bytes;
 use quorate_net::ApiResponse;
@@ -38,6 +40,8 @@ pub(crate) struct Group<T> {
     members: BTreeMap<String, Member<T>>,
     /// Ids that new members have received but not used yet, and when they expire.
     promised: BTreeMap<String, Instant>,
+    /// It is stable with other members or assignments than the log has, or it has become empty.
+    pub must_store: bool,
 }
 
 impl<T> Default for Group<T> {
@@ -49,6 +53,7 @@ impl<T> Default for Group<T> {
             assignor: String::new(),
             members: BTreeMap::new(),
             promised: BTreeMap::new(),
+            must_store: false,
         }
     }
 }
@@ -183,6 +188,7 @@ impl<T> Group<T> {
             member.joining = Some(token);
             return self.rebalance(now, out);
         }
+        self.must_store |= is_new;
         let mut response = self.joined(&id);
         if assigns && is_new && version >= SKIP_ASSIGNMENT_SINCE {
             response.skip_assignment = true;
@@ -282,6 +288,7 @@ impl<T> Group<T> {
                 true => Phase::Joining(self.end_of_step(now)),
                 false => Phase::Stable,
             };
+            self.must_store = !self.has_members();
             return;
         };
         self.assignor = assignor.clone();
@@ -342,7 +349,7 @@ impl<T> Group<T> {
             if request.member_id != self.assignor {
                 return;
             }
-            self.phase = Phase::Stable;
+            (self.phase, self.must_store) = (Phase::Stable, true);
             for part in &request.assignments {
                 if let Some(member) = self.members.get_mut(&part.member_id) {
                     member.assignment =

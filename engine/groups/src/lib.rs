@@ -1,8 +1,8 @@
 //! The coordinator of consumer groups, in Kafka's classic protocol. It has no I/O and no clock.
 //!
-//! The leader of the quorum has one [`Coordinator`] for its epoch. Members exist only in its
-//! memory, so they join again after a failover. Committed offsets are records of the log, which the
-//! coordinator reaches through [`OffsetLog`].
+//! The leader of the quorum has one [`Coordinator`] for its epoch. Committed offsets are records
+//! of the log, which it reaches through [`OffsetLog`]. So are the members of each stable group: the
+//! next coordinator begins with them.
 #![forbid(unsafe_code)]
 
 mod coordinator;

@@ -11,6 +11,7 @@ mod connect;
 mod copy;
 mod describe;
 mod error;
+mod group;
 mod log;
 mod manual;
 mod node;
@@ -107,6 +108,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Snapshot(SnapshotCommand::Inspect(args)) => snapshot::inspect(&args),
         Command::Log(LogCommand::Dump(args)) => log::dump(&args),
         Command::Log(LogCommand::Verify(args)) => log::verify(&args),
+        Command::Group(command) => return group::run(&command),
         Command::User(command) => security::user(&command),
         Command::Acl(command) => security::acl(&command),
         Command::Security(SecurityCommand::Copy(args)) => security::copy(&args),

@@ -14,6 +14,7 @@
 
 mod connections;
 mod exposition;
+mod groups;
 mod health;
 mod history;
 mod http;
@@ -266,6 +267,7 @@ impl Eyes {
             traffic: &self.traffic,
             status: self.known(),
             last: self.admin.inquirer.last(),
+            groups: self.admin.inquirer.groups(),
             snapshot_failures: self.admin.inquirer.snapshot_failures(),
             files,
         }
@@ -301,6 +303,7 @@ impl Eyes {
             checks,
             problems: status::problems(&own, problems_of_leader),
             quorum,
+            groups: groups::Groups::of(self.admin.inquirer.groups()),
         })
     }
 }

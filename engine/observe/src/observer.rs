@@ -7,7 +7,7 @@ mod damage;
 mod filling_disk;
 
 use crate::admin::FRESH_MS;
-use crate::admin::inquiry::{Change, NodeStatus, Respondent};
+use crate::admin::inquiry::{Change, Details, NodeStatus, Respondent};
 use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
 use damage::Damage;
 use filling_disk::FillingDisk;
@@ -368,7 +368,9 @@ impl Observer {
             changed: self.changed,
         };
         let failures = replica.snapshot_failures().clone();
-        self.respondent.answer_with(status, failures);
+        let groups = replica.group_report();
+        self.respondent
+            .answer_with(status, Details { failures, groups });
     }
 }
 

@@ -502,7 +502,8 @@ impl ClientService {
         self.sweep_readers(now, replica, answers);
         self.ahead.on_tick(now.instant, replica);
         self.sweep_appends(now, replica, answers);
-        self.groups.on_tick(now.instant, replica, answers);
+        self.groups
+            .on_tick(now, replica, &self.identity.topic_name, answers);
         self.searches.advance(replica, answers);
         if self.are_changes_due(now) {
             self.retry_changes(now, replica, answers);

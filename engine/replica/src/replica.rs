@@ -12,7 +12,7 @@ mod committed;
 mod effect;
 mod fetches;
 mod full_disk;
-mod group_offsets;
+mod group_records;
 mod history;
 mod loading;
 mod producers;
@@ -23,6 +23,7 @@ mod snapshot_tasks;
 mod snapshots;
 mod space;
 mod times;
+mod visible_end;
 mod voters;
 
 use crate::now::Now;
@@ -35,6 +36,7 @@ pub use committed::CommittedRead;
 pub use effect::{Effect, ReadId};
 pub use full_disk::FULL_DISK_RETRY_MS;
 use full_disk::LastElection;
+pub use group_records::GroupReport;
 use producers::Producers;
 pub use producers::{ProduceError, Produced};
 use quorate_raft::{
@@ -42,7 +44,9 @@ use quorate_raft::{
     Instant, Introduction, NodeId, Offset, OffsetRange, Output, Outputs, Raft, ReplicaKey, Request,
     RequestFailure, RequestId, RequestToken, Response, Round, Stamp,
 };
-use quorate_storage::format::{BatchHeader, LeaderChange, batches, leader_change_batch};
+use quorate_storage::format::{
+    BatchHeader, LeaderChange, batches, leader_change_batch, leader_change_keeping_members,
+};
 use quorate_storage::tail::Tail;
 use quorate_storage::{
     LogEvent, ProducerStates, ReadError, ReadPlan, SegmentIndex, StampedBatch, voters_in,
@@ -133,7 +137,7 @@ pub struct Replica {
     damage: Damage,
     snapshot_check: SnapshotCheck,
     space: space::Space,
-    offset_run: group_offsets::OffsetRun,
+    group_records_end: Offset,
     times: times::Times,
     /// Of a snapshot: what the response that is handled brings.
     piece: Bytes,
@@ -160,7 +164,7 @@ impl Replica {
             outputs,
             effects: Vec::new(),
             tail,
-            cleaner: Cleaner::new(now, index.take_ages(), end),
+            cleaner: Cleaner::new(now, index.take_ages()),
             index,
             reads: HashMap::new(),
             next_read: 0,
@@ -175,7 +179,7 @@ impl Replica {
             damage: Damage::default(),
             snapshot_check: SnapshotCheck::default(),
             space: space::Space::default(),
-            offset_run: group_offsets::OffsetRun::default(),
+            group_records_end: Offset(0),
             times: times::Times::default(),
             piece: Bytes::new(),
             unreadable: None,
@@ -540,7 +544,6 @@ impl Replica {
 
     fn append(&mut self, now: Now, batch: StampedBatch) {
         self.producers.on_append(now, &batch.bytes);
-        self.cleaner.on_append(&batch.bytes);
         self.tail.push(batch.clone());
         self.effects.push(Effect::Append(batch));
     }
@@ -672,7 +675,15 @@ impl Replica {
             voters,
             granting_voters: granting,
         };
-        let bytes = leader_change_batch(base_offset, epoch, now.wall_ms, &change).into();
+        let has_no_members = self
+            .producers()
+            .is_some_and(|known| known.members().bytes() == 0);
+        let build = match has_no_members {
+            true => leader_change_batch,
+            false => leader_change_keeping_members,
+        };
+        let bytes = build(base_offset, epoch, now.wall_ms, &change).into();
+        self.group_records_end = Offset(base_offset.0 + 1);
         let batch = StampedBatch {
             bytes,
             base_offset,

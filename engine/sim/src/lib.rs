@@ -18,6 +18,7 @@ mod idempotent;
 mod latest;
 mod lives;
 mod lulls;
+mod member;
 mod messages;
 mod mutant;
 mod network;

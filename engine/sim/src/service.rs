@@ -2,6 +2,7 @@
 //! node runs; here its requests are made, and its answers are taken apart and judged.
 
 use crate::checkers::{OpId, Violation};
+use crate::member::MEMBERS;
 use crate::mutant::Mutant;
 use crate::node::Asked;
 use crate::node::Reading;
@@ -136,6 +137,9 @@ impl World {
             return Ok(());
         }
         running.asked.insert(op, asked);
+        if op.0 % 16 == 8 {
+            self.step_member(node, running);
+        }
         let now = self.nodes[node].clocks(self.now);
         let member = &mut running.member;
         commit_group_offset(&mut member.replica, now, op);
@@ -233,6 +237,9 @@ impl World {
     ) -> Result<(), Violation> {
         let number = answer.origin.connection.number();
         match answer.reply {
+            Reply::Response(response) if answer.lane == MEMBERS => {
+                self.on_member_answer(node, running, (number, response))
+            }
             Reply::Response(ApiResponse::Produce(response)) => {
                 self.on_produce_answer(node, running, OpId(number), &response)
             }

@@ -81,6 +81,8 @@ counts! {
     lulls: "commits after faults",
     /// Latest offsets that were reported and checked.
     latest_offsets: "latest offsets",
+    /// Heartbeats and commits of a group's member that succeeded.
+    member_requests: "requests of a member",
     /// Final maps of the slow reader that were checked.
     maps: "maps of slow readers",
     /// Snapshots that removed records by age or size.

@@ -142,6 +142,7 @@ pub(crate) struct World {
     pub(crate) pass: Option<Pass>,
     /// Requests of readers and of the operator so far.
     pub(crate) questions: u64,
+    pub(crate) member: crate::member::GroupMember,
     /// The newest batch that a client knows to be committed.
     pub(crate) newest_acknowledged: Option<OpId>,
     /// The leader is to hang when it has added this node to the voters.
@@ -210,6 +211,7 @@ impl World {
             idempotent: Vec::new(),
             readers: Vec::new(),
             questions: 0,
+            member: Default::default(),
             pass: None,
             newest_acknowledged: None,
             joining: None,

@@ -10,7 +10,7 @@
 //! | 4 | leader id |
 //! | varint | voters + 1, then per voter: 4 bytes id, tagged fields |
 //! | varint | granting voters + 1, then as above |
-//! | 1 | tagged fields, none |
+//! | 1 or 4 | tagged fields: none, or the empty field 10000 (members of groups stay) |
 
 use super::batch::BatchHeader;
 use super::builder::{BatchBuilder, NewRecord};
@@ -21,6 +21,9 @@ use quorate_raft::{Epoch, NodeId, Offset};
 const LEADER_CHANGE: i16 = 2;
 const SNAPSHOT_HEADER: i16 = 3;
 const SNAPSHOT_FOOTER: i16 = 4;
+
+/// The tagged fields of a leader that keeps the members of groups: one, tag 10000, without bytes.
+const KEEPS_MEMBERS: [u8; 4] = [1, 0x90, 0x4e, 0];
 
 /// Who leads an epoch from here on. `KIP-595, LeaderChangeMessage`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,12 +80,40 @@ pub fn leader_change_batch(
     timestamp: i64,
     change: &LeaderChange,
 ) -> Vec<u8> {
+    leader_change((base_offset, epoch), timestamp, change, &[0])
+}
+
+/// The same for a leader that takes over the stored members of consumer groups.
+#[doc(hidden)]
+#[must_use]
+pub fn leader_change_keeping_members(
+    base_offset: Offset,
+    epoch: Epoch,
+    timestamp: i64,
+    change: &LeaderChange,
+) -> Vec<u8> {
+    leader_change((base_offset, epoch), timestamp, change, &KEEPS_MEMBERS)
+}
+
+fn leader_change(
+    at: (Offset, Epoch),
+    timestamp: i64,
+    change: &LeaderChange,
+    tags: &[u8],
+) -> Vec<u8> {
     let mut value = vec![0, 0];
     value.extend_from_slice(&change.leader_id.to_be_bytes());
     put_voters(&mut value, &change.voters);
     put_voters(&mut value, &change.granting_voters);
-    value.push(0);
-    control_batch((base_offset, epoch), timestamp, LEADER_CHANGE, &value)
+    value.extend_from_slice(tags);
+    control_batch(at, timestamp, LEADER_CHANGE, &value)
+}
+
+/// Whether a leader begins here that knows no members of groups, as one of an older release.
+pub(crate) fn ends_memberships(batch: &[u8]) -> bool {
+    first_value(batch, LEADER_CHANGE).is_some_and(|mut value| {
+        decode_value(LEADER_CHANGE, &mut value).is_none() || value != KEEPS_MEMBERS
+    })
 }
 
 /// The first batch of a snapshot, at offset 0 of epoch 0. `timestamp` in ms: of the last record

@@ -71,12 +71,12 @@ pub(crate) fn take_group_offset(rest: &mut &[u8]) -> Option<(String, Option<Comm
     Some((group, Some(committed)))
 }
 
-fn put_text(out: &mut Vec<u8>, text: &str) {
+pub(super) fn put_text(out: &mut Vec<u8>, text: &str) {
     out.put_u16(u16::try_from(text.len()).expect("the coordinator limits texts"));
     out.put_slice(text.as_bytes());
 }
 
-fn take_text(rest: &mut &[u8]) -> Option<String> {
+pub(super) fn take_text(rest: &mut &[u8]) -> Option<String> {
     let length = rest.try_get_u16().ok()?;
     let text = rest.split_off(..usize::from(length))?;
     str::from_utf8(text).ok().map(str::to_owned)

@@ -7,6 +7,7 @@ mod compress;
 mod compressed;
 mod control;
 mod epoch_checkpoint;
+mod group_members;
 mod group_offset;
 mod kraft;
 mod log_identity;
@@ -21,6 +22,7 @@ mod record;
 mod record_check;
 mod retained;
 mod snapshot;
+mod stored_states;
 mod varint;
 mod voter_holders;
 mod voters;
@@ -31,11 +33,15 @@ pub use batch::{
 };
 pub use builder::{BatchBuilder, Header, NewRecord};
 pub use compressed::Decompressor;
+pub(crate) use control::ends_memberships;
 pub use control::{
     ControlError, ControlRecord, LeaderChange, decode_control_record, filler_batch,
-    leader_change_batch, snapshot_footer_batch, snapshot_header_batch,
+    leader_change_batch, leader_change_keeping_members, snapshot_footer_batch,
+    snapshot_header_batch,
 };
 pub use epoch_checkpoint::{decode_epoch_checkpoint, encode_epoch_checkpoint};
+pub use group_members::group_members_batch;
+pub(crate) use group_members::{group_members_in, put_group_members, take_group_members};
 pub use group_offset::{CommittedOffset, group_offset_batch, group_offset_in};
 pub(crate) use group_offset::{put_group_offset, take_group_offset};
 pub use kraft::for_kraft;
@@ -58,6 +64,7 @@ pub(crate) use retained::{KeyedRecord, Retainer};
 pub(crate) use snapshot::{
     SnapshotFooter, SnapshotHeader, SnapshotPlace, place_sum, snapshot_footer, snapshot_header,
 };
+pub(crate) use stored_states::{join_states, split_states};
 pub use voter_holders::{decode_voter_holders, encode_voter_holders};
 pub use voters::{LoggedVoter, LoggedVoters, VoterListener, decode_voters, voters_batch};
 

@@ -10,8 +10,9 @@
 //! | 10000 | 8, 4 | end offset (exclusive), epoch of the last record |
 //! | | 8 | first offset that consumers can ask for |
 //! | 10001 | | id of the cluster, UTF-8 |
-//! | 10002 | | producers and offsets of consumer groups, as in the file `quorate-producers` |
+//! | 10002 | | producers and offsets of consumer groups, the first part of `stored_states.rs` |
 //! | 10003 | 8, 8 each | ends of earlier snapshots, and when they were made, in ms |
+//! | 10004 | | members of consumer groups and the end of the data, the second part |
 //! | 10060 | 8 | offset of the first tombstone that can expire, or the largest number |
 //! | 10080 | 25 | the policy (`policy.rs`), if no Voters record follows |
 //!
@@ -29,6 +30,7 @@ use super::builder::{BatchBuilder, NewRecord};
 use super::control::first_value;
 use super::policy::CleanupPolicy;
 use super::record::records;
+use super::stored_states::{join_states, split_states};
 use super::varint::{put_unsigned, take_unsigned};
 use super::voters::{KRAFT_VERSION, KRAFT_VOTERS, LoggedVoters, decode_voters, encode};
 use bytes::Buf;
@@ -41,6 +43,7 @@ const PLACE_TAG: u64 = 10_000;
 const CLUSTER_TAG: u64 = 10_001;
 const PRODUCERS_TAG: u64 = 10_002;
 const EARLIER_TAG: u64 = 10_003;
+const MEMBERS_TAG: u64 = 10_004;
 const DELETION_TAG: u64 = 10_060;
 const POLICY_TAG: u64 = 10_080;
 
@@ -157,11 +160,15 @@ pub(crate) fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> 
     if let Some(id) = &header.cluster_id {
         put(CLUSTER_TAG, id.as_bytes());
     }
-    if let Some(producers) = &header.producers {
+    let (producers, members) = header.producers.as_deref().map(split_states).unzip();
+    if let Some(producers) = producers {
         put(PRODUCERS_TAG, producers);
     }
     if !header.earlier.is_empty() {
         put(EARLIER_TAG, &put_times(&header.earlier));
+    }
+    if let Some(members) = members.flatten() {
+        put(MEMBERS_TAG, members);
     }
     if let Some(offset) = header.first_deletion {
         put(DELETION_TAG, &offset.0.to_be_bytes());
@@ -245,6 +252,10 @@ impl SnapshotHeader {
                 CLUSTER_TAG => header.cluster_id = Some(str::from_utf8(field).ok()?.to_owned()),
                 PRODUCERS_TAG => header.producers = Some(field.to_vec()),
                 EARLIER_TAG => header.earlier = take_times(field)?,
+                MEMBERS_TAG => {
+                    let first = header.producers.as_deref()?;
+                    header.producers = Some(join_states(first, field));
+                }
                 DELETION_TAG => {
                     let offset = i64::from_be_bytes(field.try_into().ok()?);
                     header.first_deletion = Some(Offset(offset));

@@ -38,6 +38,13 @@ impl GroupOffsets {
         self.groups.iter()
     }
 
+    /// The space that all groups take.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Whether all groups stay within [`Self::BYTES_MAX`] if `group` commits `offset`.
     #[must_use]
     pub fn fits(&self, group: &str, offset: &CommittedOffset) -> bool {

@@ -10,7 +10,9 @@
 //! was forgotten, a producer that is not known may go on at any sequence number, as in Kafka;
 //! before that it must begin at 0, since what is missing is then known to be missing.
 
-use crate::format::{BatchHeader, group_offset_in};
+use crate::format::{BatchHeader, ends_memberships, group_members_in, group_offset_in};
+use crate::log::group_bytes::GroupBytes;
+use crate::log::group_members::GroupMembers;
 use crate::log::group_offsets::GroupOffsets;
 use quorate_raft::{ErrorCode, Instant, Offset};
 use std::collections::HashMap;
@@ -287,7 +289,7 @@ struct Slot {
     newer: u32,
 }
 
-/// All producers that are remembered, and the committed offsets of consumer groups.
+/// All producers that are remembered, the consumer groups, and the end of the data.
 #[derive(Clone, Debug)]
 pub struct ProducerStates {
     limits: ProducerLimits,
@@ -297,6 +299,15 @@ pub struct ProducerStates {
     newest: u32,
     has_forgotten: bool,
     pub(crate) groups: GroupOffsets,
+    members: GroupMembers,
+    group_bytes: GroupBytes,
+    pub(crate) data_end: Offset,
+}
+
+/// The end of the data if nothing is known of the records before `start`. The batch at `start`
+/// counts as data: it leads readers there, whatever came before it.
+fn data_end_before(start: Offset) -> Offset {
+    Offset(start.0.saturating_add(i64::from(start.0 > 0)))
 }
 
 impl ProducerStates {
@@ -320,6 +331,9 @@ impl ProducerStates {
             newest: NIL,
             has_forgotten: log_start > Offset(0),
             groups: GroupOffsets::default(),
+            members: GroupMembers::default(),
+            group_bytes: GroupBytes::default(),
+            data_end: data_end_before(log_start),
         }
     }
 
@@ -390,13 +404,41 @@ impl ProducerStates {
         self.link_newest(index);
     }
 
-    /// As [`Self::observe`], and follows the committed offsets of consumer groups too.
+    /// As [`Self::observe`], and follows consumer groups and the end of the data too.
     pub fn observe_batch(&mut self, now: Instant, header: &BatchHeader, batch: &[u8]) {
         if !header.is_control() {
+            self.data_end = header.end_offset();
             self.observe(now, header);
         } else if let Some((group, offset)) = group_offset_in(batch) {
+            self.group_bytes.add(header.base_offset, header.size);
             self.groups.set(group, offset);
+        } else if let Some((group, members)) = group_members_in(batch) {
+            self.group_bytes.add(header.base_offset, header.size);
+            self.members.set(group, members);
+        } else if self.members.bytes() > 0 && ends_memberships(batch) {
+            self.members = GroupMembers::default();
         }
+    }
+
+    /// No data record is at or after this offset.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn data_end(&self) -> Offset {
+        self.data_end
+    }
+
+    /// The members of consumer groups.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn members(&self) -> &GroupMembers {
+        &self.members
+    }
+
+    /// Bytes of the records of consumer groups from `start` on. It may say a little less.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group_bytes_from(&self, start: Offset) -> u64 {
+        self.group_bytes.from(start)
     }
 
     /// The committed offsets of consumer groups.
@@ -416,6 +458,9 @@ impl ProducerStates {
         self.len() == other.len()
             && self.has_forgotten == other.has_forgotten
             && self.groups == other.groups
+            && self.members == other.members
+            && self.group_bytes == other.group_bytes
+            && self.data_end == other.data_end
             && self.producers().eq(other.producers())
     }
 

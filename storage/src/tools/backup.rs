@@ -89,6 +89,8 @@ pub struct Backup<'a> {
     /// Epoch and timestamp of the last batch.
     last: (Epoch, i64),
     groups: GroupOffsets,
+    /// The end of the last data batch.
+    data_end: Offset,
 }
 
 impl std::fmt::Debug for Backup<'_> {
@@ -122,7 +124,7 @@ impl<'a> Backup<'a> {
             cluster_id: Some(cluster_id.to_owned()),
             earlier: vec![(Offset(0), made_ms)],
             voters: Some(voters),
-            producers: Some(states_of(&groups, start)),
+            producers: Some(states_of(&groups, start, start)),
             ..SnapshotHeader::default()
         };
         Ok(Self {
@@ -131,6 +133,7 @@ impl<'a> Backup<'a> {
             made_ms,
             last: (Epoch(0), 0),
             groups,
+            data_end: start,
         })
     }
 
@@ -143,10 +146,11 @@ impl<'a> Backup<'a> {
     pub fn add(&mut self, batch: &[u8]) -> Result<(), StorageError> {
         let header = BatchHeader::parse(batch).expect("a batch that was checked");
         self.last = (header.epoch, header.max_timestamp);
-        match header.is_control() {
-            true => Ok(()),
-            false => self.writer.add(batch),
+        if header.is_control() {
+            return Ok(());
         }
+        self.data_end = header.end_offset();
+        self.writer.add(batch)
     }
 
     /// Says an epoch that the quorum has reached, in case that the log has no batch.
@@ -162,7 +166,7 @@ impl<'a> Backup<'a> {
     pub fn finish(mut self, end: Offset) -> Result<SnapshotInfo, StorageError> {
         let (epoch, last_timestamp) = self.last;
         let id = OffsetAndEpoch { offset: end, epoch };
-        let states = states_of(&self.groups, end);
+        let states = states_of(&self.groups, self.data_end, end);
         let settled = self.writer.settle(id, last_timestamp, self.made_ms, states);
         settled.inspect_err(|_| self.writer.give_up())?;
         self.writer.finish()
@@ -175,9 +179,9 @@ impl<'a> Backup<'a> {
 }
 
 /// The stored states at `end`. A backup knows no producers.
-fn states_of(groups: &GroupOffsets, end: Offset) -> Vec<u8> {
+fn states_of(groups: &GroupOffsets, data_end: Offset, end: Offset) -> Vec<u8> {
     let mut states = ProducerStates::new(ProducerLimits::default(), end);
-    states.groups = groups.clone();
+    (states.groups, states.data_end) = (groups.clone(), data_end);
     states.snapshot_newest(end)
 }
 

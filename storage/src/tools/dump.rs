@@ -5,7 +5,7 @@ use crate::disk::file_disk::{FileDisk, LogFile};
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::format::{
     BatchError, BatchHeader, Codec, ControlRecord, Decompressor, MetadataRecord, Record,
-    decode_control_record, decode_metadata_record, group_offset_in, records,
+    decode_control_record, decode_metadata_record, group_members_in, group_offset_in, records,
 };
 use crate::log::scan::{ScanError, Scanner};
 use crate::segment::{SegmentFile, parse_segment_name};
@@ -275,6 +275,12 @@ fn control(bytes: &[u8]) -> Vec<String> {
     if let Some((group, committed)) = group_offset_in(bytes) {
         let offset = committed.map_or("deleted".to_owned(), |one| one.offset.to_string());
         return vec![format!("GROUP_OFFSET group {group:?} offset {offset}")];
+    }
+    if let Some((group, members)) = group_members_in(bytes) {
+        return vec![format!(
+            "GROUP_MEMBERS group {group:?} bytes {}",
+            members.len()
+        )];
     }
     let Ok(records) = records(bytes) else {
         return Vec::new();

@@ -152,7 +152,7 @@ impl<T> Coordinator<T> {
                     tracing::warn!(
                         ?group,
                         "cannot commit the offset of a consumer group: the offsets of all groups \
-                         have reached 1 MiB. Delete unused groups with kafka-consumer-groups.sh"
+                         have reached 1 MiB. Delete unused groups with `quorate group delete`"
                     );
                 }
                 return Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE);

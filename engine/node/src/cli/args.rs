@@ -1,8 +1,10 @@
 //! Every command and flag with its help text.
 
+mod group;
 mod recover;
 mod security;
 
+pub(super) use group::{GroupCommand, Target};
 pub(super) use recover::{Gap, RecoverArgs};
 pub(super) use security::{AclCommand, CertsArgs, CopyArgs, Place, SecurityCommand, UserCommand};
 
@@ -104,6 +106,9 @@ pub(super) enum Command {
     /// Show or check the log files of a stopped node
     #[command(subcommand)]
     Log(LogCommand),
+    /// Show, reset or delete consumer groups
+    #[command(subcommand)]
+    Group(GroupCommand),
     /// Add, remove or list the users that can log in
     #[command(subcommand)]
     User(UserCommand),
@@ -139,6 +144,7 @@ impl Command {
             Self::Tail(args) => Some(&args.access),
             Self::Checkpoint(args) => Some(&args.access),
             Self::Snapshot(SnapshotCommand::Save(args)) => Some(&args.access),
+            Self::Group(command) => Some(&command.quorum().access),
             Self::User(command) => Some(&command.place().access),
             Self::Security(SecurityCommand::Copy(args)) => Some(&args.access),
             Self::Acl(command) => Some(&command.place().access),

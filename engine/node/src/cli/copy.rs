@@ -62,7 +62,7 @@ pub(super) async fn copy_log(
             meter.tell(bytes, estimate(bytes, offsets, offsets + left));
         }
         let own = local_start(client).await?;
-        if own <= from && leader.as_ref() == client.leader_address() {
+        if own.min(end) <= from && leader.as_ref() == client.leader_address() {
             break own;
         }
     };

@@ -7,7 +7,7 @@
 use quorate_raft::{
     Epoch, Instant, Lag, LeaderInfo, NodeId, Offset, QuorumDescription, Role, VoterSet,
 };
-use quorate_replica::replica::{LogKeeping, LogSize, SnapshotFailures};
+use quorate_replica::replica::{GroupReport, LogKeeping, LogSize, SnapshotFailures};
 use quorate_ring::Waker;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
@@ -83,7 +83,14 @@ pub struct Change {
 }
 
 /// The number of the question, and what the raft loop says.
-type Answer = (u64, NodeStatus, SnapshotFailures);
+type Answer = (u64, NodeStatus, Details);
+
+/// What the raft loop says beside its status.
+#[derive(Default)]
+pub(crate) struct Details {
+    pub(crate) failures: SnapshotFailures,
+    pub(crate) groups: GroupReport,
+}
 
 /// The raft loop's end.
 pub struct Respondent {
@@ -107,12 +114,12 @@ impl Respondent {
 
     /// Answers. Never blocks.
     pub fn answer(&mut self, status: NodeStatus) {
-        self.answer_with(status, SnapshotFailures::default());
+        self.answer_with(status, Details::default());
     }
 
-    pub(crate) fn answer_with(&mut self, status: NodeStatus, failures: SnapshotFailures) {
+    pub(crate) fn answer_with(&mut self, status: NodeStatus, details: Details) {
         self.seen = self.asked.load(Ordering::Acquire);
-        match self.answers.try_send((self.seen, status, failures)) {
+        match self.answers.try_send((self.seen, status, details)) {
             // Nobody took the last one, or nobody is there any more.
             Ok(()) | Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {}
         }
@@ -130,7 +137,7 @@ pub struct Inquirer {
     /// When the oldest question was asked that is not answered yet.
     waiting_since: Option<Instant>,
     last: Option<NodeStatus>,
-    failures: SnapshotFailures,
+    details: Details,
 }
 
 /// Both ends. `waker` is set when the raft loop is there.
@@ -147,7 +154,7 @@ pub fn inquiry(waker: Arc<OnceLock<Waker>>) -> (Inquirer, Respondent) {
         answers,
         waiting_since: None,
         last: None,
-        failures: SnapshotFailures::default(),
+        details: Details::default(),
     };
     let respondent = Respondent {
         asked,
@@ -199,7 +206,11 @@ impl Inquirer {
 
     /// The failed snapshots, as of the last answer.
     pub(super) fn snapshot_failures(&self) -> &SnapshotFailures {
-        &self.failures
+        &self.details.failures
+    }
+
+    pub(super) fn groups(&self) -> &GroupReport {
+        &self.details.groups
     }
 
     fn take_answers(&mut self) {
@@ -208,8 +219,8 @@ impl Inquirer {
         }
     }
 
-    fn take(&mut self, (number, status, failures): Answer) {
-        self.failures = failures;
+    fn take(&mut self, (number, status, details): Answer) {
+        self.details = details;
         self.last = Some(status);
         if number >= self.number {
             self.waiting_since = None;

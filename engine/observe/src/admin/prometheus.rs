@@ -5,6 +5,7 @@
 //! dashboards made for Kafka work. All others begin with `quorate_` and use Prometheus' base units.
 
 use super::exposition::{Exposition, Kind, SECONDS};
+use super::groups::write_groups;
 use super::health;
 use super::inquiry::{NodeStatus, Silence};
 use super::log_metrics::{
@@ -17,7 +18,7 @@ use crate::metrics::{
 };
 use quorate_net::peers::Traffic;
 use quorate_raft::{Instant, ReplicaDescription, Role};
-use quorate_replica::replica::SnapshotFailures;
+use quorate_replica::replica::{GroupReport, SnapshotFailures};
 use std::sync::atomic::Ordering;
 
 /// What a scrape is made of.
@@ -32,6 +33,7 @@ pub(super) struct Scrape<'a> {
     pub status: Result<&'a NodeStatus, Silence>,
     /// The last state that is known.
     pub last: Option<&'a NodeStatus>,
+    pub groups: &'a GroupReport,
     pub snapshot_failures: &'a SnapshotFailures,
     /// What the log takes on disk, if that is known.
     pub files: Option<LogFiles>,
@@ -56,6 +58,7 @@ impl Scrape<'_> {
             write_state(&mut page, status);
             write_snapshot_failures(&mut page, self.snapshot_failures);
             write_replicas(&mut page, status);
+            write_groups(&mut page, self.groups);
         }
         write_kafka_sensors(&mut page, self.now, self.metrics);
         write_channel(&mut page, self.traffic);

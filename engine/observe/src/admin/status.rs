@@ -23,6 +23,7 @@ pub(super) struct Status<'a> {
     pub problems: Vec<Problem>,
     /// Absent until the raft loop has answered for the first time.
     pub quorum: Option<Quorum>,
+    pub groups: super::groups::Groups<'a>,
 }
 
 #[derive(Debug, Serialize)]

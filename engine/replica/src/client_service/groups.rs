@@ -9,11 +9,15 @@ use super::{Answer, Asker, ClientService};
 use crate::now::Now;
 use crate::replica::Replica;
 use quorate_groups::{Coordinator as GroupCoordinator, OffsetLog, fetch_offsets};
+use quorate_net::throttle::Throttle;
 use quorate_net::wire::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse, KEY_TYPE_GROUP,
     KEY_TYPE_TRANSACTION,
 };
+use quorate_net::wire::join_group::JoinGroupResponse;
+use quorate_net::wire::leave_group::LeaveGroupResponse;
 use quorate_net::wire::list_groups::ListGroupsResponse;
+use quorate_net::wire::sync_group::SyncGroupResponse;
 use quorate_net::{ApiRequest, ApiResponse};
 use quorate_raft::{ErrorCode, Instant, Offset, Role, Round};
 use quorate_storage::GroupOffsets;
@@ -26,6 +30,9 @@ const COORDINATORS_SINCE: i16 = 4;
 /// Offsets in all responses that wait for a commit. Each can have 4 KiB of text.
 const WAITING_OFFSETS_MAX: usize = 8192;
 
+/// The shortest time between two warnings.
+const WARNING_MS: u64 = 60_000;
+
 const NOT_NOW: &str = "this node does not coordinate consumer groups now";
 const NO_GROUPS: &str = "a log that is shared with Kafka's nodes (records=kraft) has no consumer \
                          groups. Assign the partition in the client instead of subscribing";
@@ -33,8 +40,11 @@ const NO_GROUPS: &str = "a log that is shared with Kafka's nodes (records=kraft)
 /// A response that is true once the high watermark has reached `end`, and `round` is confirmed.
 struct Waiting {
     asker: Asker,
-    request: ApiRequest,
+    /// The response if this node stops leading first.
+    refusal: ApiResponse,
     response: ApiResponse,
+    /// The offsets in the response.
+    offsets: usize,
     end: Offset,
     /// The round, and when it times out. `None` if the request appended a record: its commit
     /// confirms the leader.
@@ -47,24 +57,49 @@ impl Waiting {
     }
 
     fn refuse(self) -> Answer {
-        let error = ErrorCode::NOT_COORDINATOR;
-        self.asker
-            .answer(self.asker.refusal(&self.request, error, NOT_NOW))
-    }
-
-    fn offsets(&self) -> usize {
-        match &self.request {
-            ApiRequest::OffsetFetch(request) => request.groups.len().max(1),
-            _ => 1,
-        }
+        self.asker.answer(self.refusal)
     }
 }
 
-#[derive(Default)]
 pub(super) struct Groups {
     /// It ends with the leadership.
     coordinator: Option<GroupCoordinator<Asker>>,
     waiting: VecDeque<Waiting>,
+    warnings: Throttle,
+}
+
+impl Default for Groups {
+    fn default() -> Self {
+        Self {
+            coordinator: None,
+            waiting: VecDeque::new(),
+            warnings: Throttle::new(1, WARNING_MS),
+        }
+    }
+}
+
+/// The refusal in the place of a response that tells a member its place in the group.
+fn refusal_for_member(response: &ApiResponse) -> Option<ApiResponse> {
+    let error_code = ErrorCode::NOT_COORDINATOR;
+    Some(match response {
+        ApiResponse::JoinGroup(joined) if joined.error_code.is_none() => JoinGroupResponse {
+            error_code,
+            member_id: joined.member_id.clone(),
+            ..Default::default()
+        }
+        .into(),
+        ApiResponse::SyncGroup(synced) if synced.error_code.is_none() => SyncGroupResponse {
+            error_code,
+            ..Default::default()
+        }
+        .into(),
+        ApiResponse::LeaveGroup(_) => LeaveGroupResponse {
+            error_code,
+            ..Default::default()
+        }
+        .into(),
+        _ => return None,
+    })
 }
 
 fn send(responses: Vec<(Asker, ApiResponse)>, answers: &mut Vec<Answer>) {
@@ -81,12 +116,78 @@ impl Groups {
         Instant::earliest([self.coordinator.as_ref()?.next_deadline(), timeout])
     }
 
-    pub(super) fn on_tick(&mut self, now: Instant, replica: &Replica, answers: &mut Vec<Answer>) {
-        if let Some(coordinator) = &mut self.coordinator {
-            let mut out = Vec::new();
-            coordinator.on_tick(now, &mut out);
-            send(out, answers);
+    /// Makes the coordinator of a leader, as soon as the log's members are known.
+    fn load(&mut self, now: Instant, replica: &Replica, topic: &str) {
+        if self.coordinator.is_none()
+            && replica.raft().role() == Role::Leader
+            && let Some(states) = replica.producers()
+        {
+            let mut coordinator = GroupCoordinator::new(replica.raft().epoch(), topic);
+            coordinator.load(now, states.members());
+            self.coordinator = Some(coordinator);
         }
+    }
+
+    /// Appends the members that have changed. Responses that rely on them wait for the commit.
+    fn store_and_send(
+        &mut self,
+        now: Now,
+        replica: &mut Replica,
+        responses: Vec<(Asker, ApiResponse)>,
+        answers: &mut Vec<Answer>,
+    ) {
+        let changes = self
+            .coordinator
+            .as_mut()
+            .map(GroupCoordinator::take_changes);
+        for (group, members) in changes.unwrap_or_default() {
+            if !replica.store_group_members(now, &group, &members)
+                && self.warnings.admit(now.instant).is_some()
+            {
+                tracing::warn!(
+                    ?group,
+                    "no room is left to store the members of a consumer group, so it will \
+                     rebalance under the next leader. See quorate_group_bytes"
+                );
+            }
+        }
+        let end = replica.group_records_end();
+        let is_committed = replica.raft().high_watermark() >= Some(end);
+        for (asker, response) in responses {
+            match refusal_for_member(&response).filter(|_| !is_committed) {
+                None => answers.push(asker.answer(response)),
+                Some(refusal) => self.waiting.push_back(Waiting {
+                    asker,
+                    refusal,
+                    response,
+                    offsets: 1,
+                    end,
+                    round: None,
+                }),
+            }
+        }
+    }
+
+    pub(super) fn on_tick(
+        &mut self,
+        now: Now,
+        replica: &mut Replica,
+        topic: &str,
+        answers: &mut Vec<Answer>,
+    ) {
+        self.load(now.instant, replica, topic);
+        let due = self
+            .coordinator
+            .as_ref()
+            .and_then(GroupCoordinator::next_deadline);
+        if let Some(coordinator) = &mut self.coordinator
+            && due.is_some_and(|due| due <= now.instant)
+        {
+            let mut out = Vec::new();
+            coordinator.on_tick(now.instant, &mut out);
+            self.store_and_send(now, replica, out, answers);
+        }
+        let now = now.instant;
         let is_late = |one: &mut Waiting| one.timeout().is_some_and(|at| at <= now);
         let leads = replica.raft().role() == Role::Leader;
         while let Some(high_watermark) = replica.raft().high_watermark().filter(|_| leads) {
@@ -232,9 +333,13 @@ impl ClientService {
             return answers.push(asker.answer(refusal));
         }
         let (at, version, topic) = (now.instant, asker.origin.version, &self.identity.topic_name);
-        let create = || GroupCoordinator::new(replica.raft().epoch(), topic);
-        let groups = self.groups.coordinator.get_or_insert_with(create);
-        let end_before = replica.group_offsets_end();
+        self.groups.load(at, replica, topic);
+        let groups = self
+            .groups
+            .coordinator
+            .as_mut()
+            .expect("a leader that knows its members");
+        let end_before = replica.group_records_end();
         let (log, mut out) = (&mut Log(replica, now), Vec::new());
         match request {
             ApiRequest::JoinGroup(request) => groups.join(at, asker, version, request, &mut out),
@@ -263,15 +368,19 @@ impl ClientService {
                     }
                     other => unreachable!("{} is no request of a group", other.api()),
                 };
-                let end = replica.group_offsets_end();
+                let end = replica.group_records_end();
                 let round = (end <= end_before).then(|| {
                     let round = replica.begin_round(now).expect("only a leader coordinates");
                     (round, at.plus_ms(WAIT_MS))
                 });
                 self.groups.waiting.push_back(Waiting {
                     asker,
-                    request,
+                    refusal: asker.refusal(&request, ErrorCode::NOT_COORDINATOR, NOT_NOW),
                     response,
+                    offsets: match &request {
+                        ApiRequest::OffsetFetch(request) => request.groups.len().max(1),
+                        _ => 1,
+                    },
                     end,
                     round,
                 });
@@ -279,7 +388,7 @@ impl ClientService {
                 self.groups.release(replica, high_watermark, answers);
             }
         }
-        send(out, answers);
+        self.groups.store_and_send(now, replica, out, answers);
     }
 
     /// The response if this node cannot coordinate now.
@@ -292,7 +401,7 @@ impl ClientService {
     ) -> Option<ApiResponse> {
         let (raft, has_groups) = (replica.raft(), self.has_groups(replica));
         let is_loading = || {
-            let waiting: usize = self.groups.waiting.iter().map(Waiting::offsets).sum();
+            let waiting: usize = self.groups.waiting.iter().map(|one| one.offsets).sum();
             !self.is_in_office
                 || raft.high_watermark().is_none()
                 || replica.producers().is_none()
@@ -319,9 +428,12 @@ impl ClientService {
             _ if raft.role() != Role::Leader || self.refuses_appends => {
                 (ErrorCode::NOT_COORDINATOR, NOT_NOW)
             }
-            // Clients do not expect the next error from these requests, which need no offsets.
+            // Clients do not expect the next error from these requests. They need only members.
             ApiRequest::Heartbeat(_) | ApiRequest::SyncGroup(_) | ApiRequest::LeaveGroup(_) => {
-                return None;
+                if replica.producers().is_some() {
+                    return None;
+                }
+                (ErrorCode::COORDINATOR_NOT_AVAILABLE, NOT_NOW)
             }
             _ if is_loading() => (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, NOT_NOW),
             _ => return None,

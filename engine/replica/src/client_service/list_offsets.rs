@@ -148,7 +148,7 @@ impl ClientService {
         }
         epoch_fault(replica, asked.current_leader_epoch).map_or(Ok(()), Err)?;
         let end = replica
-            .visible_end()
+            .latest_offset()
             .ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
         Ok(match asked.timestamp {
             LATEST_TIMESTAMP => Listed::At(end),

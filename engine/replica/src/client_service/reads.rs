@@ -337,7 +337,7 @@ impl ClientService {
         };
         let partition = reader.partition_mut();
         (partition.high_watermark, partition.last_stable_offset) = (end, end);
-        partition.log_start_offset = replica.earliest_offset();
+        partition.log_start_offset = replica.earliest_offset().min(partition.high_watermark);
     }
 }
 

@@ -17,7 +17,7 @@ use crate::now::Now;
 use quorate_raft::{
     CleanupProgress, CleanupReport, Epoch, Instant, Offset, Peer, Request, RequestId, Role,
 };
-use quorate_storage::format::{BatchHeader, Cleanup, CleanupPolicy, filler_batch};
+use quorate_storage::format::{Cleanup, CleanupPolicy, filler_batch};
 use quorate_storage::{Ages, SnapshotInfo, SnapshotPlan};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -62,8 +62,6 @@ pub(super) struct Cleaner {
     next_compacted_end: Option<(Offset, Instant)>,
     /// A leader has said that all voters hide the replaced records before this offset.
     told_compacted_end: Offset,
-    /// No data record is at or after this offset.
-    data_end: Offset,
     /// Retention has left no data record before this offset.
     empty_until: Offset,
     /// Since when compaction has had something to do.
@@ -75,12 +73,11 @@ pub(super) struct Cleaner {
 }
 
 impl Cleaner {
-    pub(super) fn new(now: Now, ages: Ages, log_end: Offset) -> Self {
+    pub(super) fn new(now: Now, ages: Ages) -> Self {
         Self {
             ages,
             ticked_at: now.instant,
             awake_since: now.instant,
-            data_end: log_end,
             ..Self::default()
         }
     }
@@ -88,14 +85,6 @@ impl Cleaner {
     /// The node starts with this snapshot. It may have told a leader that it hides those records.
     pub(super) fn on_start(&mut self, snapshot: &SnapshotInfo) {
         self.compacted_end = snapshot.id.offset;
-    }
-
-    pub(super) fn on_append(&mut self, batch: &[u8]) {
-        if let Ok(header) = BatchHeader::parse(batch)
-            && !header.is_control()
-        {
-            self.data_end = header.end_offset();
-        }
     }
 
     /// All voters have hidden the replaced records before this offset, at some time.
@@ -185,15 +174,24 @@ impl Replica {
     pub(crate) fn listed_earliest_offset(&self, end: Offset) -> Offset {
         match self.is_emptied() {
             true => end,
-            false => self.earliest_offset().max(self.cleaner.empty_until),
+            false => self
+                .earliest_offset()
+                .max(self.cleaner.empty_until)
+                .min(end),
         }
     }
 
     fn is_emptied(&self) -> bool {
         self.snapshot().is_some_and(|info| {
-            info.earliest_offset() == Some(info.id.offset)
-                && self.cleaner.data_end <= info.id.offset
+            info.earliest_offset() == Some(info.id.offset) && self.data_end() <= info.id.offset
         })
+    }
+
+    /// No data record is at or after this offset.
+    fn data_end(&self) -> Offset {
+        let end = self.raft.log_end_offset();
+        self.producers()
+            .map_or(end, |known| known.data_end().min(end))
     }
 
     // ---- time ----------------------------------------------------------------------------------
@@ -404,7 +402,7 @@ impl Replica {
         let (start, is_current) = (self.snapshot_start(), self.is_current(now));
         let told = self.cleanup_progress();
         let deletions_end = told.map_or(Offset(0), |told| told.deletions_end);
-        let is_dirty = self.cleaner.data_end.min(committed) > start
+        let is_dirty = self.data_end().min(committed) > start
             || self.may_repeat_keys()
             || self.has_tombstones_before(deletions_end);
         let since = self.cleaner.dirty_since.unwrap_or(now.instant);
@@ -414,7 +412,7 @@ impl Replica {
         if is_late && start == self.raft.log_end_offset() && !self.is_disk_full() {
             // The end of a snapshot names its bytes, so the next one needs another end. Only a
             // leader can append; a follower waits for it.
-            let _ = self.append_hidden(now, &filler_batch(now.wall_ms));
+            let _ = self.append_as_leader(now, &filler_batch(now.wall_ms), 1);
         }
         // Whatever the policy is by now, the leader has shortened its own log that far.
         let end = match is_current {
@@ -453,8 +451,12 @@ impl Replica {
         let ages = &self.cleaner.ages;
         let age_ms = age_limit_ms(&policy).filter(|_| !matches!(clock, ClockCheck::Differs(_)));
         let old = age_ms.map(|age_ms| ages.committed.older_than(ages.running_ms, age_ms));
-        // Consumers wait before the hidden records. They must not fall out of the log.
-        let expired_end = old.unwrap_or_default().min(self.visible_end()?);
+        let expired_end = old.unwrap_or_default().min(committed);
+        if policy.retention_bytes >= 0 {
+            // Records of groups must not push data out.
+            let of_groups = self.group_bytes_from(self.index.log_start());
+            policy.retention_bytes = policy.retention_bytes.saturating_add_unsigned(of_groups);
+        }
         let is_large =
             u64::try_from(policy.retention_bytes).is_ok_and(|max| self.index.bytes() > max);
         let pause_ms = if is_large {

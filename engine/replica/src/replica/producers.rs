@@ -5,6 +5,7 @@
 //! on, out of memory where the log is still there, else by reads of the disk like a consumer's.
 //! Until they have caught up, a leader asks idempotent producers to send again.
 
+use super::visible_end::ControlRuns;
 use super::{PendingRead, ReadId, Replica};
 use crate::now::Now;
 use bytes::Bytes;
@@ -113,6 +114,7 @@ pub(super) struct Producers {
     committed: Offset,
     /// The states at the end of the newest snapshot. The log may begin there.
     floor: Option<(Offset, ProducerStates)>,
+    pub(super) control_runs: ControlRuns,
 }
 
 /// States that do not follow the log to its end.
@@ -144,9 +146,15 @@ impl Producers {
             uncopied: 0,
             committed: Offset(0),
             floor: None,
+            control_runs: ControlRuns::default(),
         };
         producers.copy(end);
         producers
+    }
+
+    /// The states, also while they are behind the log.
+    pub(super) fn states(&self) -> &ProducerStates {
+        &self.states
     }
 
     /// When to go on, if that waits for nothing but time.
@@ -163,6 +171,10 @@ impl Producers {
     }
 
     fn observe(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
+        if !header.is_control() {
+            let (data_end, base) = (self.states.data_end(), header.base_offset);
+            self.control_runs.on_data(data_end, base, self.committed);
+        }
         self.states.observe_batch(now.instant, header, batch);
         self.uncopied += header.size;
         let least = self.states.len() * COPY_INTERVAL_PER_PRODUCER;
@@ -211,6 +223,7 @@ impl Producers {
                 }
             },
         };
+        self.control_runs.forget_from(next);
         self.behind = Some(Behind {
             next,
             reading: None,
@@ -233,6 +246,7 @@ impl Producers {
     /// A snapshot that ends at `end` has replaced the log.
     pub(super) fn restart(&mut self, now: Now, end: Offset, states: ProducerStates) {
         self.earlier.clear();
+        self.control_runs = ControlRuns::default();
         self.behind = None;
         self.states = states.clone();
         self.floor = Some((end, states));

@@ -1,5 +1,5 @@
 //! How much log there may be (`log.max.bytes`): the batches and the newest snapshot count.
-//! Space that is only allocated does not.
+//! Space that is only allocated does not, and neither do the records of consumer groups.
 //!
 //! Only what clients append is refused, and only by the leader. Records that a leader itself must
 //! write, and all that it sends to others, pass: a quota never stands between replicas.
@@ -45,8 +45,8 @@ pub enum QuotaLevel {
 /// The size of the log and its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogSize {
-    /// Bytes of all batches, durable or not, and of the newest snapshot. Where the log was cut
-    /// since the start it may say more than there is, by what was cut off.
+    /// Bytes of all batches, durable or not, and of the newest snapshot, without those of consumer
+    /// groups. After a truncation it may say more than there is, by what was cut off.
     pub bytes: u64,
     /// `log.max.bytes`, if there is a quota.
     pub max: Option<u64>,
@@ -82,34 +82,38 @@ impl Replica {
     #[must_use]
     pub fn log_size(&self) -> LogSize {
         LogSize {
-            bytes: self.counted_bytes()
-                + self.tail.unflushed_bytes() as u64
-                + self.snapshot_bytes(),
+            bytes: self.data_bytes_from(self.counted_from()) + self.snapshot_bytes(),
             max: self.log_bytes_max,
         }
     }
 
     fn snapshot_bytes(&self) -> u64 {
-        self.snapshot().map_or(0, |newest| newest.bytes)
+        let states = self.producers.states();
+        let of_groups = states.groups().bytes() + states.members().bytes();
+        let bytes = self.snapshot().map_or(0, |newest| newest.bytes);
+        bytes.saturating_sub(of_groups as u64)
     }
 
-    /// Bytes of the batches after the snapshot. It may say a little more.
-    fn bytes_since_snapshot(&self) -> u64 {
-        let start = self.snapshot_start();
-        match start < self.index.flushed_end() {
-            true => self.index.bytes_from(start),
-            false => 0,
-        }
+    /// Bytes of the batches from `start` on, without those of groups. It may say a little more.
+    pub(super) fn data_bytes_from(&self, start: Offset) -> u64 {
+        let flushed = if start <= self.index.log_start() {
+            self.index.bytes()
+        } else if start < self.index.flushed_end() {
+            self.index.bytes_from(start)
+        } else {
+            0
+        };
+        (flushed + self.unflushed_bytes() as u64).saturating_sub(self.group_bytes_from(start))
     }
 
-    /// Bytes of the batches that count against the quota. The last segment goes only after further
+    /// The first offset that counts against the quota. The last segment goes only after further
     /// appends, so the part of it that a snapshot replaces must not hold them up.
-    fn counted_bytes(&self) -> u64 {
+    pub(super) fn counted_from(&self) -> Offset {
         let last = Offset(self.index.flushed_end().0 - 1);
         let is_only_segment = || self.index.segment_of(last) == Some(self.index.log_start());
         match self.log_bytes_max.is_some() && self.snapshot().is_some() && is_only_segment() {
-            true => self.bytes_since_snapshot(),
-            false => self.index.bytes(),
+            true => self.snapshot_start(),
+            false => self.index.log_start(),
         }
     }
 
@@ -121,15 +125,14 @@ impl Replica {
     /// The quota, if it is used up. It is looked at before a batch, not behind it: the log may be
     /// larger by one batch.
     pub(super) fn used_up_quota(&self) -> Option<u64> {
-        let size = self.log_size();
-        size.max.filter(|_| size.level() == QuotaLevel::UsedUp)
+        (self.log_bytes_max).filter(|_| self.log_size().level() == QuotaLevel::UsedUp)
     }
 
     /// Whether a client's batch is taken although the disk is full or the quota is used up.
     pub(super) fn frees_space(&self, batch: &[u8]) -> bool {
         let is_stuck = self.is_disk_full() && self.unflushed_bytes() >= TOMBSTONES_UNFLUSHED_BYTES;
         // Batches that the snapshot has too go only when later ones make their segment roll.
-        let since = self.bytes_since_snapshot() + self.unflushed_bytes() as u64;
+        let since = self.data_bytes_from(self.snapshot_start());
         let limit = |max: u64| max.saturating_add(max / 10 + TOMBSTONES_EXTRA_BYTES);
         let needed = self.snapshot_bytes() + since;
         self.cleanup_policy().cleanup == Cleanup::Compact

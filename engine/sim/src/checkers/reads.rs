@@ -28,7 +28,7 @@ impl Reads {
     /// request was sent.
     ///
     /// # Errors
-    /// If `end` hides a known record, or is not committed. It may hide control records.
+    /// If `end` hides a known record, or is not committed. It must hide control records at the end.
     pub fn on_latest(
         &mut self,
         node: NodeId,
@@ -43,6 +43,10 @@ impl Reads {
         }
         if end > committed.end() {
             return Err(Violation::UncommittedLatestOffset { node, end });
+        }
+        let last = committed.from(Offset(end.0 - 1)).first();
+        if last.is_some_and(|batch| batch.is_control && batch.end == end) {
+            return Err(Violation::LatestOffsetAfterControl { node, end });
         }
         self.on_known(end);
         Ok(())
@@ -67,6 +71,7 @@ mod tests {
         assert_eq!(latest(2, 2), Ok(()));
         assert_eq!(latest(6, 5), Ok(()));
         assert!(latest(5, 2).is_err());
+        assert!(latest(5, 6).is_err());
         assert!(latest(5, 7).is_err());
         assert_eq!(reads.known(), Offset(5));
     }

@@ -418,6 +418,22 @@ pub enum Violation {
         /// What clients knew to be committed before the request (exclusive).
         known: Offset,
     },
+    /// A leader does not know a member of a group that has its assignment.
+    #[error("node {node} has forgotten a member of a group: {error}")]
+    MemberForgotten {
+        /// Who.
+        node: NodeId,
+        /// What it responded.
+        error: ErrorCode,
+    },
+    /// The latest offset follows a control record.
+    #[error("node {node} reported the latest offset {end}, which follows a control record")]
+    LatestOffsetAfterControl {
+        /// Who.
+        node: NodeId,
+        /// What it reported.
+        end: Offset,
+    },
     /// The latest offset lies beyond the committed log.
     #[error("node {node} reported the latest offset {end}, which is not committed")]
     UncommittedLatestOffset {

@@ -2,7 +2,7 @@
 //! next start need not read the whole log for them. A pure codec.
 //!
 //! Kafka's own `.snapshot` holds a producer's last batch only; from it, an earlier one that comes
-//! again would not be known. Big-endian:
+//! again would not be known. `format/stored_states.rs` joins two parts. The first one, big-endian:
 //!
 //! ```text
 //! uint32 CRC-32C of the rest
@@ -15,10 +15,23 @@
 //! the committed offset of each consumer group, as in `format/group_offset.rs`, up to the end
 //! ```
 //!
-//! Release 0.2.0 ignores a file with consumer groups, and reads the log instead.
+//! The second part:
+//!
+//! ```text
+//! int64  end of the last data record (exclusive)
+//! uint64 bytes of all records of groups
+//! uint16 marks; of each: int64 offset of such a record, uint64 bytes of those before it
+//! the members of each consumer group, as in `format/group_members.rs`, up to the end
+//! ```
+//!
+//! Release 0.2.0 ignores a file with both parts, and reads the log instead.
 
-use super::{BATCHES_KEPT, KNOWN_MAX, Kept, Producer, ProducerLimits, ProducerStates};
-use crate::format::crc32c;
+use super::{
+    BATCHES_KEPT, KNOWN_MAX, Kept, Producer, ProducerLimits, ProducerStates, data_end_before,
+};
+use crate::format::{crc32c, join_states, split_states};
+use crate::log::group_bytes::GroupBytes;
+use crate::log::group_members::GroupMembers;
 use crate::log::group_offsets::GroupOffsets;
 use bytes::{Buf, BufMut};
 use quorate_raft::{Instant, Offset};
@@ -71,40 +84,38 @@ impl ProducerStates {
     }
 
     fn encode(&self, end: Offset) -> Vec<u8> {
+        self.encode_newest(end, self.len())
+    }
+
+    /// The same with the `count` producers that wrote last.
+    fn encode_newest(&self, end: Offset, count: usize) -> Vec<u8> {
         let mut content = vec![0; 4];
         content.put_i16(VERSION);
         content.put_i64(end.0);
-        content.put_u8(self.has_forgotten.into());
+        content.put_u8((self.has_forgotten || count < self.len()).into());
         // Below `NIL`, as `new` checks.
-        content.put_u32(self.len() as u32);
-        for producer in self.producers() {
+        content.put_u32(count as u32);
+        for producer in self.producers().skip(self.len() - count) {
             put_producer(&mut content, producer);
         }
         self.groups.encode(&mut content);
         let sum = crc32c(&content[4..]);
         content[..4].copy_from_slice(&sum.to_be_bytes());
-        content
+        let mut second = self.data_end.0.to_be_bytes().to_vec();
+        self.group_bytes.encode(&mut second);
+        self.members.encode(&mut second);
+        join_states(&content, &second)
     }
 
     /// The same, with no more producers than a snapshot of the log has room for: those that wrote
     /// last.
     pub(crate) fn snapshot_newest(&self, end: Offset) -> Vec<u8> {
-        let surplus = self.len().saturating_sub(IN_SNAPSHOT_MAX);
-        if surplus == 0 {
-            return self.encode(end);
-        }
-        let mut newest = Self::new(self.limits, end);
-        newest.groups = self.groups.clone();
-        for producer in self.producers().skip(surplus) {
-            let index = newest.insert(*producer);
-            newest.link_newest(index);
-        }
-        newest.encode(end)
+        self.encode_newest(end, self.len().min(IN_SNAPSHOT_MAX))
     }
 
     /// The states in a file's content; `None` unless it is whole and was taken at `end`.
     pub(crate) fn restore(limits: ProducerLimits, end: Offset, content: &[u8]) -> Option<Self> {
-        let mut rest = content;
+        let (mut rest, second) = split_states(content);
         if rest.try_get_u32().ok()? != crc32c(rest)
             || rest.try_get_i16().ok()? != VERSION
             || rest.try_get_i64().ok()? != end.0
@@ -123,6 +134,12 @@ impl ProducerStates {
             states.link_newest(index);
         }
         states.groups = GroupOffsets::decode(rest)?;
+        states.data_end = data_end_before(end);
+        if let Some(mut rest) = second {
+            states.data_end = Offset(rest.try_get_i64().ok()?);
+            states.group_bytes = GroupBytes::decode(&mut rest)?;
+            states.members = GroupMembers::decode(rest)?;
+        }
         Some(states)
     }
 }

@@ -1,0 +1,215 @@
+//! `quorate group`: shows, resets and deletes consumer groups.
+
+use super::CliError;
+use super::args::{GroupCommand, Target};
+use super::connect::{connect, options, run as run_on_quorum};
+use super::error::Failure;
+use super::output::Output;
+use quorate_net::ListenerKind;
+use quorate_net::client::{Client, ClientError, OffsetSpec};
+use quorate_net::wire::describe_groups::DescribedGroup;
+use quorate_raft::{ErrorCode, Offset};
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+#[derive(Serialize)]
+struct Group {
+    group: String,
+    state: String,
+    offset: Option<i64>,
+    lag: Option<i64>,
+    members: Vec<Member>,
+}
+
+#[derive(Serialize)]
+struct Member {
+    id: String,
+    instance_id: Option<String>,
+    client_id: String,
+    host: String,
+    /// The partition is assigned to it.
+    reads: bool,
+}
+
+pub(super) fn run(command: &GroupCommand) -> Result<(), Failure> {
+    let quorum = command.quorum();
+    run_on_quorum(async |search| {
+        let (addresses, options) = (&quorum.bootstrap_server.0, options(&quorum.topic));
+        let client = &mut connect(addresses, ListenerKind::Client, options, search).await?;
+        let done = match command {
+            GroupCommand::List(args) => list(client, args.json).await,
+            GroupCommand::Describe(args) => describe(client, &args.group, args.json).await,
+            GroupCommand::Reset(args) => reset(client, &args.group, args.to).await,
+            GroupCommand::Delete(args) => delete(client, &args.groups).await,
+        };
+        match done {
+            Err(Failure::Known(error)) => Err(error),
+            done => Ok(done),
+        }
+    })?
+}
+
+/// The earliest and the latest offset.
+async fn range(client: &mut Client) -> Result<(Offset, Offset), ClientError> {
+    let earliest = client.list_offsets(OffsetSpec::Earliest).await?;
+    Ok((earliest, client.list_offsets(OffsetSpec::Latest).await?))
+}
+
+/// Whether an assignment of the consumer protocol has a partition. It begins with a version and
+/// the number of topics, and the first topic has its name and the number of its partitions.
+fn has_partition(assignment: &[u8]) -> bool {
+    let [_, _, 0, 0, 0, 1..=255, high, low, rest @ ..] = assignment else {
+        return false;
+    };
+    let name_bytes = usize::from(u16::from_be_bytes([*high, *low]));
+    matches!(rest.get(name_bytes..), Some([0, 0, 0, 1..=255, ..]))
+}
+
+async fn read(client: &mut Client, only: Option<&str>) -> Result<Vec<Group>, CliError> {
+    let described = client.describe_groups(only).await?;
+    let committed = client.committed_offsets().await?.into_iter();
+    let committed = committed.map(|(group, partition)| (group, partition.committed_offset));
+    let committed: BTreeMap<String, Offset> = committed.collect();
+    let (earliest, latest) = range(client).await?;
+    let group = |described: DescribedGroup| {
+        let offset = committed.get(&described.group_id).copied();
+        let members = described.members.into_iter().map(|member| Member {
+            reads: member
+                .member_assignment
+                .as_deref()
+                .is_some_and(has_partition),
+            id: member.member_id,
+            instance_id: member.group_instance_id,
+            client_id: member.client_id,
+            host: member.client_host.trim_start_matches('/').to_owned(),
+        });
+        Group {
+            group: described.group_id,
+            state: described.group_state,
+            offset: offset.map(|offset| offset.0),
+            lag: offset.map(|offset| (latest.0 - offset.max(earliest).0).max(0)),
+            members: members.collect(),
+        }
+    };
+    Ok(described.into_iter().map(group).collect())
+}
+
+/// Prints rows in columns. Clients choose the names, so control characters are escaped.
+fn print_table<const N: usize>(out: &mut Output, rows: &[[String; N]]) -> std::io::Result<()> {
+    let cell = |text: &String| match text.contains(char::is_control) {
+        true => format!("{text:?}"),
+        false => text.clone(),
+    };
+    let rows: Vec<[String; N]> = rows.iter().map(|row| row.each_ref().map(cell)).collect();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let widths: Vec<usize> = (0..N).filter_map(width).collect();
+    rows.iter().try_for_each(|row| {
+        let cells = row
+            .iter()
+            .zip(&widths)
+            .map(|(cell, width)| format!("{cell:width$}"));
+        out.line(cells.collect::<Vec<_>>().join("  ").trim_end())
+    })
+}
+
+fn print_groups(out: &mut Output, groups: &[Group], as_json: bool) -> std::io::Result<()> {
+    if as_json {
+        return groups.iter().try_for_each(|group| out.json(group));
+    }
+    let number = |number: Option<i64>| number.map_or("-".to_owned(), |one| one.to_string());
+    let mut rows = vec![["GROUP", "STATE", "MEMBERS", "OFFSET", "LAG"].map(String::from)];
+    rows.extend(groups.iter().map(|one| {
+        let (name, members) = (one.group.clone(), one.members.len().to_string());
+        [
+            name,
+            one.state.clone(),
+            members,
+            number(one.offset),
+            number(one.lag),
+        ]
+    }));
+    print_table(out, &rows)
+}
+
+async fn list(client: &mut Client, as_json: bool) -> Result<(), Failure> {
+    let groups = read(client, None).await?;
+    let mut out = Output::new();
+    print_groups(&mut out, &groups, as_json)?;
+    Ok(out.flush()?)
+}
+
+fn unknown(group: &str) -> String {
+    format!("there is no group {group:?}. `quorate group list` shows all groups")
+}
+
+fn in_use(group: &str) -> String {
+    format!(
+        "the group {group:?} has members. Stop its consumers, and wait until their sessions end"
+    )
+}
+
+async fn describe(client: &mut Client, name: &str, as_json: bool) -> Result<(), Failure> {
+    let groups = read(client, Some(name)).await?;
+    let group = groups
+        .first()
+        .ok_or_else(|| Failure::Refused(unknown(name)))?;
+    let mut out = Output::new();
+    print_groups(&mut out, &groups, as_json)?;
+    if !as_json && !group.members.is_empty() {
+        let mut rows = vec![["MEMBER", "INSTANCE", "HOST", "READS"].map(String::from)];
+        rows.extend(group.members.iter().map(|one| {
+            let instance = one.instance_id.as_deref().unwrap_or("-");
+            let reads = if one.reads { "yes" } else { "no" };
+            [&*one.id, instance, &one.host, reads].map(String::from)
+        }));
+        out.line("")?;
+        print_table(&mut out, &rows)?;
+    }
+    Ok(out.flush()?)
+}
+
+async fn reset(client: &mut Client, group: &str, to: Target) -> Result<(), Failure> {
+    let (earliest, latest) = range(client).await?;
+    let offset = match to {
+        Target::Earliest => earliest,
+        Target::Latest => latest,
+        Target::At(offset) if (earliest..=latest).contains(&offset) => offset,
+        Target::At(offset) => {
+            return Err(Failure::Refused(format!(
+                "offset {offset} is not in the log. Choose one from {earliest} to {latest}"
+            )));
+        }
+    };
+    if let Err(error) = client.commit_offset(group, offset).await {
+        return Err(match error.error_code() {
+            Some(ErrorCode::UNKNOWN_MEMBER_ID) => Failure::Refused(in_use(group)),
+            _ => error.into(),
+        });
+    }
+    let mut out = Output::new();
+    out.line(format_args!(
+        "the group {group:?} continues at offset {offset}"
+    ))?;
+    Ok(out.flush()?)
+}
+
+async fn delete(client: &mut Client, groups: &[String]) -> Result<(), Failure> {
+    let mut refusals = Vec::new();
+    for group in groups {
+        let Err(error) = client.delete_group(group).await else {
+            let mut out = Output::new();
+            out.line(format_args!("deleted the group {group:?}"))?;
+            out.flush()?;
+            continue;
+        };
+        refusals.push(match error.error_code() {
+            Some(ErrorCode::NON_EMPTY_GROUP) => in_use(group),
+            Some(ErrorCode::GROUP_ID_NOT_FOUND) => unknown(group),
+            _ => return Err(error.into()),
+        });
+    }
+    match refusals.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::Refused(refusals.join("; "))),
+    }
+}

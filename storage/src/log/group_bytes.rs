@@ -1,0 +1,110 @@
+//! How many bytes of the log are records of consumer groups. Limits for data leave them out.
+
+use bytes::{Buf, BufMut};
+use quorate_raft::Offset;
+use std::sync::Arc;
+
+/// Bytes of such records between two new marks.
+const STEP_BYTES: u64 = 4096;
+
+/// Two marks may be this part of the later bytes apart. So older marks become rarer.
+const PRECISION: u64 = 50;
+
+/// Beyond so many marks the oldest ones go. 100 TB of such records need fewer.
+const MARKS_MAX: usize = 2560;
+
+/// Between two attempts to drop marks.
+const THIN_EVERY: usize = 128;
+
+/// The bytes of all such records so far, and of those before some offsets.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct GroupBytes {
+    total: u64,
+    /// The offset of a record and the bytes before it, ascending.
+    marks: Arc<Vec<(Offset, u64)>>,
+}
+
+/// Drops each mark whose neighbours are close enough to each other. The first and the last stay.
+fn thin(marks: &mut Vec<(Offset, u64)>, total: u64) {
+    let mut kept = 1;
+    for at in 1..marks.len() {
+        let is_near = |(_, next): &(Offset, u64)| {
+            next.saturating_sub(marks[kept - 1].1) <= (total - next) / PRECISION
+        };
+        if !marks.get(at + 1).is_some_and(is_near) {
+            marks[kept] = marks[at];
+            kept += 1;
+        }
+    }
+    marks.truncate(kept);
+    marks.drain(..kept.saturating_sub(MARKS_MAX - THIN_EVERY));
+}
+
+impl GroupBytes {
+    pub(crate) fn add(&mut self, offset: Offset, bytes: usize) {
+        let last = self.marks.last();
+        if last.is_none_or(|(_, before)| self.total - before >= STEP_BYTES) {
+            let marks = Arc::make_mut(&mut self.marks);
+            marks.push((offset, self.total));
+            if marks.len().is_multiple_of(THIN_EVERY) {
+                thin(marks, self.total);
+            }
+        }
+        self.total += bytes as u64;
+    }
+
+    /// The bytes from `start` on. It leaves out those before the next mark.
+    pub(crate) fn from(&self, start: Offset) -> u64 {
+        let next = self.marks.partition_point(|(offset, _)| *offset < start);
+        self.marks
+            .get(next)
+            .map_or(0, |(_, before)| self.total - before)
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u64(self.total);
+        // At most `MARKS_MAX`.
+        out.put_u16(self.marks.len() as u16);
+        for (offset, before) in self.marks.iter() {
+            out.put_i64(offset.0);
+            out.put_u64(*before);
+        }
+    }
+
+    pub(crate) fn decode(rest: &mut &[u8]) -> Option<Self> {
+        let total = rest.try_get_u64().ok().filter(|total| *total < 1 << 63)?;
+        let count = usize::from(rest.try_get_u16().ok()?);
+        let mark = |_| {
+            let (offset, before) = (rest.try_get_i64().ok()?, rest.try_get_u64().ok()?);
+            (before <= total && count <= MARKS_MAX).then_some((Offset(offset), before))
+        };
+        let marks = Arc::new((0..count).map(mark).collect::<Option<_>>()?);
+        Some(Self { total, marks })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_of_any_end_of_the_log_are_known_within_two_percent() {
+        const RECORDS: i64 = 1_000_000;
+        let mut bytes = GroupBytes::default();
+        (0..RECORDS).for_each(|offset| bytes.add(Offset(offset), 100));
+        assert_eq!(bytes.from(Offset(0)), 100_000_000);
+        for left in [10, 5_000, 40_000, 300_000, 999_000] {
+            let (found, right) = (
+                bytes.from(Offset(RECORDS - left)),
+                left.unsigned_abs() * 100,
+            );
+            assert!(
+                found <= right && right - found <= STEP_BYTES + right / 50,
+                "{found} {right}"
+            );
+        }
+        let mut stored = Vec::new();
+        bytes.encode(&mut stored);
+        assert_eq!(GroupBytes::decode(&mut &stored[..]), Some(bytes));
+    }
+}
