@@ -42,7 +42,7 @@ pub use log::group::{GroupIo, GroupLocation};
 pub use log::group_members::GroupMembers;
 pub use log::group_offsets::GroupOffsets;
 pub use log::heal::{FetchRecords, Repaired, SegmentRepair};
-pub use log::history_file::{begin_history, read_history, write_history};
+pub use log::history_file::{begin_history, read_first_batch, read_history, write_history};
 pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
 pub use log::log_writer::{Io, LogWriter};

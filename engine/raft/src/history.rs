@@ -15,7 +15,9 @@
 //! A leader stores a drawn id before it names it. Followers take the id of their leader. The id is
 //! no record of the log, so older releases and Kafka's nodes never see it.
 //!
-//! The same file keeps how much of the log is known to be committed. No leader makes a replica
+//! The checksum of its first batch tells a log without an id from others.
+//!
+//! The file of the id keeps how much of the log is known to be committed. No leader makes a replica
 //! truncate that, also one without an id.
 //!
 //! It also keeps the epoch in which the log was last empty under a leader. An emptied voter may get
@@ -25,7 +27,7 @@ use crate::message::FetchResponse;
 use crate::mutant::Mutant;
 use crate::progress::Progress;
 use crate::raft::{Raft, State};
-use crate::stamp::Stamp;
+use crate::stamp::{FirstBatch, Stamp};
 use crate::types::{Epoch, Instant, Offset};
 
 /// The committed offset is written at most this often, and a full disk is tried again.
@@ -94,6 +96,8 @@ pub(crate) struct History {
     has_led_others: bool,
     /// Epoch of the last record when this replica was last elected.
     pub(crate) elected_after: Epoch,
+    /// Epoch and checksum of the batch at offset 0.
+    first_batch: Option<(Epoch, u32)>,
     /// The stamp of the message that is handled.
     pub(crate) incoming: Option<Stamp>,
 }
@@ -135,6 +139,30 @@ impl Raft {
             self.history.has_founded = true;
             self.draw_id();
         }
+    }
+
+    /// The log has a batch with this epoch and checksum at offset 0. Call it at the start, and for
+    /// each such append.
+    #[doc(hidden)]
+    pub fn know_first_batch(&mut self, epoch: Epoch, crc: u32) {
+        self.history.first_batch = Some((epoch, crc));
+    }
+
+    pub(crate) fn first_batch(&self) -> Option<FirstBatch> {
+        let first = self
+            .log
+            .epochs()
+            .first()
+            .filter(|first| first.start_offset == Offset(0));
+        let (epoch, crc) = self.history.first_batch?;
+        let is_committed = self.known_committed() > Offset(0);
+        let is_there =
+            first.is_some_and(|first| first.epoch == epoch) && self.log.end() > Offset(0);
+        is_there.then_some(FirstBatch {
+            epoch,
+            crc,
+            is_committed,
+        })
     }
 
     fn draw_id(&mut self) {

@@ -12,7 +12,7 @@ use crate::message::{BatchMeta, Request, Response};
 use crate::mutant::Mutant;
 use crate::output::{Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
-use crate::types::{Endpoint, Instant, NodeId, Offset};
+use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset};
 use crate::voters::VotersRecord;
 use alloc::vec::Vec;
 
@@ -30,6 +30,8 @@ pub struct Stamp {
     pub history: HistoryId,
     /// It begins a new history, whose id it cannot name yet.
     pub is_founding: bool,
+    /// The batch at offset 0, if its log has it.
+    pub first_batch: Option<FirstBatch>,
     /// Its release knows no histories and no gate for formats.
     pub is_older: bool,
     /// The highest log version that it reads.
@@ -38,6 +40,29 @@ pub struct Stamp {
     pub stored_version: u8,
     /// The log version that it wants all voters to store, if it leads.
     pub wanted_version: u8,
+}
+
+/// The first batch of a log. It holds the time of the first election, so it tells histories apart
+/// that have no id yet.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FirstBatch {
+    /// Its epoch.
+    pub epoch: Epoch,
+    /// Its checksum.
+    pub crc: u32,
+    /// Its replica knows that it is committed.
+    pub is_committed: bool,
+}
+
+impl FirstBatch {
+    /// In one history, two first batches differ only if one of them has lost to a later epoch.
+    fn contradicts(self, other: Self) -> bool {
+        match self.epoch == other.epoch {
+            true => self.crc != other.crc,
+            false => self.is_committed && other.is_committed,
+        }
+    }
 }
 
 impl Stamp {
@@ -63,7 +88,8 @@ impl Stamp {
             (_, 0) => other.is_founding,
             (own, its) => own != its,
         };
-        other_origin || other_id
+        let firsts = self.first_batch.zip(other.first_batch);
+        other_origin || other_id || firsts.is_some_and(|(own, its)| own.contradicts(its))
     }
 }
 
@@ -115,6 +141,7 @@ impl Raft {
         self.history.is_active().then(|| Stamp {
             history: self.history.announced(),
             is_founding: self.is_founding(),
+            first_batch: self.first_batch(),
             is_older: false,
             readable_version: self.formats.readable,
             stored_version: self.formats.stored,
@@ -289,6 +316,30 @@ mod tests {
             history: HistoryId { origin, id },
             is_founding,
             ..Stamp::default()
+        }
+    }
+
+    #[test]
+    fn first_batches_tell_histories_without_an_id_apart() {
+        let first = |epoch, crc, is_committed| Stamp {
+            first_batch: Some(FirstBatch {
+                epoch: Epoch(epoch),
+                crc,
+                is_committed,
+            }),
+            ..Stamp::default()
+        };
+        let leader = Stamp {
+            history: HistoryId { origin: 0, id: 5 },
+            ..first(2, 7, true)
+        };
+        for (other, contradicts) in [
+            (first(2, 7, false), false),
+            (first(2, 8, false), true),
+            (first(1, 8, false), false),
+            (first(1, 8, true), true),
+        ] {
+            assert_eq!(leader.contradicts(&other), contradicts, "{other:?}");
         }
     }
 

@@ -543,6 +543,11 @@ impl Replica {
     }
 
     fn append(&mut self, now: Now, batch: StampedBatch) {
+        if batch.base_offset == Offset(0)
+            && let Ok(header) = BatchHeader::parse(&batch.bytes)
+        {
+            self.raft.know_first_batch(header.epoch, header.crc);
+        }
         self.producers.on_append(now, &batch.bytes);
         self.tail.push(batch.clone());
         self.effects.push(Effect::Append(batch));

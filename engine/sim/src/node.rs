@@ -460,6 +460,9 @@ impl Node {
         match self.older_release {
             None => {
                 raft.know_history(history, log_version, seed);
+                if let Some(first) = quorate_storage::read_first_batch(&self.disk, &index) {
+                    raft.know_first_batch(first.epoch, first.crc);
+                }
                 let store = |write: &_| write_history(&self.disk, &log_dir(), write).is_ok();
                 raft.store_first_history(now.instant, store);
             }

@@ -12,7 +12,7 @@ const ADVICE: &str = "Both logs stay as they are. Find out which one has your re
 #[must_use]
 pub fn history_name(history: HistoryId) -> String {
     match history {
-        HistoryId { origin: 0, id: 0 } => "a new history".to_owned(),
+        HistoryId { origin: 0, id: 0 } => "a history without an id".to_owned(),
         HistoryId { id: 0, .. } => "a history that began with a restore or a recovery".to_owned(),
         HistoryId { id, .. } => format!("history {id:016x}"),
     }

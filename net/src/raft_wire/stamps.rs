@@ -4,7 +4,7 @@ use crate::outbound::SOFTWARE_NAME;
 use crate::wire::NodeStamp;
 use crate::wire::api_versions::ApiVersionsRequest;
 use crate::{ApiRequest, ApiResponse};
-use quorate_raft::{HistoryId, Stamp};
+use quorate_raft::{FirstBatch, HistoryId, Stamp};
 
 /// Releases whose nodes may open a connection without an introduction.
 const FIRST_RELEASES: [&str; 2] = ["0.1.", "0.2."];
@@ -24,7 +24,11 @@ macro_rules! stamp_of {
 }
 
 fn to_wire(stamp: Stamp) -> NodeStamp {
+    let first = stamp.first_batch;
     NodeStamp {
+        first_state: first.map_or(0, |first| 1 + i8::from(first.is_committed)),
+        first_epoch: first.map(|first| first.epoch).unwrap_or_default(),
+        first_crc: first.map_or(0, |first| first.crc.cast_signed()),
         origin: stamp.history.origin.cast_signed(),
         history: stamp.history.id.cast_signed(),
         is_founding: stamp.is_founding,
@@ -41,6 +45,11 @@ fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
             id: wire.history.cast_unsigned(),
         },
         is_founding: wire.is_founding,
+        first_batch: (wire.first_state > 0).then_some(FirstBatch {
+            epoch: wire.first_epoch,
+            crc: wire.first_crc.cast_unsigned(),
+            is_committed: wire.first_state > 1,
+        }),
         is_older: false,
         readable_version: wire.readable_version.cast_unsigned(),
         stored_version: wire.stored_version.cast_unsigned(),

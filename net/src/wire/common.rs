@@ -39,6 +39,12 @@ message! {
         stored_version: i8 [0 +];
         /// The log version that all voters are to store.
         wanted_version: i8 [0 +];
+        /// 0: it has no batch at offset 0. 1: it has one. 2: that is known to be committed.
+        first_state: i8 [0 +];
+        /// The epoch of that batch.
+        first_epoch: Epoch [0 +];
+        /// Its checksum.
+        first_crc: i32 [0 +];
     }
 
     /// Where a node serves clients, in answers to Fetch and Produce.

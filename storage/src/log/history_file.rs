@@ -10,7 +10,8 @@ use crate::disk::file_disk::FileDisk;
 use crate::disk::reserve::overwrite_file;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Context, Operation, StateFileError, StorageError};
-use crate::format::{FileFormatError, crc32c};
+use crate::format::{BatchHeader, FileFormatError, crc32c};
+use crate::log::segment_index::SegmentIndex;
 use crate::log::state_file::{raise_log_version, read};
 use quorate_raft::{Epoch, HistoryId, HistoryWrite, Offset, StoredHistory};
 use std::io;
@@ -55,6 +56,13 @@ fn decode(content: &[u8]) -> Result<StoredHistory, FileFormatError> {
 #[doc(hidden)]
 pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, StateFileError> {
     Ok(read(disk, dir, HISTORY_NAME, "1", decode)?.unwrap_or_default())
+}
+
+/// The header of the batch at offset 0, if the log has it and it can be read.
+#[doc(hidden)]
+pub fn read_first_batch<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<BatchHeader> {
+    let plan = index.plan(Offset(0), 1, index.flushed_end())?;
+    BatchHeader::parse(&plan.run(disk).ok()?).ok()
 }
 
 /// Carries out a write that the core has asked for.

@@ -396,6 +396,9 @@ impl Node {
         raft.know_start_epoch(opened.log.start_epoch);
         let random = random_u64().map_err(random_failed)?;
         raft.know_history(opened.history, opened.log_version, random);
+        if let Some(first) = quorate_storage::read_first_batch(&FileDisk, &opened.log.index) {
+            raft.know_first_batch(first.epoch, first.crc);
+        }
         raft.set_may_lead(!self.guard.is_locked());
         raft.start(now.instant, &mut outputs);
         let dir = self.config.topic_dir();
