@@ -136,7 +136,7 @@ impl TimeSearch {
         disk: &D,
         known: &mut TimeIndex,
     ) -> Result<Option<TimedRecord>, ReadError> {
-        let start = self.index.log_start().max(self.readable.start);
+        let start = self.segments_start().max(self.readable.start);
         known.largest = known.largest.split_off(&start);
         known.scanned = known.scanned.split_off(&start);
         let mut best = Best {
@@ -179,27 +179,39 @@ impl TimeSearch {
     /// The readable offsets of each part, and whether it is a segment with a finished index.
     fn parts(&self) -> Vec<(Range<Offset>, bool)> {
         let end = self.readable.end.min(self.index.flushed_end());
-        let start = self.index.log_start();
+        let start = self.segments_start();
         let last = self.index.segment_of(Offset(i64::MAX)).unwrap_or(end);
-        let mut parts = vec![(self.readable.start..start, false)];
+        let mut parts = Vec::new();
         for (base, next, _) in self.index.followed_segments() {
             parts.push((base..next.min(end), next < last && next <= end));
         }
         parts.push((last..end, false));
-        // Retention may have removed the beginning of a segment. Its index covers too much then.
+        // The beginning of a segment may be compacted or removed. Its index covers too much then.
+        let first = start.max(self.readable.start);
         for (part, is_sealed) in &mut parts {
-            if part.start < self.readable.start {
-                (part.start, *is_sealed) = (self.readable.start, false);
+            if part.start < first {
+                (part.start, *is_sealed) = (first, false);
             }
         }
+        parts.insert(0, (self.readable.start..start, false));
         parts.retain(|(part, _)| !part.is_empty());
         parts
+    }
+
+    /// The snapshot counts before this offset, because segments still have the replaced records.
+    fn segments_start(&self) -> Offset {
+        let readable = self
+            .snapshot
+            .as_ref()
+            .filter(|info| info.readable_from.is_some());
+        let end = readable.map_or(Offset(0), |info| info.id.offset);
+        end.max(self.index.log_start())
     }
 
     fn snapshot_of(&self, offset: Offset) -> Option<&SnapshotInfo> {
         self.snapshot
             .as_ref()
-            .filter(|_| offset < self.index.log_start())
+            .filter(|_| offset < self.segments_start())
     }
 
     fn bounds<D: Disk>(

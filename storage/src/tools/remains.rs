@@ -139,12 +139,13 @@ impl Remains {
         Ok(self.walk(|_, _| Ok(true))?)
     }
 
-    /// Whether a recovered log has got a record from a client, or another voter.
+    /// Whether a recovered log has got a record from a client, a commit of a group, or another
+    /// voter.
     fn is_used(&self) -> Result<bool, StorageError> {
         let sets = newest_voters(&self.found);
         let mut is_used = sets.iter().any(|set| set.voters.voters.len() != 1);
-        self.walk(|header, _| {
-            is_used |= !header.is_control();
+        self.walk(|header, batch| {
+            is_used |= !header.is_control() || crate::format::group_offset_in(batch).is_some();
             Ok(!is_used)
         })?;
         Ok(is_used)

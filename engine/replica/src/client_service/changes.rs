@@ -35,6 +35,9 @@ const WAIT_MAX_MS: u64 = 20_000;
 /// How long one is held that does not say.
 const WAIT_MS: u64 = 10_000;
 
+/// The same for a policy. Our commands wait 5 s for the response, which must name the obstacle.
+const POLICY_WAIT_MS: u64 = 4_000;
+
 /// How soon the core is asked again.
 const RETRY_MS: u64 = 50;
 
@@ -288,7 +291,7 @@ impl ClientService {
         answers: &mut Vec<Answer>,
     ) {
         let wish = Wish::Policy { changes, response };
-        self.take_change(now, replica, asker, wish, WAIT_MS, answers);
+        self.take_change(now, replica, asker, wish, POLICY_WAIT_MS, answers);
     }
 
     pub(super) fn is_other_cluster(&self, cluster_id: Option<&str>) -> bool {

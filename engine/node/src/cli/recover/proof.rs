@@ -72,7 +72,10 @@ fn objection(one: &Given, given: &[Given], voters: &[ReplicaKey]) -> Option<&'st
         return Some("does not count, because it belongs to no known voter");
     };
     if !one.remains.has_records() {
-        return Some("does not count, because its log is empty");
+        return Some(match one.remains.survivor.log_end.0 {
+            0 => "does not count, because its log is empty",
+            _ => "does not count, because it has only a snapshot, as an emptied voter may",
+        });
     }
     if one.remains.history.committed > one.remains.survivor.log_end {
         return Some("does not count, because its log is an older copy");
