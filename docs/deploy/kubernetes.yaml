@@ -73,8 +73,11 @@ metadata:
 spec:
   serviceName: quorate
   replicas: 3
-  # The first voter cannot become ready alone. Updates still replace one pod at a time.
+  # The first voter cannot become ready alone.
   podManagementPolicy: Parallel
+  # With Parallel, a rolling update may take a second voter while one is down.
+  updateStrategy:
+    type: OnDelete
   selector:
     matchLabels:
       app.kubernetes.io/name: quorate
@@ -92,13 +95,13 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: quorate
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: quorate
       containers:
         - name: quorate
           image: &image quorate:local

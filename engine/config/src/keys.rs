@@ -445,7 +445,8 @@ keys! {
         Derived("no pinning"),
         "The CPUs for the raft loop, the log writer and the client loops, in this order. The \
          second CPU is unused if the log writer shares the raft loop's thread (`quorate.cores`). \
-         Further loops are not pinned.";
+         Further loops are not pinned. All other threads keep off the CPUs of pinned loops, if \
+         the process has another one.";
     CLIENT_LOOPS = "quorate.client.loops", count(0, 64), Value("0"),
         "The number of threads that serve client connections. With 0, the raft loop serves them. \
          With more threads, the raft loop no longer decodes requests and encodes responses of \

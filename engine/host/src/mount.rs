@@ -1,7 +1,7 @@
-//! Warns of a mount on which an fsync does not empty the disk's write cache.
+//! The options of the mount that holds the log.
 //!
-//! The node still starts: such a mount is safe if the cache survives a power cut, and only the
-//! operator knows that.
+//! A node warns if an fsync does not empty the disk's write cache there. It still starts: such a
+//! mount is safe if the cache survives a power cut, and only the operator knows that.
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;
@@ -30,6 +30,25 @@ pub fn warn_of_barriers(dirs: &[&Path]) {
     }
 }
 
+/// Whether the start of a write in `dir` can wait for the disk. ext4 puts the file's new time into
+/// its journal at once, unless it is mounted with `lazytime`. An unknown mount counts as such.
+#[doc(hidden)]
+#[must_use]
+pub fn may_block_in_writes(dir: &Path) -> bool {
+    let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
+    mount_id(dir).is_none_or(|id| journals_times(&String::from_utf8_lossy(&table), &id))
+}
+
+fn journals_times(table: &str, id: &str) -> bool {
+    let line = table
+        .lines()
+        .find(|line| line.split(' ').next() == Some(id));
+    line.and_then(|line| line.split_once(" - "))
+        .is_none_or(|(_, rest)| {
+            rest.starts_with("ext") && !rest.split([' ', ',']).any(|option| option == "lazytime")
+        })
+}
+
 /// The kernel knows the mount of an open directory, also behind links and bind mounts.
 fn mount_id(dir: &Path) -> Option<String> {
     let dir = File::open(dir).ok()?;
@@ -50,6 +69,14 @@ fn unsafe_option<'a>(table: &'a str, id: &str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_ext4_without_lazytime_journals_times() {
+        let table = "1 0 8:1 / /a rw - ext4 /dev/a rw\n2 0 8:2 / /b rw - ext4 /dev/b rw,lazytime\n\
+                     3 0 8:3 / /c rw - xfs /dev/c rw\n";
+        let found = ["1", "2", "3", "4"].map(|id| journals_times(table, id));
+        assert_eq!(found, [true, false, false, true]);
+    }
 
     #[test]
     fn only_the_options_of_the_own_mount_count() {

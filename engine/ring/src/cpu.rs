@@ -1,28 +1,52 @@
 //! Which processor a thread runs on, and who goes first there.
 
-use rustix::process::setpriority_process;
+use rustix::io::Errno;
+use rustix::process::{Pid, setpriority_process};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::io;
-use std::mem::{size_of, zeroed};
+
+/// For `ioprio_get` and `ioprio_set`: one thread, and the class in the high bits of a priority.
+const IOPRIO_WHO_THREAD: libc::c_int = 1;
+const IOPRIO_CLASS_SHIFT: u32 = 13;
+
+/// Best effort at level 6, which a nice value of 10 gives.
+const IOPRIO_BEST_EFFORT: libc::c_long = 2 << IOPRIO_CLASS_SHIFT | 6;
 
 /// Binds the calling thread to processor `cpu` (0 is the first).
 ///
 /// # Errors
 /// EINVAL if there is no such processor, or the process may not use it.
 pub fn pin_to_cpu(cpu: usize) -> io::Result<()> {
-    if cpu >= libc::CPU_SETSIZE as usize {
+    if cpu >= CpuSet::MAX_CPU {
         return Err(io::Error::from_raw_os_error(libc::EINVAL));
     }
-    // SAFETY: a cpu_set_t is an array of integers; all zero is the empty set.
-    let mut set: libc::cpu_set_t = unsafe { zeroed() };
-    // SAFETY: `cpu` is below CPU_SETSIZE, so the bit lies within the set.
-    unsafe { libc::CPU_SET(cpu, &mut set) };
-    // SAFETY: the set is valid for the size given and only read.
-    let result = unsafe { libc::sched_setaffinity(0, size_of::<libc::cpu_set_t>(), &set) };
-    if result == 0 {
-        Ok(())
-    } else {
-        Err(io::Error::last_os_error())
+    let mut set = CpuSet::new();
+    set.set(cpu);
+    Ok(sched_setaffinity(None, &set)?)
+}
+
+/// Keeps all threads of this process off these processors, and those that they start later. It does
+/// nothing if no other processor is left. A thread can still pin itself to one of them.
+///
+/// # Errors
+/// If the threads cannot be listed or moved.
+#[doc(hidden)]
+pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
+    let mut others = sched_getaffinity(None)?;
+    let known = cpus.iter().filter(|cpu| **cpu < CpuSet::MAX_CPU);
+    known.for_each(|cpu| others.unset(*cpu));
+    if cpus.is_empty() || others.count() == 0 {
+        return Ok(());
     }
+    for task in std::fs::read_dir("/proc/self/task")? {
+        let id = task?.file_name().to_str().and_then(|id| id.parse().ok());
+        match sched_setaffinity(id.and_then(Pid::from_raw), &others) {
+            // The thread has ended.
+            Err(Errno::SRCH) => {}
+            moved => moved?,
+        }
+    }
+    Ok(())
 }
 
 /// Lowers the priority of the calling thread: a loop that is woken on its CPU goes first. Without
@@ -31,10 +55,33 @@ pub fn give_way_to_loops() {
     let _ = setpriority_process(None, 10);
 }
 
+fn io_priority() -> libc::c_long {
+    // SAFETY: takes no pointer.
+    unsafe { libc::syscall(libc::SYS_ioprio_get, IOPRIO_WHO_THREAD, 0) }
+}
+
+/// Gives the calling thread an I/O class of its own, unless the operator has set one. Whether it
+/// has one now. Without one, `SCHED_IDLE` means the idle class, whose reads can wait for 10 s.
+fn fix_io_class() -> bool {
+    // SAFETY: takes no pointer.
+    let set = || unsafe {
+        libc::syscall(
+            libc::SYS_ioprio_set,
+            IOPRIO_WHO_THREAD,
+            0,
+            IOPRIO_BEST_EFFORT,
+        )
+    };
+    io_priority() >> IOPRIO_CLASS_SHIFT > 0 || set() == 0
+}
+
 /// Gives the calling thread only the CPU time that no other thread wants (`SCHED_IDLE`). The thread
 /// cannot undo this. If the kernel refuses, [`give_way_to_loops`] applies.
 pub fn run_only_when_idle() {
     give_way_to_loops();
+    if !fix_io_class() {
+        return;
+    }
     let priority: libc::c_int = 0;
     // SAFETY: the kernel's sched_param is one integer, which is only read. musl has no wrapper.
     unsafe {
@@ -75,6 +122,15 @@ mod tests {
             (other.join().unwrap(), policy()),
             (libc::SCHED_IDLE, before)
         );
+    }
+
+    #[test]
+    fn an_idle_thread_does_not_get_the_idle_class_for_its_reads() {
+        let other = std::thread::spawn(|| {
+            run_only_when_idle();
+            io_priority()
+        });
+        assert_eq!(other.join().unwrap(), IOPRIO_BEST_EFFORT);
     }
 
     #[test]

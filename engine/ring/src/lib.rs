@@ -42,7 +42,7 @@ mod waker;
 
 pub use buffer::{AlignedBuf, BUFFER_ALIGNMENT};
 pub use completion::{Completion, CompletionKind, Counters, Wait};
-pub use cpu::{give_way_to_loops, pin_to_cpu, run_only_when_idle};
+pub use cpu::{give_way_to_loops, pin_to_cpu, reserve_cpus, run_only_when_idle};
 pub use names::{bind_all, use_built_in_resolver};
 pub use ring::{Ring, probe};
 pub use setup::{Engine, Facility, RingConfig, RingError};

@@ -202,6 +202,15 @@ impl Ring {
         }
     }
 
+    /// Has the kernel's workers begin all writes to files. Otherwise the submitting call begins
+    /// them, which is quicker, but waits wherever the file system does.
+    #[doc(hidden)]
+    pub fn write_in_workers(&mut self) {
+        if let Backend::Uring(uring) = &mut self.backend {
+            uring.writes_in_workers = true;
+        }
+    }
+
     /// Tells the kernel of the file that most disk operations will work on, in place of the last
     /// one told of. That one stays open until then. Nothing else changes, and while disk operations
     /// are under way nothing at all.

@@ -70,6 +70,8 @@ pub(crate) struct Uring {
     // Dropped first: closes the kernel's ring before anything an operation could own is freed.
     uring: IoUring,
     registered: Registered,
+    /// See [`Ring::write_in_workers`](crate::Ring::write_in_workers).
+    pub(crate) writes_in_workers: bool,
     without: Option<Facility>,
     /// Carries out disk operations if the kernel's ring is not to.
     offload: Option<Offload>,
@@ -118,6 +120,7 @@ impl Uring {
             uring,
             offload: config.disk_threads.then(|| Offload::new(wake.waker())),
             registered: Registered::default(),
+            writes_in_workers: false,
             without: config.without,
             slots: Slots::default(),
             backlog: VecDeque::new(),

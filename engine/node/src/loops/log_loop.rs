@@ -210,7 +210,14 @@ const LOCKED_BYTES_ENOUGH: u64 = 64 << 20;
 
 fn register_buffers(writer: &mut LogWriter<FileDisk>, ring: &mut Ring) {
     let limit = getrlimit(Resource::Memlock).current;
-    if limit.is_some_and(|limit| limit < LOCKED_BYTES_ENOUGH) {
+    if let Some(limit) = limit.filter(|limit| *limit < LOCKED_BYTES_ENOUGH) {
+        if ring.engine() == quorate_ring::Engine::Uring {
+            tracing::info!(
+                limit,
+                "the log's write buffers are not locked in memory, so large writes are slower. \
+                 Raise the limit of locked memory to 64 MiB (ulimit -l, LimitMEMLOCK=)"
+            );
+        }
         return;
     }
     let mut buffers: Vec<&mut AlignedBuf> = writer.group_buffers().collect();

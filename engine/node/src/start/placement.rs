@@ -5,6 +5,7 @@ use crate::loops::log_loop::{COMMANDS_MAX, LogDriver, LogLoop, REPORTS_MAX};
 use crate::loops::raft_loop::{Log, WaitKind, tags};
 use crate::start::error::ServerError;
 use quorate_config::{Cores, IoEngine, ServerConfig};
+use quorate_host::mount::may_block_in_writes;
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::LogMetrics;
 use quorate_ring::{Engine, Facility, Ring, RingConfig, RingError, Waker};
@@ -37,6 +38,8 @@ pub(super) struct Placement {
     client_loops: usize,
     pub(super) wait: WaitKind,
     cpus: Vec<usize>,
+    /// The start of a write can wait for the disk.
+    may_block_in_writes: bool,
 }
 
 impl Placement {
@@ -63,6 +66,7 @@ impl Placement {
             client_loops: config.client_loops,
             wait,
             cpus: config.pin_cpus.clone(),
+            may_block_in_writes: may_block_in_writes(&config.topic_dir()),
         }
     }
 
@@ -144,6 +148,17 @@ impl Placement {
         }
     }
 
+    /// Keeps all threads off the CPUs of the loops. Each loop then pins itself, after it has started
+    /// its own threads: they would inherit its CPU.
+    pub(super) fn reserve_cpus(&self) {
+        let is_used = |index: &usize| *index < 2 + self.client_loops && (*index != 1 || self.split);
+        let used = (0..self.cpus.len()).filter(is_used);
+        let used: Vec<usize> = used.map(|index| self.cpus[index]).collect();
+        if let Err(error) = quorate_ring::reserve_cpus(&used) {
+            tracing::warn!(%error, "cannot keep other threads off the CPUs of quorate.pin.cpus");
+        }
+    }
+
     /// Pins the calling thread to the `index`-th of the configured CPUs: raft loop, log writer,
     /// client loops, in this order.
     pub(super) fn pin(&self, index: usize) {
@@ -168,6 +183,9 @@ impl Placement {
         metrics: Arc<LogMetrics>,
     ) -> Result<Log, ServerError> {
         if !self.split {
+            if self.may_block_in_writes {
+                ring.write_in_workers();
+            }
             let tag = u64::from(tags::LOG) << 56;
             let ops = DiskOps {
                 data: tag | 1,
@@ -190,7 +208,6 @@ impl Placement {
         let (background, wait) = (background.clone(), self.wait);
         let placement = self.clone();
         spawn("log", move || {
-            placement.pin(1);
             let config = placement.disk_ring(LogLoop::RING_ENTRIES);
             let Some(ring) = placement.open_and_tell(&config, &made) else {
                 return;
@@ -199,6 +216,7 @@ impl Placement {
                 return;
             };
             let background = background.for_loop(ring.waker());
+            placement.pin(1);
             LogLoop::new(
                 ring,
                 clock,

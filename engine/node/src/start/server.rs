@@ -353,7 +353,7 @@ impl Node {
         respondent: inquiry::Respondent,
     ) -> Result<(), ServerError> {
         let mut placement = Placement::of(&self.config, self.engine, self.flush_method);
-        placement.pin(0);
+        placement.reserve_cpus();
         let clock = self.clock;
         let now = clock.read();
         let mut ring = placement.open_raft_ring()?;
@@ -515,6 +515,7 @@ impl Node {
         };
         let raft_loop = RaftLoop::new(parts).with_history_writer(history);
         let guard = self.config.security.is_secured().then_some(self.guard);
+        placement.pin(0);
         let result = raft_loop.with_guard(guard).run();
         client_stop.store(true, Ordering::Release);
         Ok(result?)
@@ -628,13 +629,13 @@ impl Node {
             let gates = self.gates(ListenerKind::Client);
             let placement = placement.clone();
             spawn("client", move || {
-                placement.pin(2 + index);
                 let Some(ring) = placement.open_client_ring(&made) else {
                     return;
                 };
                 let Ok(answers) = answers_in.recv() else {
                     return;
                 };
+                placement.pin(2 + index);
                 let lane = ClientLane {
                     requests: to_raft,
                     answers,

@@ -66,6 +66,11 @@ pub fn the_pods_of_the_example_form_a_quorum_and_keep_their_records() -> TestRes
     );
     assert_eq!(set["spec"]["serviceName"], service["metadata"]["name"]);
     let spec = &set["spec"]["template"]["spec"];
+    assert_eq!(text(&set["spec"]["updateStrategy"]["type"]), "OnDelete");
+    let apart =
+        &spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0];
+    assert_eq!(text(&apart["topologyKey"]), "kubernetes.io/hostname");
+    assert_eq!(apart["labelSelector"], set["spec"]["selector"]);
     let pods = 0..set["spec"]["replicas"].as_i64().expect("a number");
     let name = |pod| format!("{}-{pod}", text(&set["metadata"]["name"]));
     let domain = ["name", "namespace"]

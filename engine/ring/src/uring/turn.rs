@@ -195,7 +195,12 @@ impl Uring {
                 self.short_writes +=
                     u32::from(written.is_some_and(|buf| buf.len() <= SHORT_WRITE_BYTES));
                 self.loud_sends += usize::from(matches!(slot.op, Op::Send { .. }));
-                slot.op.entry(self.registered.known(&slot.op))
+                let is_for_worker = self.writes_in_workers && written.is_some();
+                let entry = slot.op.entry(self.registered.known(&slot.op));
+                match is_for_worker {
+                    true => entry.flags(squeue::Flags::ASYNC),
+                    false => entry,
+                }
             }
         };
         let mut entry = entry.user_data(key.to_user_data());
