@@ -173,6 +173,17 @@ impl Raft {
         self.mutation.older_release = Some(readable_version);
     }
 
+    /// Whether this replica takes the process with this start for voter `id`, and has not seen its
+    /// connection close.
+    #[must_use]
+    pub fn is_connected_to(&self, id: crate::NodeId, start: u64) -> bool {
+        let held = self
+            .identities
+            .as_ref()
+            .and_then(|known| known.held.get(&id));
+        held.is_some_and(|held| held.holder.start == start && held.left_at.is_none())
+    }
+
     pub(crate) fn older_release(&self) -> Option<u8> {
         self.mutation.older_release
     }

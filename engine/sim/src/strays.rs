@@ -13,7 +13,7 @@ use crate::queue::MS;
 use crate::rng::Rng;
 use crate::setup::{Claim, empty_disk, endpoint, id_of, voter_ids};
 use crate::world::{Event, World};
-use quorate_raft::{DirectoryId, Epoch, Holder, ReplicaKey};
+use quorate_raft::{DirectoryId, Epoch, ReplicaKey};
 
 /// What somebody did by mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,10 +146,10 @@ impl World {
     fn is_connected(&self, voter: usize, leader: usize) -> bool {
         let start = self.nodes[voter].process.start;
         let running = self.nodes[leader].running.as_ref();
-        let holders = running.map(|running| running.member.replica.raft().holders());
-        let is_held = |holder: &Holder| (holder.id, holder.start) == (id_of(voter), start);
-        holders.is_some_and(|holders| holders.iter().any(is_held))
+        let raft = running.map(|running| running.member.replica.raft());
+        raft.is_some_and(|raft| raft.is_connected_to(id_of(voter), start))
             && self.network.is_taken(voter, leader)
+            && self.nodes[leader].refuses_until <= self.now
     }
 
     /// Whether the leader heard `voter` a moment ago, and every voter knows its directory.
