@@ -1,10 +1,12 @@
 //! A batch of which some records stay and others go, as Kafka's log cleaner leaves it: base offset,
 //! last offset and producer fields are those of the whole batch, and the records are unchanged.
 
-use super::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, crc32c};
+use super::batch::{
+    BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, crc32c,
+};
 use super::compress::compress;
 use super::compressed::Decompressor;
-use super::varint::{take_i32, take_i64};
+use super::varint::{put_signed, take_i32, take_i64};
 use quorate_raft::Offset;
 use std::borrow::Cow;
 
@@ -55,6 +57,7 @@ impl Retainer {
     }
 
     /// The batch with those records alone that `stays` is true for. `None` if none stays.
+    /// It may be several batches: a client may have compressed the records better than we do.
     ///
     /// # Errors
     /// If a record is malformed.
@@ -80,13 +83,9 @@ impl Retainer {
         if count == header.count {
             return Ok(Some(batch.into()));
         }
-        let records = match header.codec() {
-            Codec::None => Cow::from(&self.kept),
-            codec => compress(codec, &self.kept)
-                .map_err(|_| BatchError::Compression(codec))?
-                .into(),
-        };
-        Ok(Some(with_records(batch, count, &records).into()))
+        let mut out = Vec::new();
+        pack(&batch[..BATCH_HEADER_BYTES], count, &self.kept, &mut out)?;
+        Ok(Some(out.into()))
     }
 }
 
@@ -146,6 +145,59 @@ fn read<'a>(header: &BatchHeader, body: &'a [u8]) -> Option<KeyedRecord<'a>> {
     })
 }
 
+/// Appends a batch with the header `head` and these records, or several if one would be too large.
+fn pack(head: &[u8], count: i32, records: &[u8], out: &mut Vec<u8>) -> Result<(), BatchError> {
+    let header = BatchHeader::parse(head)?;
+    let packed = match header.codec() {
+        Codec::None => Cow::from(records),
+        codec => compress(codec, records)
+            .map_err(|_| BatchError::Compression(codec))?
+            .into(),
+    };
+    let (bytes, limit) = (BATCH_HEADER_BYTES + packed.len(), BATCH_BYTES_LIMIT);
+    if bytes <= header.size.max(BATCH_BYTES_MAX) || count == 1 && bytes <= limit {
+        out.extend(with_records(head, count, &packed));
+        return Ok(());
+    }
+    if count == 1 {
+        return Err(BatchError::TooLarge { bytes, limit });
+    }
+    drop(packed);
+    let (half, mut rest) = (count / 2, records);
+    for index in 0..half {
+        take_record(&header, &mut rest, index)?;
+    }
+    let base = take_record(&header, &mut &*rest, half)?.record.offset;
+    let shift = i32::try_from(base.0 - header.base_offset.0).expect("an offset delta");
+    let mut head = head.to_vec();
+    head[23..27].copy_from_slice(&(shift - 1).to_be_bytes());
+    pack(&head, half, &records[..records.len() - rest.len()], out)?;
+    head[..8].copy_from_slice(&base.0.to_be_bytes());
+    head[23..27].copy_from_slice(&(header.last_offset_delta - shift).to_be_bytes());
+    if header.base_sequence >= 0 {
+        let sequence = header.base_sequence.wrapping_add(shift) & i32::MAX;
+        head[53..57].copy_from_slice(&sequence.to_be_bytes());
+    }
+    let later = rebased(rest, shift).expect("records that were read before");
+    pack(&head, count - half, &later, out)
+}
+
+/// The same records for a batch that begins `shift` offsets later.
+fn rebased(mut records: &[u8], shift: i32) -> Option<Vec<u8>> {
+    let mut out = Vec::with_capacity(records.len());
+    while !records.is_empty() {
+        let body = take_body(&mut records)?;
+        let mut rest = body.get(1..)?;
+        take_i64(&mut rest)?;
+        let mut start = body[..body.len() - rest.len()].to_vec();
+        put_signed(&mut start, (take_i32(&mut rest)? - shift).into());
+        put_signed(&mut out, i64::try_from(start.len() + rest.len()).ok()?);
+        out.extend_from_slice(&start);
+        out.extend_from_slice(rest);
+    }
+    Some(out)
+}
+
 /// `batch` with `count` records in place of its own.
 fn with_records(batch: &[u8], count: i32, records: &[u8]) -> Vec<u8> {
     let mut out = [&batch[..BATCH_HEADER_BYTES], records].concat();
@@ -192,6 +244,44 @@ mod tests {
         let see = |record: KeyedRecord<'_>| seen.push((record.offset.0, record.has_value));
         retainer.look_at(&header, batch, see).unwrap();
         seen
+    }
+
+    /// Only a long window finds the repeated value.
+    #[test]
+    fn batch_that_we_compress_worse_than_its_client_is_split() {
+        let mut state = 1_u64;
+        let mut next = |_| {
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
+            state.to_be_bytes()[0]
+        };
+        let value: Vec<u8> = (0..3 << 20).map(&mut next).collect();
+        let mut records = Vec::new();
+        for delta in 0..5 {
+            let mut body = vec![0, 0, delta * 2, 1];
+            put_signed(&mut body, 3 << 20);
+            body.extend(value.iter().chain([&0]));
+            put_signed(&mut records, i64::try_from(body.len()).unwrap());
+            records.extend(body);
+        }
+        let mut compressor = zstd::bulk::Compressor::new(1).unwrap();
+        compressor.long_distance_matching(true).unwrap();
+        compressor.window_log(24).unwrap();
+        let mut head = batch();
+        head[22] = 4;
+        let batch = with_records(&head, 5, &compressor.compress(&records).unwrap());
+        let (header, mut retainer) = (BatchHeader::parse(&batch).unwrap(), Retainer::default());
+        let kept = retainer.retain(&header, &batch, |record| record.offset != Offset(42));
+        let kept = kept.unwrap().unwrap();
+        let mut found = Vec::new();
+        for (header, range) in crate::format::batches(&kept).map(Result::unwrap) {
+            let mut offsets = Vec::new();
+            let see = |record: KeyedRecord<'_>| offsets.push(record.offset.0);
+            retainer.look_at(&header, &kept[range], see).unwrap();
+            found.push((offsets, header.end_offset().0, header.base_sequence));
+        }
+        assert_eq!(found, [(vec![40, 41], 43, 9), (vec![43, 44], 46, 12)]);
     }
 
     #[test]

@@ -449,11 +449,14 @@ impl SnapshotPlan {
                 Some(count) if count == end.0 - base.0 => Some(batch.into()),
                 _ => retainer.retain(header, batch, stays)?,
             };
-            if let Some(batch) = kept
-                && let Err(error) = writer.add(&batch)
-            {
-                failed = Some(error);
-                return Ok(false);
+            let mut rest = kept.as_deref().unwrap_or_default();
+            while !rest.is_empty() {
+                let (batch, after) = rest.split_at(BatchHeader::parse(rest)?.size);
+                if let Err(error) = writer.add(batch) {
+                    failed = Some(error);
+                    return Ok(false);
+                }
+                rest = after;
             }
             Ok(true)
         };
