@@ -145,3 +145,6 @@ pub(super) fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<St
     }
     warnings
 }
+
+#[cfg(test)]
+mod tests;

@@ -194,6 +194,26 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg(feature = "server")]
+    fn a_loop_logs_in_once_another_thread_has_hashed_the_password() {
+        use super::super::scram::{Credential, Hash, ServerExchange};
+        let hash = Hash::Sha256;
+        let credential = Credential::of_password(hash, "secret");
+        let try_login = || {
+            let account = Account::new(Mechanism::Scram(hash), "a", "secret");
+            let mut login = ClientLogin::new(Arc::new(account)).on_loop();
+            let begun = ServerExchange::begin(hash, &login.first(), |_| credential.clone());
+            let (server, first) = begun.unwrap();
+            let last = login.on_message(&first).ok().flatten();
+            assert_eq!(login.lacks_hash(), last.is_none());
+            server.finish(&last?).unwrap()
+        };
+        assert_eq!(try_login(), None);
+        hashing::later(|| ()).recv().unwrap();
+        assert!(try_login().is_some());
+    }
+
+    #[test]
     fn a_jaas_configuration_names_user_and_password() {
         let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
         for (options, user, password) in [

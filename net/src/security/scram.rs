@@ -441,6 +441,18 @@ mod tests {
     }
 
     #[test]
+    fn only_the_clients_own_nonce_may_come_before_the_right_one() {
+        for (before, is_taken) in [("own", true), ("other", false)] {
+            let mut client = ClientExchange::new(Hash::Sha256, "a");
+            (client.nonce, client.bare) = ("own".to_owned(), "n=a,r=own".to_owned());
+            let find = |_: &str| Credential::of_password(Hash::Sha256, "secret");
+            let (server, _) = ServerExchange::begin(Hash::Sha256, &client.first(), find).unwrap();
+            let last = format!("c=biws,r={before}{},p=AA==", server.nonce);
+            assert_eq!(server.finish(last.as_bytes()).is_ok(), is_taken);
+        }
+    }
+
+    #[test]
     fn a_credential_is_stored_as_kafka_stores_it() {
         let own = Credential::of_password(Hash::Sha512, "secret");
         let read = Credential::parse(&own.to_string()).unwrap();

@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
 
+mod certificates;
 mod changes;
 
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);

@@ -17,6 +17,7 @@ mod hosts_limits;
 mod hosts_network;
 mod hosts_slow_disk;
 mod interrupted_calls;
+mod journal;
 mod kubernetes;
 mod mounted_log;
 mod packages;
@@ -71,6 +72,7 @@ fn main() -> ExitCode {
         hosts_network::localhost_listens_on_all_its_addresses_and_the_log_names_them,
         hosts_slow_disk::a_leader_whose_disk_falls_behind_hands_over,
         interrupted_calls::interrupted_calls_are_made_again_and_the_disk_is_no_failed_one,
+        journal::followers_commit_while_the_journal_of_the_leader_stands_still,
         kubernetes::the_example_fits_the_schemas,
         kubernetes::the_pods_of_the_example_form_a_quorum_and_keep_their_records,
         mounted_log::a_log_under_a_mounted_tmpfs_is_refused,

@@ -9,8 +9,8 @@ const LIMIT: Duration = s(120);
 /// Each look opens connections.
 const PACE: Duration = Duration::from_millis(50);
 
-/// Waits until `count` members have their assignments.
-pub fn wait_for_members(voters: &Voters, group: &str, count: usize) {
+/// Waits until `count` members have their assignments. Returns their ids.
+pub fn wait_for_members(voters: &Voters, group: &str, count: usize) -> Vec<String> {
     let request = DescribeGroupsRequest {
         groups: vec![group.to_owned()],
         ..Default::default()
@@ -21,8 +21,9 @@ pub fn wait_for_members(voters: &Voters, group: &str, count: usize) {
         let found = call::<DescribeGroupsResponse>(port, request.clone())
             .groups
             .pop()?;
-        (found.group_state == "Stable" && found.members.len() == count).then_some(())
-    });
+        let ids: Vec<String> = found.members.into_iter().map(|one| one.member_id).collect();
+        (found.group_state == "Stable" && ids.len() == count).then_some(ids)
+    })
 }
 
 /// Waits until the group has committed an offset after `last`.

@@ -11,6 +11,7 @@
 mod common;
 
 mod admin_page;
+mod applications;
 mod check;
 mod final_errors;
 mod group;

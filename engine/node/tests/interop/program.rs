@@ -14,6 +14,9 @@
 //! `subscribe BOOTSTRAP TOPIC` prints like `consume`, as a member of the group `readers`, and
 //! commits its offset. `time BOOTSTRAP TOPIC MS` prints the first offset at or after that time.
 //!
+//! `commit BOOTSTRAP TOPIC` prints each value as such a member, commits after each one, and ends if
+//! that fails.
+//!
 //! `steps BOOTSTRAP TOPIC STEPS` is an idempotent producer with small batches. For the letter at
 //! place N it sends `value-N`: `k` with a key, `n` without one. A `.` waits for all results. It
 //! prints `acked VALUE OFFSET` or `failed VALUE` for each record.

@@ -32,6 +32,8 @@ pub enum Toolchain {
     Kcat,
     /// pip, into a virtual environment.
     Python,
+    /// The same for Quix Streams, which needs another confluent-kafka.
+    Quix,
     /// Maven.
     Java,
     /// Go modules.
@@ -54,6 +56,7 @@ impl Toolchain {
         let name = match self {
             Self::Kcat => "kcat",
             Self::Python => "python",
+            Self::Quix => "quix",
             Self::Java => "java",
             Self::Go => "go",
             Self::Node => "node",
@@ -68,7 +71,7 @@ impl Toolchain {
     fn pins(self) -> &'static [&'static str] {
         match self {
             Self::Kcat => &[],
-            Self::Python => &["requirements.txt"],
+            Self::Python | Self::Quix => &["requirements.txt"],
             Self::Java | Self::Kafka => &["pom.xml"],
             Self::Go => &[
                 "go.mod",
@@ -119,7 +122,7 @@ impl Toolchain {
     fn check_tools(self) {
         match self {
             Self::Kcat => require_kcat(),
-            Self::Python => require("python3", &["--version"], "Python 3 with venv"),
+            Self::Python | Self::Quix => require("python3", &["--version"], "Python 3 with venv"),
             Self::Java | Self::Kafka => {
                 require("mvn", &["--version"], "Maven");
                 require_java();
@@ -139,7 +142,7 @@ impl Ready {
         let path = self.toolchain.sources().join(program);
         match self.toolchain {
             Toolchain::Kcat => Command::new(path),
-            Toolchain::Python => with(Command::new(self.cache.join("venv/bin/python")), &[path]),
+            Toolchain::Python | Toolchain::Quix => with(Command::new(self.cache.join("venv/bin/python")), &[path]),
             Toolchain::Java => {
                 let mut java = with(Command::new("java"), SMALL_JVM);
                 java.arg("-cp").arg(self.cache.join("lib/*"));
@@ -174,7 +177,7 @@ impl Ready {
     fn install(&self, sources: &Path) {
         match self.toolchain {
             Toolchain::Kcat => {}
-            Toolchain::Python => self.install_python(sources),
+            Toolchain::Python | Toolchain::Quix => self.install_python(sources),
             Toolchain::Java | Toolchain::Kafka => {
                 let mut mvn = Command::new("mvn");
                 mvn.args(["-q", "-B", MAVEN_COPY, "-f"])

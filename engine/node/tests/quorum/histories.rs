@@ -11,7 +11,7 @@ use std::error::Error;
 use std::fs;
 
 /// Three nodes that find each other by their bootstrap servers. None is formatted.
-fn unformatted() -> Result<Voters, Box<dyn Error>> {
+pub fn unformatted() -> Result<Voters, Box<dyn Error>> {
     let mut voters = voters(3).configure()?;
     let servers: Vec<_> = voters.ids().map(|id| voters.peer_address(id)).collect();
     let servers = format!("controller.quorum.bootstrap.servers={}", servers.join(","));
@@ -21,7 +21,7 @@ fn unformatted() -> Result<Voters, Box<dyn Error>> {
     Ok(voters)
 }
 
-fn format_anew(voters: &Voters, id: i32, options: &[&str]) {
+pub fn format_anew(voters: &Voters, id: i32, options: &[&str]) {
     let _ = fs::remove_dir_all(voters.data_dir(id));
     let options = [&["--cluster-id", CLUSTER_ID], options].concat();
     format(voters.config(id), &options).expect_success();

@@ -3,7 +3,9 @@
 use crate::common::{
     Load, QUORATE, TestResult, assert_refused, read_all, run, s, voters, wait_for_log,
 };
-use crate::histories::stored_history;
+use crate::group_members::Member;
+use crate::histories::{format_anew, stored_history, unformatted};
+use quorate_raft::ErrorCode;
 use quorate_testbed::Voters;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -116,4 +118,52 @@ fn voters_move_into_the_log_only_when_none_can_go_back() -> TestResult {
     wait_for_log(&voters, 2, &["version 1"]);
     voters.set_program(2, &second);
     Ok(voters.restart(2)?)
+}
+
+#[test]
+#[ignore = "builds two older releases"]
+fn older_releases_follow_a_log_with_members_and_end_the_memberships_when_they_lead() -> TestResult {
+    let mut voters = voters(3).start()?;
+    switch(&mut voters, 2, &release(FIRST))?;
+    switch(&mut voters, 3, &release(SECOND))?;
+    for older in [2, 3] {
+        lead(&voters, 1)?;
+        let member = Member::join(&voters);
+        voters.stop(older)?;
+        voters.restart(older)?;
+        assert_eq!(member.heartbeat(&voters), ErrorCode::NONE);
+        lead(&voters, older)?;
+        voters.append("one\n")?;
+        lead(&voters, 1)?;
+        assert_eq!(member.heartbeat(&voters), ErrorCode::UNKNOWN_MEMBER_ID);
+    }
+    assert_eq!(read_all(&voters.bootstrap()).len(), 2);
+    Ok(())
+}
+
+#[test]
+#[ignore = "builds two older releases"]
+fn upgraded_voters_without_a_history_id_do_not_follow_a_first_voter_that_is_formatted_again() -> TestResult {
+    let mut voters = unformatted()?;
+    for id in 1..=3 {
+        format_anew(&voters, id, &["--standalone"][..usize::from(id == 1)]);
+        voters.set_program(id, &release(SECOND));
+    }
+    voters.start_all()?;
+    voters.wait_until_caught_up(2)?;
+    voters.wait_until_caught_up(3)?;
+    let grow = voters.client(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
+    run(grow, "", s(60)).expect_success();
+    voters.append(&"kept\n".repeat(60))?;
+    voters.kill_all(&[1, 2, 3])?;
+    (1..=3).for_each(|id| voters.set_program(id, Path::new(QUORATE)));
+    format_anew(&voters, 1, &["--standalone"]);
+    voters.start(1)?;
+    voters.append(&"other\n".repeat(200))?;
+    voters.start(2)?;
+    voters.start(3)?;
+    crate::common::wait_for_log(&voters, 1, &["Resigned", "count this node among them"]);
+    voters.kill(1)?;
+    assert_eq!(read_all(&voters.bootstrap()).len(), 60);
+    Ok(())
 }

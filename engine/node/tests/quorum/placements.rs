@@ -119,3 +119,27 @@ fn distant_follower_pipelines_its_fetches_by_itself() -> TestResult {
     });
     Ok(())
 }
+
+#[test]
+fn only_the_raft_loop_runs_on_its_cpu() -> TestResult {
+    let allowed = rustix::thread::sched_getaffinity(None)?;
+    let mut cpus = (0..rustix::thread::CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu));
+    let (Some(cpu), Some(_)) = (cpus.next(), cpus.next()) else {
+        return Ok(());
+    };
+    let settings = format!("quorate.cores=fused\nquorate.pin.cpus={cpu}");
+    let voter = voters(1).setting(settings).start()?;
+    let mut on_it = Vec::new();
+    for task in std::fs::read_dir(format!("/proc/{}/task", voter.process(1).expect("it runs")))? {
+        let task = task?;
+        let id = rustix::process::Pid::from_raw(task.file_name().to_string_lossy().parse()?);
+        let name = std::fs::read_to_string(task.path().join("comm")).unwrap_or_default();
+        // The kernel places the workers of a ring.
+        let may_run = rustix::thread::sched_getaffinity(id).is_ok_and(|set| set.is_set(cpu));
+        if may_run && !name.starts_with("iou-") {
+            on_it.push(name);
+        }
+    }
+    assert_eq!(on_it, ["raft\n"]);
+    Ok(())
+}

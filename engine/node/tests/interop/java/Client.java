@@ -35,6 +35,8 @@ public final class Client {
             follow(settings, arguments[2], arguments[3]);
         } else if (mode.equals("subscribe")) {
             subscribe(settings, arguments[2]);
+        } else if (mode.equals("commit")) {
+            commitEach(settings, arguments[2]);
         } else if (mode.equals("time")) {
             find(settings, arguments[2], Long.parseLong(arguments[3]));
         } else {
@@ -93,6 +95,22 @@ public final class Client {
         try (KafkaConsumer<String, String> consumer = consumer(settings)) {
             consumer.subscribe(List.of(topic));
             show(consumer);
+        }
+    }
+
+    private static void commitEach(Properties settings, String topic) {
+        settings.put("group.id", "readers");
+        settings.put("auto.offset.reset", "earliest");
+        settings.put("enable.auto.commit", "false");
+        settings.put("max.poll.records", "1");
+        try (KafkaConsumer<String, String> consumer = consumer(settings)) {
+            consumer.subscribe(List.of(topic));
+            while (true) {
+                for (ConsumerRecord<String, String> record : consumer.poll(Duration.ofSeconds(1))) {
+                    System.out.println(record.value());
+                }
+                consumer.commitSync();
+            }
         }
     }
 

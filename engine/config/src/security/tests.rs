@@ -1,0 +1,51 @@
+use crate::ServerConfig;
+use std::path::Path;
+
+const NODE: &str = "node.id=1\nprocess.roles=controller\ncontroller.listener.names=CONTROLLER\n\
+    listeners=CLIENT://:1,CONTROLLER://:2\ncontroller.quorum.voters=1@a:2\nlog.dirs=/a\n";
+const MAP: &str = "listener.security.protocol.map";
+
+fn warnings(lines: &str) -> Result<Vec<String>, String> {
+    let read = ServerConfig::read(Path::new("a"), &format!("{NODE}{lines}"), "a");
+    read.map(|(_, warnings)| warnings).map_err(|error| error.to_string())
+}
+
+#[test]
+fn misspelt_listener_is_refused_and_no_secret_is_shown() {
+    for (lines, part) in [
+        (format!("{MAP}=CLIENTS:SSL,CONTROLLER:SSL"), "CLIENTS is not in listeners"),
+        (format!("{MAP}=CLIENT:PLAINTEXT,client:SSL"), "listener CLIENT"),
+        ("listener.name.controler.ssl.client.auth=required".into(), "CONTROLER is not in"),
+        ("listener.name.clent.ssl.key.password=hunter2".into(), "CLENT is not in"),
+        ("listener.name.client.ssl.key.password=hunter2\nlistener.name.CLIENT.ssl.key.password=x".into(), "same key"),
+        ("ssl.key.pasword=hunter2".into(), "unknown key"),
+    ] {
+        let error = warnings(&lines).unwrap_err();
+        assert!(error.contains(part) && !error.contains("hunter2"), "{error}");
+    }
+}
+
+#[test]
+fn unused_names_of_a_map_load_if_they_leave_nothing_open() {
+    for map in [
+        "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL",
+        "CLIENT:SSL,CONTROLLER:SSL,BROKER:PLAINTEXT",
+    ] {
+        assert_eq!(warnings(&format!("{MAP}={map}")), Ok(Vec::new()));
+    }
+}
+
+#[test]
+fn guard_without_effect_gets_a_warning() {
+    for lines in [
+        "ssl.keystore.location=/node.pem",
+        "listener.name.client.ssl.client.auth=required",
+        "ssl.client.auth=required\nlistener.security.protocol.map=CLIENT:SASL_SSL",
+        "sasl.enabled.mechanisms=PLAIN",
+        "super.users=User:admin",
+        "quorate.acls.file=/acls.txt",
+    ] {
+        let found = warnings(lines).unwrap();
+        assert!(matches!(&found[..], [one] if one.contains("has no effect")), "{lines}: {found:?}");
+    }
+}

@@ -1,0 +1,196 @@
+//! Members of consumer groups across leaders, the end of the log, and the commands for groups.
+
+use crate::common::{
+    TOPIC, TestResult, call, client_config, commit_offset, get, read_all, run, s, scrape, voters,
+    wait_for,
+};
+use bytes::Bytes;
+use quorate_net::wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use quorate_net::wire::join_group::{JoinGroupProtocol, JoinGroupRequest, JoinGroupResponse};
+use quorate_net::wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
+use quorate_net::wire::sync_group::{MemberAssignment, SyncGroupRequest, SyncGroupResponse};
+use quorate_raft::ErrorCode;
+use quorate_testbed::Voters;
+use rdkafka::consumer::{BaseConsumer, Consumer};
+
+const GROUP: &str = "readers";
+
+/// Partition 0 of the topic `t`, in the consumer protocol.
+const ASSIGNMENT: &[u8] = b"\0\0\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\0";
+
+/// The only member of the group.
+pub struct Member {
+    id: String,
+    generation: i32,
+}
+
+/// The response of the leader, once that coordinates.
+fn at_leader<R>(voters: &Voters, ask: impl Fn(u16) -> (ErrorCode, R)) -> (ErrorCode, R) {
+    let not_now = [
+        ErrorCode::NOT_COORDINATOR,
+        ErrorCode::COORDINATOR_NOT_AVAILABLE,
+        ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
+    ];
+    wait_for("a coordinator", s(30), || {
+        Some(ask(voters.port(voters.try_leader()?.leader_id))).filter(|(error, _)| !not_now.contains(error))
+    })
+}
+
+impl Member {
+    pub fn join(voters: &Voters) -> Self {
+        let request = JoinGroupRequest {
+            group_id: GROUP.to_owned(),
+            group_instance_id: Some("first".to_owned()),
+            session_timeout_ms: 600_000,
+            protocol_type: "consumer".to_owned(),
+            protocols: vec![JoinGroupProtocol {
+                name: "range".to_owned(),
+                metadata: Some(Bytes::new()),
+            }],
+            ..Default::default()
+        };
+        let (_, joined) = at_leader(voters, |port| {
+            let joined: JoinGroupResponse = call(port, request.clone());
+            (joined.error_code, joined)
+        });
+        let (id, generation) = (joined.member_id, joined.generation_id);
+        let member = Self { id, generation };
+        assert_eq!(member.sync(voters, ASSIGNMENT), ASSIGNMENT);
+        member
+    }
+
+    /// Offers an assignment, and returns the one that counts.
+    fn sync(&self, voters: &Voters, assignment: &'static [u8]) -> Bytes {
+        let request = SyncGroupRequest {
+            group_id: GROUP.to_owned(),
+            generation_id: self.generation,
+            member_id: self.id.clone(),
+            assignments: vec![MemberAssignment {
+                member_id: self.id.clone(),
+                assignment: Some(Bytes::from_static(assignment)),
+            }],
+            ..Default::default()
+        };
+        let (_, assignment) = at_leader(voters, |port| {
+            let synced: SyncGroupResponse = call(port, request.clone());
+            (synced.error_code, synced.assignment)
+        });
+        assignment.unwrap_or_default()
+    }
+
+    pub fn heartbeat(&self, voters: &Voters) -> ErrorCode {
+        let request = HeartbeatRequest {
+            group_id: GROUP.to_owned(),
+            generation_id: self.generation,
+            member_id: self.id.clone(),
+            ..Default::default()
+        };
+        at_leader(voters, |port| (call::<HeartbeatResponse>(port, request.clone()).error_code, ())).0
+    }
+
+    fn leave(&self, voters: &Voters) {
+        let mut request = LeaveGroupRequest {
+            group_id: GROUP.to_owned(),
+            members: vec![Default::default()],
+            ..Default::default()
+        };
+        request.members[0].member_id.clone_from(&self.id);
+        at_leader(voters, |port| (call::<LeaveGroupResponse>(port, request.clone()).error_code, ()));
+    }
+}
+
+fn replace_leader(voters: &mut Voters, is_graceful: bool) -> TestResult {
+    let old = voters.leader()?;
+    match is_graceful {
+        true => voters.stop(old.leader_id)?,
+        false => voters.kill(old.leader_id)?,
+    }
+    voters.leader_after(old.leader_epoch)?;
+    voters.restart(old.leader_id)?;
+    voters.wait_until_caught_up(old.leader_id)
+}
+
+fn group(voters: &Voters, arguments: &[&str]) -> Result<String, String> {
+    let ended = run(voters.client(&[&["group"], arguments].concat()), "", s(40));
+    if ended.status.success() { Ok(ended.stdout) } else { Err(ended.stderr) }
+}
+
+#[test]
+fn member_keeps_its_generation_and_assignment_until_it_leaves() -> TestResult {
+    let mut voters = voters(3).start()?;
+    let member = Member::join(&voters);
+    for is_graceful in [false, true] {
+        replace_leader(&mut voters, is_graceful)?;
+        assert!(group(&voters, &["delete", GROUP]).unwrap_err().contains("has members"));
+        assert_eq!(member.heartbeat(&voters), ErrorCode::NONE);
+    }
+    voters.stop_all()?;
+    voters.start_all()?;
+    assert_eq!(member.sync(&voters, b"another"), ASSIGNMENT);
+    member.leave(&voters);
+    replace_leader(&mut voters, false)?;
+    assert_eq!(member.heartbeat(&voters), ErrorCode::UNKNOWN_MEMBER_ID);
+    Ok(())
+}
+
+fn watermarks(voters: &Voters) -> (i64, i64) {
+    let consumer: BaseConsumer = client_config(&voters.bootstrap()).create().expect("a consumer");
+    wait_for("the offsets", s(30), || consumer.fetch_watermarks(TOPIC, 0, s(5)).ok())
+}
+
+#[test]
+fn latest_offset_follows_the_last_record_whatever_comes_after_it() -> TestResult {
+    let mut voters = voters(3).start()?;
+    assert_eq!(watermarks(&voters), (0, 0));
+    voters.append("one\ntwo\n")?;
+    let end = read_all(&voters.bootstrap())[1].offset + 1;
+    Member::join(&voters);
+    for is_graceful in [false, true] {
+        replace_leader(&mut voters, is_graceful)?;
+        assert_eq!(watermarks(&voters), (0, end));
+    }
+    voters.kill_all(&[1, 2, 3])?;
+    voters.start_all()?;
+    assert_eq!(watermarks(&voters), (0, end));
+    Ok(())
+}
+
+#[test]
+fn commands_metrics_and_status_show_the_lag() -> TestResult {
+    let voters = voters(1).start()?;
+    voters.append("one\ntwo\nthree\n")?;
+    group(&voters, &["reset", GROUP, "--to", "2"])?;
+    let listed = group(&voters, &["list"])?;
+    let words: Vec<&str> = listed.split_whitespace().skip(5).collect();
+    assert_eq!(words, [GROUP, "Empty", "0", "2", "2"]);
+    let metrics = scrape(&voters.admin_address(1));
+    assert_eq!(metrics["quorate_group_lag{group=\"readers\"}"], 2.0);
+    let status = get(&voters.admin_address(1), "/api/status")?.body;
+    assert!(status.contains(r#""name":"readers","offset":2,"lag":2"#), "{status}");
+    assert!(group(&voters, &["reset", GROUP, "--to", "99"]).unwrap_err().contains("from 0 to 4"));
+
+    let member = Member::join(&voters);
+    let described = group(&voters, &["describe", GROUP, "--json"])?;
+    assert!(described.contains(&member.id) && described.contains(r#""reads":true"#), "{described}");
+    assert!(group(&voters, &["reset", GROUP, "--to", "latest"]).unwrap_err().contains("has members"));
+    member.leave(&voters);
+    group(&voters, &["delete", GROUP])?;
+    for verb in ["describe", "delete"] {
+        assert!(group(&voters, &[verb, GROUP]).unwrap_err().contains("there is no group"));
+    }
+    Ok(())
+}
+
+#[test]
+fn commits_have_a_bound_of_their_own_and_leave_the_quota_to_data() -> TestResult {
+    let mut voters = voters(1).setting("log.max.bytes=1048576").start()?;
+    let name = "g".repeat(512);
+    let refusal = (0..2_000).map(|offset| commit_offset(voters.port(1), &name, offset)).find(|error| !error.is_none());
+    assert_eq!(refusal, Some(ErrorCode::POLICY_VIOLATION));
+    let status = get(&voters.admin_address(1), "/api/status")?.body;
+    assert!(status.contains("no group can commit"), "{status}");
+    voters.kill(1)?;
+    voters.restart(1)?;
+    voters.append(&format!("{}\n", "x".repeat(999)).repeat(800))?;
+    Ok(())
+}

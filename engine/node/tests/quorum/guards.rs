@@ -1,0 +1,210 @@
+//! Files of users and rules that are missing, differ or change, with real processes.
+
+#![allow(clippy::disallowed_methods)] // times of the harness
+
+use crate::common::{
+    QUORATE, Secured, TestResult, Way, get, quorate, run, s, scrape, scratch_dir, wait_for,
+    wait_for_log,
+};
+use quorate_net::client::blocking_client::BlockingClient;
+use quorate_net::security::ClientSecurity;
+use quorate_net::wire::describe_cluster::DescribeClusterRequest;
+use quorate_net::wire::remove_raft_voter::RemoveRaftVoterRequest;
+use quorate_net::{ApiRequest, ApiResponse};
+use quorate_raft::{DirectoryId, ErrorCode};
+use rustix::process::Signal;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{fs, io, thread};
+
+const PLAIN: Way = Way::Login("PLAIN");
+
+fn connect(secured: &Secured, id: i32, security: &ClientSecurity) -> io::Result<BlockingClient> {
+    let address = secured.voters.listener(id, PLAIN.listener());
+    let (host, port) = address.rsplit_once(':').expect("a port");
+    BlockingClient::open_secured(host, port.parse().expect("a port"), "test", s(20), security)
+}
+
+fn ask(secured: &Secured, id: i32, request: ApiRequest) -> TestResult<ApiResponse> {
+    Ok(connect(secured, id, &secured.security(PLAIN)?)?.ask(&request)?)
+}
+
+fn wait_until_ready(secured: &Secured, id: i32, status: u16) -> String {
+    wait_for("the readiness", s(30), || {
+        let ready = get(&secured.voters.admin_address(id), "/readyz?verbose").ok()?;
+        let is_locked = ready.body.contains("[-]security");
+        (ready.status == status && is_locked == (status != 200)).then_some(ready.body)
+    })
+}
+
+fn set_rules(secured: &Secured, id: i32, rules: &str) -> TestResult {
+    fs::write(secured.voters.data_dir(id).join("acls.txt"), rules)?;
+    secured.voters.signal(id, Signal::HUP)?;
+    wait_for_log(&secured.voters, id, &[&format!("{} rules", rules.lines().count())]);
+    Ok(())
+}
+
+#[test]
+fn lost_rules_open_nothing_and_lost_users_are_not_replaced() -> TestResult {
+    let mut secured = Secured::start(1)?;
+    secured.voters.set(1, "allow.everyone.if.no.acl.found=true")?;
+    let (dir, kept) = (secured.voters.data_dir(1), secured.file("acls.txt"));
+    secured.voters.stop(1)?;
+    fs::copy(dir.join("acls.txt"), &kept)?;
+    fs::remove_file(dir.join("acls.txt"))?;
+    secured.voters.start(1)?;
+    let said = wait_until_ready(&secured, 1, 503);
+    assert!(said.contains("acls.txt is missing"), "{said}");
+    assert!(connect(&secured, 1, &secured.security(PLAIN)?).is_err());
+    fs::copy(&kept, dir.join("acls.txt"))?;
+    wait_until_ready(&secured, 1, 200);
+    secured.voters.append("one\n")?;
+
+    let users = dir.join("users.txt");
+    fs::remove_file(&users)?;
+    let mut local = Command::new(QUORATE);
+    local.args(["user", "add", "bob", "--file"]).arg(&users);
+    let remote = secured.voters.client(&["user", "add", "bob"]);
+    for add in [remote, local] {
+        assert!(!run(add, "secret\n", s(40)).status.success());
+    }
+    assert!(!users.exists());
+    wait_until_ready(&secured, 1, 503);
+    wait_for_log(&secured.voters, 1, &["this node cannot serve clients"]);
+    Ok(())
+}
+
+#[test]
+fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
+    let mut secured = Secured::start(3)?;
+    secured.voters.stop(3)?;
+    let dir = secured.voters.data_dir(3);
+    for name in ["users.txt", "acls.txt", "quorate-security"] {
+        fs::remove_file(dir.join(name))?;
+    }
+    secured.voters.start(3)?;
+    let said = wait_until_ready(&secured, 3, 503);
+    assert!(said.contains("users.txt and") && said.contains("security copy"), "{said}");
+    secured.voters.append("one\n")?;
+    secured.voters.wait_until_caught_up(3)?;
+    let transfer = |secured: &Secured| {
+        let mut command = Command::new(QUORATE);
+        let controllers = [1, 2].map(|id| secured.voters.peer_address(id)).join(",");
+        let settings = secured.file("node.properties");
+        let stores = ["keystore", "truststore"].into_iter().zip(["localhost.pem", "ca.pem"]);
+        let stores = stores.map(|(store, name)| format!("ssl.{store}.location={}\n", secured.file(name).display()));
+        fs::write(&settings, stores.collect::<String>() + "security.protocol=SSL").expect("a file");
+        command.args(["quorum", "transfer", "--to", "3", "--bootstrap-controller", &controllers]);
+        command.arg("--command-config").arg(settings);
+        run(command, "", s(60))
+    };
+    assert!(!transfer(&secured).status.success());
+    assert!(!dir.join("users.txt").exists());
+
+    let copy = |from: &str| {
+        let mut copy = Command::new(QUORATE);
+        copy.args(["security", "copy", "--from", from, "--config"]);
+        copy.arg(secured.voters.config(3));
+        run(copy, "", s(30))
+    };
+    assert!(!copy(&secured.voters.address(1)).status.success(), "it has no TLS");
+    copy(&secured.voters.peer_address(1)).expect_success();
+    for name in ["users.txt", "acls.txt"] {
+        let original = secured.voters.data_dir(1).join(name);
+        assert_eq!(fs::read(dir.join(name))?, fs::read(original)?);
+    }
+    wait_until_ready(&secured, 3, 200);
+    transfer(&secured).expect_success();
+    run(secured.client(PLAIN, &["append"])?, "two\n", s(30)).expect_success();
+    Ok(())
+}
+
+#[test]
+fn leader_judges_a_passed_on_request_by_its_own_rules() -> TestResult {
+    const MAY_ALTER: &str = "allow ALTER cluster * alice\n";
+    let secured = Secured::start(3)?;
+    let leader = secured.voters.leader()?.leader_id;
+    let follower = secured.voters.others(leader)[0];
+    set_rules(&secured, follower, MAY_ALTER)?;
+    let remove = || -> TestResult<ErrorCode> {
+        let request = RemoveRaftVoterRequest {
+            voter_id: 9,
+            voter_directory_id: DirectoryId([9; 16]),
+            ..Default::default()
+        };
+        match ask(&secured, follower, request.into())? {
+            ApiResponse::RemoveRaftVoter(response) => Ok(response.error_code),
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(remove()?, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    let line = ["denied a request", "User:alice", "127.0.0.1", "ALTER"];
+    wait_for_log(&secured.voters, leader, &line);
+    let metrics = scrape(&secured.voters.admin_address(leader));
+    assert_eq!(metrics["quorate_requests_denied_total"], 1.0);
+    set_rules(&secured, leader, MAY_ALTER)?;
+    assert_ne!(remove()?, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    Ok(())
+}
+
+#[test]
+fn user_without_rights_sees_the_cluster_and_a_wrong_password_waits() -> TestResult {
+    let secured = Secured::start(1)?;
+    set_rules(&secured, 1, "")?;
+    let response = ask(&secured, 1, DescribeClusterRequest::default().into())?;
+    assert!(matches!(response, ApiResponse::DescribeCluster(one) if one.brokers.len() == 1));
+
+    let wrong = secured.file("wrong.properties");
+    fs::write(&wrong, secured.settings(PLAIN).replace("secret", "guess"))?;
+    let (wrong, begun) = (ClientSecurity::from_file(&wrong)?, Instant::now());
+    let error = connect(&secured, 1, &wrong).err().expect("a refusal").to_string();
+    assert!(error.contains("refuses the login"), "{error}");
+    assert!(begun.elapsed() >= Duration::from_millis(100));
+    let metrics = scrape(&secured.voters.admin_address(1));
+    assert_eq!(metrics["quorate_logins_failed_total"], 1.0);
+    Ok(())
+}
+
+#[test]
+fn change_counts_when_its_command_ends_and_a_removal_of_nothing_fails() -> TestResult {
+    let secured = Secured::start(1)?;
+    let client = |arguments: &[&str], input| run(secured.voters.client(arguments), input, s(40));
+    let users = secured.voters.data_dir(1).join("users.txt");
+    thread::scope(|scope| {
+        for name in ["a", "b", "c", "d"] {
+            scope.spawn(move || (0..5).map(|_| client(&["user", "add", name], "x\n").expect_success()).count());
+        }
+    });
+    assert_eq!(fs::read_to_string(&users)?.matches("iterations=4096 ").count(), 10);
+    client(&["user", "add", "alice"], "another\n").expect_success();
+    assert!(connect(&secured, 1, &secured.security(PLAIN)?).is_err());
+
+    let refused = client(&["acl", "add", "deny READ topic:other * a"], "");
+    assert!(refused.stderr.contains("has no effect"), "{}", refused.stderr);
+    for arguments in [["user", "remove", "e"], ["acl", "remove", "allow READ topic * e"]] {
+        let ended = client(&arguments, "");
+        assert!(!ended.status.success() && !ended.stdout.contains("changed"));
+    }
+    client(&["user", "remove", "a"], "").expect_success();
+    Ok(())
+}
+
+#[test]
+fn commands_that_change_one_file_at_once_lose_no_rule() -> TestResult {
+    let dir = scratch_dir();
+    let file = &dir.path().join("acls.txt").display().to_string();
+    let acl = |verb, user: u32| {
+        let rule = format!("deny ALL topic * User:u{user} # left");
+        quorate(&["acl", verb, &rule, "--file", file], "", s(40))
+    };
+    thread::scope(|scope| {
+        for user in 0..16 {
+            scope.spawn(move || acl("add", user).expect_success());
+        }
+    });
+    let rules = fs::read_to_string(file)?;
+    assert_eq!(rules.lines().count(), 16);
+    assert!(rules.contains("User:u7\n"), "{rules}");
+    assert!(acl("remove", 16).stderr.contains("it has no rule"));
+    Ok(())
+}
