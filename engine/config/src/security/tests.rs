@@ -7,7 +7,8 @@ const MAP: &str = "listener.security.protocol.map";
 
 fn warnings(lines: &str) -> Result<Vec<String>, String> {
     let read = ServerConfig::read(Path::new("a"), &format!("{NODE}{lines}"), "a");
-    read.map(|(_, warnings)| warnings).map_err(|error| error.to_string())
+    read.map(|(_, warnings)| warnings)
+        .map_err(|error| error.to_string())
 }
 
 #[test]
@@ -46,6 +47,9 @@ fn guard_without_effect_gets_a_warning() {
         "quorate.acls.file=/acls.txt",
     ] {
         let found = warnings(lines).unwrap();
-        assert!(matches!(&found[..], [one] if one.contains("has no effect")), "{lines}: {found:?}");
+        assert!(
+            matches!(&found[..], [one] if one.contains("has no effect")),
+            "{lines}: {found:?}"
+        );
     }
 }

@@ -13,7 +13,11 @@ fn outlive_ten_leaders(toolchain: Toolchain, program: &str) -> TestResult {
     let member = wait_for_members(&voters, "readers", 1);
     for round in 0..10 {
         // The application is in the middle of these records when its coordinator goes.
-        voters.append(&(0..50).map(|number| format!("{round}-{number}\n")).collect::<String>())?;
+        voters.append(
+            &(0..50)
+                .map(|number| format!("{round}-{number}\n"))
+                .collect::<String>(),
+        )?;
         application.wait_for_lines(round * 50 + 1);
         let old = voters.leader()?;
         match round % 2 {
@@ -27,7 +31,11 @@ fn outlive_ten_leaders(toolchain: Toolchain, program: &str) -> TestResult {
     let log = read_all(&bootstrap);
     application.wait_for_lines(log.len());
     wait_for_commit(&voters, "readers", log.last().expect("records").offset);
-    assert_eq!(wait_for_members(&voters, "readers", 1), member, "it has joined again");
+    assert_eq!(
+        wait_for_members(&voters, "readers", 1),
+        member,
+        "it has joined again"
+    );
     let values = log.into_iter().flat_map(|record| record.value);
     let values: Vec<String> = values.map(String::from_utf8).collect::<Result<_, _>>()?;
     assert_eq!(application.stop().0, values);

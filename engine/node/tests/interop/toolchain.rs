@@ -142,7 +142,9 @@ impl Ready {
         let path = self.toolchain.sources().join(program);
         match self.toolchain {
             Toolchain::Kcat => Command::new(path),
-            Toolchain::Python | Toolchain::Quix => with(Command::new(self.cache.join("venv/bin/python")), &[path]),
+            Toolchain::Python | Toolchain::Quix => {
+                with(Command::new(self.cache.join("venv/bin/python")), &[path])
+            }
             Toolchain::Java => {
                 let mut java = with(Command::new("java"), SMALL_JVM);
                 java.arg("-cp").arg(self.cache.join("lib/*"));

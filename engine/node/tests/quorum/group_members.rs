@@ -32,7 +32,8 @@ fn at_leader<R>(voters: &Voters, ask: impl Fn(u16) -> (ErrorCode, R)) -> (ErrorC
         ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
     ];
     wait_for("a coordinator", s(30), || {
-        Some(ask(voters.port(voters.try_leader()?.leader_id))).filter(|(error, _)| !not_now.contains(error))
+        Some(ask(voters.port(voters.try_leader()?.leader_id)))
+            .filter(|(error, _)| !not_now.contains(error))
     })
 }
 
@@ -85,7 +86,13 @@ impl Member {
             member_id: self.id.clone(),
             ..Default::default()
         };
-        at_leader(voters, |port| (call::<HeartbeatResponse>(port, request.clone()).error_code, ())).0
+        at_leader(voters, |port| {
+            (
+                call::<HeartbeatResponse>(port, request.clone()).error_code,
+                (),
+            )
+        })
+        .0
     }
 
     fn leave(&self, voters: &Voters) {
@@ -95,7 +102,12 @@ impl Member {
             ..Default::default()
         };
         request.members[0].member_id.clone_from(&self.id);
-        at_leader(voters, |port| (call::<LeaveGroupResponse>(port, request.clone()).error_code, ()));
+        at_leader(voters, |port| {
+            (
+                call::<LeaveGroupResponse>(port, request.clone()).error_code,
+                (),
+            )
+        });
     }
 }
 
@@ -112,7 +124,11 @@ fn replace_leader(voters: &mut Voters, is_graceful: bool) -> TestResult {
 
 fn group(voters: &Voters, arguments: &[&str]) -> Result<String, String> {
     let ended = run(voters.client(&[&["group"], arguments].concat()), "", s(40));
-    if ended.status.success() { Ok(ended.stdout) } else { Err(ended.stderr) }
+    if ended.status.success() {
+        Ok(ended.stdout)
+    } else {
+        Err(ended.stderr)
+    }
 }
 
 #[test]
@@ -121,7 +137,11 @@ fn member_keeps_its_generation_and_assignment_until_it_leaves() -> TestResult {
     let member = Member::join(&voters);
     for is_graceful in [false, true] {
         replace_leader(&mut voters, is_graceful)?;
-        assert!(group(&voters, &["delete", GROUP]).unwrap_err().contains("has members"));
+        assert!(
+            group(&voters, &["delete", GROUP])
+                .unwrap_err()
+                .contains("has members")
+        );
         assert_eq!(member.heartbeat(&voters), ErrorCode::NONE);
     }
     voters.stop_all()?;
@@ -134,8 +154,12 @@ fn member_keeps_its_generation_and_assignment_until_it_leaves() -> TestResult {
 }
 
 fn watermarks(voters: &Voters) -> (i64, i64) {
-    let consumer: BaseConsumer = client_config(&voters.bootstrap()).create().expect("a consumer");
-    wait_for("the offsets", s(30), || consumer.fetch_watermarks(TOPIC, 0, s(5)).ok())
+    let consumer: BaseConsumer = client_config(&voters.bootstrap())
+        .create()
+        .expect("a consumer");
+    wait_for("the offsets", s(30), || {
+        consumer.fetch_watermarks(TOPIC, 0, s(5)).ok()
+    })
 }
 
 #[test]
@@ -166,17 +190,35 @@ fn commands_metrics_and_status_show_the_lag() -> TestResult {
     let metrics = scrape(&voters.admin_address(1));
     assert_eq!(metrics["quorate_group_lag{group=\"readers\"}"], 2.0);
     let status = get(&voters.admin_address(1), "/api/status")?.body;
-    assert!(status.contains(r#""name":"readers","offset":2,"lag":2"#), "{status}");
-    assert!(group(&voters, &["reset", GROUP, "--to", "99"]).unwrap_err().contains("from 0 to 4"));
+    assert!(
+        status.contains(r#""name":"readers","offset":2,"lag":2"#),
+        "{status}"
+    );
+    assert!(
+        group(&voters, &["reset", GROUP, "--to", "99"])
+            .unwrap_err()
+            .contains("from 0 to 4")
+    );
 
     let member = Member::join(&voters);
     let described = group(&voters, &["describe", GROUP, "--json"])?;
-    assert!(described.contains(&member.id) && described.contains(r#""reads":true"#), "{described}");
-    assert!(group(&voters, &["reset", GROUP, "--to", "latest"]).unwrap_err().contains("has members"));
+    assert!(
+        described.contains(&member.id) && described.contains(r#""reads":true"#),
+        "{described}"
+    );
+    assert!(
+        group(&voters, &["reset", GROUP, "--to", "latest"])
+            .unwrap_err()
+            .contains("has members")
+    );
     member.leave(&voters);
     group(&voters, &["delete", GROUP])?;
     for verb in ["describe", "delete"] {
-        assert!(group(&voters, &[verb, GROUP]).unwrap_err().contains("there is no group"));
+        assert!(
+            group(&voters, &[verb, GROUP])
+                .unwrap_err()
+                .contains("there is no group")
+        );
     }
     Ok(())
 }
@@ -185,7 +227,9 @@ fn commands_metrics_and_status_show_the_lag() -> TestResult {
 fn commits_have_a_bound_of_their_own_and_leave_the_quota_to_data() -> TestResult {
     let mut voters = voters(1).setting("log.max.bytes=1048576").start()?;
     let name = "g".repeat(512);
-    let refusal = (0..2_000).map(|offset| commit_offset(voters.port(1), &name, offset)).find(|error| !error.is_none());
+    let refusal = (0..2_000)
+        .map(|offset| commit_offset(voters.port(1), &name, offset))
+        .find(|error| !error.is_none());
     assert_eq!(refusal, Some(ErrorCode::POLICY_VIOLATION));
     let status = get(&voters.admin_address(1), "/api/status")?.body;
     assert!(status.contains("no group can commit"), "{status}");

@@ -40,14 +40,20 @@ fn wait_until_ready(secured: &Secured, id: i32, status: u16) -> String {
 fn set_rules(secured: &Secured, id: i32, rules: &str) -> TestResult {
     fs::write(secured.voters.data_dir(id).join("acls.txt"), rules)?;
     secured.voters.signal(id, Signal::HUP)?;
-    wait_for_log(&secured.voters, id, &[&format!("{} rules", rules.lines().count())]);
+    wait_for_log(
+        &secured.voters,
+        id,
+        &[&format!("{} rules", rules.lines().count())],
+    );
     Ok(())
 }
 
 #[test]
 fn lost_rules_open_nothing_and_lost_users_are_not_replaced() -> TestResult {
     let mut secured = Secured::start(1)?;
-    secured.voters.set(1, "allow.everyone.if.no.acl.found=true")?;
+    secured
+        .voters
+        .set(1, "allow.everyone.if.no.acl.found=true")?;
     let (dir, kept) = (secured.voters.data_dir(1), secured.file("acls.txt"));
     secured.voters.stop(1)?;
     fs::copy(dir.join("acls.txt"), &kept)?;
@@ -84,17 +90,35 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
     }
     secured.voters.start(3)?;
     let said = wait_until_ready(&secured, 3, 503);
-    assert!(said.contains("users.txt and") && said.contains("security copy"), "{said}");
+    assert!(
+        said.contains("users.txt and") && said.contains("security copy"),
+        "{said}"
+    );
     secured.voters.append("one\n")?;
     secured.voters.wait_until_caught_up(3)?;
     let transfer = |secured: &Secured| {
         let mut command = Command::new(QUORATE);
         let controllers = [1, 2].map(|id| secured.voters.peer_address(id)).join(",");
         let settings = secured.file("node.properties");
-        let stores = ["keystore", "truststore"].into_iter().zip(["localhost.pem", "ca.pem"]);
-        let stores = stores.map(|(store, name)| format!("ssl.{store}.location={}\n", secured.file(name).display()));
-        fs::write(&settings, stores.collect::<String>() + "security.protocol=SSL").expect("a file");
-        command.args(["quorum", "transfer", "--to", "3", "--bootstrap-controller", &controllers]);
+        let stores = ["keystore", "truststore"]
+            .into_iter()
+            .zip(["localhost.pem", "ca.pem"]);
+        let stores = stores.map(|(store, name)| {
+            format!("ssl.{store}.location={}\n", secured.file(name).display())
+        });
+        fs::write(
+            &settings,
+            stores.collect::<String>() + "security.protocol=SSL",
+        )
+        .expect("a file");
+        command.args([
+            "quorum",
+            "transfer",
+            "--to",
+            "3",
+            "--bootstrap-controller",
+            &controllers,
+        ]);
         command.arg("--command-config").arg(settings);
         run(command, "", s(60))
     };
@@ -107,7 +131,10 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
         copy.arg(secured.voters.config(3));
         run(copy, "", s(30))
     };
-    assert!(!copy(&secured.voters.address(1)).status.success(), "it has no TLS");
+    assert!(
+        !copy(&secured.voters.address(1)).status.success(),
+        "it has no TLS"
+    );
     copy(&secured.voters.peer_address(1)).expect_success();
     for name in ["users.txt", "acls.txt"] {
         let original = secured.voters.data_dir(1).join(name);
@@ -157,7 +184,10 @@ fn user_without_rights_sees_the_cluster_and_a_wrong_password_waits() -> TestResu
     let wrong = secured.file("wrong.properties");
     fs::write(&wrong, secured.settings(PLAIN).replace("secret", "guess"))?;
     let (wrong, begun) = (ClientSecurity::from_file(&wrong)?, Instant::now());
-    let error = connect(&secured, 1, &wrong).err().expect("a refusal").to_string();
+    let error = connect(&secured, 1, &wrong)
+        .err()
+        .expect("a refusal")
+        .to_string();
     assert!(error.contains("refuses the login"), "{error}");
     assert!(begun.elapsed() >= Duration::from_millis(100));
     let metrics = scrape(&secured.voters.admin_address(1));
@@ -172,16 +202,32 @@ fn change_counts_when_its_command_ends_and_a_removal_of_nothing_fails() -> TestR
     let users = secured.voters.data_dir(1).join("users.txt");
     thread::scope(|scope| {
         for name in ["a", "b", "c", "d"] {
-            scope.spawn(move || (0..5).map(|_| client(&["user", "add", name], "x\n").expect_success()).count());
+            scope.spawn(move || {
+                (0..5)
+                    .map(|_| client(&["user", "add", name], "x\n").expect_success())
+                    .count()
+            });
         }
     });
-    assert_eq!(fs::read_to_string(&users)?.matches("iterations=4096 ").count(), 10);
+    assert_eq!(
+        fs::read_to_string(&users)?
+            .matches("iterations=4096 ")
+            .count(),
+        10
+    );
     client(&["user", "add", "alice"], "another\n").expect_success();
     assert!(connect(&secured, 1, &secured.security(PLAIN)?).is_err());
 
     let refused = client(&["acl", "add", "deny READ topic:other * a"], "");
-    assert!(refused.stderr.contains("has no effect"), "{}", refused.stderr);
-    for arguments in [["user", "remove", "e"], ["acl", "remove", "allow READ topic * e"]] {
+    assert!(
+        refused.stderr.contains("has no effect"),
+        "{}",
+        refused.stderr
+    );
+    for arguments in [
+        ["user", "remove", "e"],
+        ["acl", "remove", "allow READ topic * e"],
+    ] {
         let ended = client(&arguments, "");
         assert!(!ended.status.success() && !ended.stdout.contains("changed"));
     }

@@ -121,7 +121,7 @@ fn voters_move_into_the_log_only_when_none_can_go_back() -> TestResult {
 }
 
 #[test]
-#[ignore = "builds two older releases"]
+#[ignore = "takes long; the README has the command"]
 fn older_releases_follow_a_log_with_members_and_end_the_memberships_when_they_lead() -> TestResult {
     let mut voters = voters(3).start()?;
     switch(&mut voters, 2, &release(FIRST))?;
@@ -142,8 +142,9 @@ fn older_releases_follow_a_log_with_members_and_end_the_memberships_when_they_le
 }
 
 #[test]
-#[ignore = "builds two older releases"]
-fn upgraded_voters_without_a_history_id_do_not_follow_a_first_voter_that_is_formatted_again() -> TestResult {
+#[ignore = "takes long; the README has the command"]
+fn upgraded_voters_without_a_history_id_do_not_follow_a_first_voter_that_is_formatted_again()
+-> TestResult {
     let mut voters = unformatted()?;
     for id in 1..=3 {
         format_anew(&voters, id, &["--standalone"][..usize::from(id == 1)]);

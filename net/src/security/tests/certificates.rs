@@ -6,7 +6,9 @@ use rcgen::{BasicConstraints, ExtendedKeyUsagePurpose};
 const NOW: (i32, i32) = (2020, 2999);
 
 fn stores(keys: &str, trusted: &str) -> String {
-    format!("ssl.keystore.location={keys}\nssl.truststore.location={trusted}\nssl.client.auth=required\n")
+    format!(
+        "ssl.keystore.location={keys}\nssl.truststore.location={trusted}\nssl.client.auth=required\n"
+    )
 }
 
 /// Writes a certificate with its key. Without `issuer` it signs itself.
@@ -42,7 +44,10 @@ fn certificate_of_an_authority_counts_only_if_it_is_trusted_itself() {
     says(&meet(&other, "localhost").0, "CA:FALSE");
 
     write(&own, &authority, Some(&ours));
-    says(&open(&ours, &stores(&own, &ours.path("ca.pem"))).map(drop), "CA:FALSE");
+    says(
+        &open(&ours, &stores(&own, &ours.path("ca.pem"))).map(drop),
+        "CA:FALSE",
+    );
 }
 
 #[test]
@@ -74,10 +79,26 @@ fn renewed_certificate_that_other_nodes_would_refuse_is_not_taken() {
         parameters
     };
     for (parameters, issuer, fault) in [
-        (with_usage(ExtendedKeyUsagePurpose::ServerAuth), &ours, "serverAuth,clientAuth"),
-        (with_usage(ExtendedKeyUsagePurpose::ClientAuth), &ours, "serverAuth,clientAuth"),
-        (parameters("node", &["elsewhere"], NOW), &ours, "not for localhost"),
-        (parameters("node", &["localhost"], NOW), &theirs, "no certificate in ssl.truststore"),
+        (
+            with_usage(ExtendedKeyUsagePurpose::ServerAuth),
+            &ours,
+            "serverAuth,clientAuth",
+        ),
+        (
+            with_usage(ExtendedKeyUsagePurpose::ClientAuth),
+            &ours,
+            "serverAuth,clientAuth",
+        ),
+        (
+            parameters("node", &["elsewhere"], NOW),
+            &ours,
+            "not for localhost",
+        ),
+        (
+            parameters("node", &["localhost"], NOW),
+            &theirs,
+            "no certificate in ssl.truststore",
+        ),
     ] {
         write(&node, &parameters, Some(issuer));
         says(&Err(gate.guard.reload().remove(0).to_string()), fault);
@@ -90,8 +111,14 @@ fn renewed_certificate_that_other_nodes_would_refuse_is_not_taken() {
 #[test]
 fn files_of_openssl_work_or_get_their_command() {
     let read = |name: &str, password: &str| {
-        let path = format!("{}/src/security/tests/openssl/{name}.pem", env!("CARGO_MANIFEST_DIR"));
-        let values = format!("security.protocol=SSL\n{}ssl.key.password={password}", stores(&path, &path));
+        let path = format!(
+            "{}/src/security/tests/openssl/{name}.pem",
+            env!("CARGO_MANIFEST_DIR")
+        );
+        let values = format!(
+            "security.protocol=SSL\n{}ssl.key.password={password}",
+            stores(&path, &path)
+        );
         client(&values).map(drop).map_err(|error| error.to_string())
     };
     for name in ["des3", "pbe-sha1-3des"] {
@@ -104,10 +131,16 @@ fn files_of_openssl_work_or_get_their_command() {
 
     let (ours, key) = (Certificates::new("ours"), KeyPair::generate().unwrap());
     let certificate = parameters("node", &[], NOW).self_signed(&key).unwrap();
-    for (der, command) in [(&certificate.der()[..], "x509"), (&key.serialize_der(), "pkey")] {
+    for (der, command) in [
+        (&certificate.der()[..], "x509"),
+        (&key.serialize_der(), "pkey"),
+    ] {
         let path = ours.path("file.der");
         fs::write(&path, der).unwrap();
-        says(&open(&ours, &stores(&path, &path)).map(drop), &format!("openssl {command} -inform DER"));
+        says(
+            &open(&ours, &stores(&path, &path)).map(drop),
+            &format!("openssl {command} -inform DER"),
+        );
     }
 }
 

@@ -299,6 +299,7 @@ fn question(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiReque
         .into(),
         ApiKey::DescribeUserScramCredentials => DescribeUserScramCredentialsRequest {
             users: Some(Vec::new()),
+            ..DescribeUserScramCredentialsRequest::default()
         }
         .into(),
         ApiKey::AlterUserScramCredentials => AlterUserScramCredentialsRequest {
