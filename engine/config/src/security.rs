@@ -140,7 +140,10 @@ pub(super) fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<St
     if settings.rules_file.is_none() {
         let keys = [&keys::SUPER_USERS, &keys::ALLOW_EVERYONE, &keys::ACLS_FILE];
         for entry in keys.into_iter().filter_map(|key| values.entry(key)) {
-            warn(entry, "everybody has all rights. Set authorizer.class.name");
+            warn(
+                entry,
+                "each client has all rights. Set authorizer.class.name",
+            );
         }
     }
     warnings

@@ -148,11 +148,11 @@ fn a_misspelt_key_is_named_with_its_line_and_the_nearest_right_key() {
     for part in [
         "server.properties:8: ",
         "\"controller.quorum.electon.timeout.ms\"",
-        "\"500\"",
         "\"controller.quorum.election.timeout.ms\"",
     ] {
         assert!(message.contains(part), "{part}: {message}");
     }
+    assert!(!message.contains("500"), "a value can be a password");
 }
 
 #[test]

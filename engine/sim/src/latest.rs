@@ -3,8 +3,8 @@
 
 use crate::checkers::Violation;
 use crate::node::{Input, Running};
-use crate::service::{CONSUMERS, origin};
-use crate::setup::{TOPIC, id_of};
+use crate::service::CONSUMERS;
+use crate::setup::{TOPIC, id_of, origin};
 use crate::world::World;
 use quorate_net::wire::list_offsets::{
     LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse,

@@ -5,8 +5,7 @@
 
 use crate::checkers::Violation;
 use crate::node::Running;
-use crate::service::origin;
-use crate::setup::{TOPIC, id_of};
+use crate::setup::{TOPIC, id_of, origin};
 use crate::world::World;
 use bytes::Bytes;
 use quorate_net::wire::delete_groups::DeleteGroupsRequest;

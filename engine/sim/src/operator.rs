@@ -4,7 +4,8 @@
 use crate::change::{Change, refusal_in};
 use crate::node::{Input, Running};
 use crate::releases::FIXED_VOTERS_ONLY;
-use crate::service::{OPERATOR, origin};
+use crate::service::OPERATOR;
+use crate::setup::origin;
 use crate::world::World;
 use quorate_net::ApiResponse;
 

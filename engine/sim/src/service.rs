@@ -7,19 +7,19 @@ use crate::mutant::Mutant;
 use crate::node::Asked;
 use crate::node::Reading;
 use crate::node::Running;
-use crate::setup::{TOPIC_ID, id_of};
+use crate::setup::{TOPIC_ID, id_of, origin};
 use crate::slow_reader::SLOW_READER;
 use crate::trace::Who;
 use crate::workload::{Produced, ReaderTold, Told};
 use crate::world::World;
 use bytes::Bytes;
-use quorate_net::connection_set::{AnswerRoom, ConnectionId, Origin};
+use quorate_net::connection_set::{AnswerRoom, ConnectionId};
 use quorate_net::wire::Uuid;
 use quorate_net::wire::fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
 };
 use quorate_net::wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
-use quorate_net::{ApiKey, ApiRequest, ApiResponse, Slot};
+use quorate_net::{ApiKey, ApiRequest, ApiResponse};
 use quorate_raft::{ErrorCode, NodeId, Offset, Role};
 use quorate_replica::Now;
 use quorate_replica::client_service::{Answer, Lane, Reply};
@@ -42,16 +42,6 @@ const FETCH_WAIT_MS: i32 = 200;
 const FETCH_BYTES: i32 = 4096;
 /// Bytes that are appended and not flushed above which a node takes nothing more.
 const UNFLUSHED_BYTES_MAX: usize = 64 * 1024;
-
-pub(crate) fn origin(number: u64, api: ApiKey, version: i16, now: Now) -> Origin {
-    Origin {
-        connection: ConnectionId::of_number(number),
-        slot: Slot::nowhere(api, version),
-        version,
-        frame_bytes: 0,
-        received: now.instant,
-    }
-}
 
 fn produce_request(batch: Bytes) -> ApiRequest {
     let partition = ProducePartition {

@@ -2,11 +2,14 @@
 //! the core and the log.
 
 use crate::scenario::{FirstCommand, RATE_MIN, Scenario};
+use quorate_net::connection_set::{ConnectionId, Origin};
 use quorate_net::raft_wire::Identity;
+use quorate_net::{ApiKey, Slot};
 use quorate_raft::{
     Config, DirectoryId, Endpoint, Epoch, Introduction, NodeId, Offset, Peer, ReplicaKey, Voter,
     VoterSet,
 };
+use quorate_replica::Now;
 use quorate_replica::client_service::{BatchRules, ClientService, ProducerIds};
 use quorate_replica::directory::Directory;
 use quorate_storage::format::{
@@ -275,4 +278,15 @@ pub(crate) fn client_service(scenario: &Scenario, id: NodeId, seed: u64) -> Clie
         for_kraft: false,
     };
     ClientService::new(Arc::new(identity), directory, ProducerIds::new(seed), rules)
+}
+
+/// Where a simulated request comes from.
+pub(crate) fn origin(number: u64, api: ApiKey, version: i16, now: Now) -> Origin {
+    Origin {
+        connection: ConnectionId::of_number(number),
+        slot: Slot::nowhere(api, version),
+        version,
+        frame_bytes: 0,
+        received: now.instant,
+    }
 }

@@ -440,7 +440,8 @@ fn each_request_without_its_right_is_refused_with_kafkas_error() {
                 ApiKey::SaslHandshake,
                 ApiKey::SaslAuthenticate,
             ];
-            if is_free.contains(api) || *api == ApiKey::Metadata {
+            let describes_cluster = kind == ListenerKind::Client && *api == ApiKey::DescribeCluster;
+            if is_free.contains(api) || *api == ApiKey::Metadata || describes_cluster {
                 continue;
             }
             for version in versions.clone() {

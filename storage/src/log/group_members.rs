@@ -24,7 +24,7 @@ fn stored_bytes(group: &str, members: &[u8]) -> usize {
 }
 
 impl GroupMembers {
-    /// The space for all groups. It is what producers and offsets leave of a snapshot's first batch.
+    /// The space for all groups: what producers and offsets leave of a snapshot's first batch.
     pub const BYTES_MAX: usize = 768 << 10;
 
     /// The members of `group`; empty if it has none.

@@ -382,6 +382,9 @@ impl ProducerStates {
     /// One that does not follow (in a log that Kafka wrote, or of a producer that was forgotten)
     /// begins the producer's state anew: nothing is claimed of what lies before it.
     pub fn observe(&mut self, now: Instant, header: &BatchHeader) {
+        if !header.is_control() {
+            self.data_end = header.end_offset();
+        }
         let Some(batch) = ProducerBatch::of(header) else {
             return;
         };
@@ -404,10 +407,9 @@ impl ProducerStates {
         self.link_newest(index);
     }
 
-    /// As [`Self::observe`], and follows consumer groups and the end of the data too.
+    /// As [`Self::observe`], and follows consumer groups too.
     pub fn observe_batch(&mut self, now: Instant, header: &BatchHeader, batch: &[u8]) {
         if !header.is_control() {
-            self.data_end = header.end_offset();
             self.observe(now, header);
         } else if let Some((group, offset)) = group_offset_in(batch) {
             self.group_bytes.add(header.base_offset, header.size);

@@ -1,3 +1,5 @@
+//! Security settings count as they are written, or are refused.
+
 use crate::ServerConfig;
 use std::path::Path;
 
@@ -13,23 +15,43 @@ fn warnings(lines: &str) -> Result<Vec<String>, String> {
 
 #[test]
 fn misspelt_listener_is_refused_and_no_secret_is_shown() {
+    let key = "listener.name.client.ssl.key.password";
     for (lines, part) in [
-        (format!("{MAP}=CLIENTS:SSL,CONTROLLER:SSL"), "CLIENTS is not in listeners"),
-        (format!("{MAP}=CLIENT:PLAINTEXT,client:SSL"), "listener CLIENT"),
-        ("listener.name.controler.ssl.client.auth=required".into(), "CONTROLER is not in"),
-        ("listener.name.clent.ssl.key.password=hunter2".into(), "CLENT is not in"),
-        ("listener.name.client.ssl.key.password=hunter2\nlistener.name.CLIENT.ssl.key.password=x".into(), "same key"),
+        (
+            format!("{MAP}=CLIENTS:SSL,CONTROLLER:SSL"),
+            "CLIENTS is not in listeners",
+        ),
+        (
+            format!("{MAP}=CLIENT:PLAINTEXT,client:SSL"),
+            "listener CLIENT",
+        ),
+        (
+            "listener.name.controler.ssl.client.auth=required".into(),
+            "CONTROLER is not in",
+        ),
+        (
+            "listener.name.clent.ssl.key.password=hunter2".into(),
+            "CLENT is not in",
+        ),
+        (
+            format!("{key}=hunter2\n{}=x", key.replace("client", "CLIENT")),
+            "same key",
+        ),
         ("ssl.key.pasword=hunter2".into(), "unknown key"),
     ] {
         let error = warnings(&lines).unwrap_err();
-        assert!(error.contains(part) && !error.contains("hunter2"), "{error}");
+        assert!(
+            error.contains(part) && !error.contains("hunter2"),
+            "{error}"
+        );
     }
 }
 
 #[test]
 fn unused_names_of_a_map_load_if_they_leave_nothing_open() {
     for map in [
-        "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL",
+        "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,\
+         SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL",
         "CLIENT:SSL,CONTROLLER:SSL,BROKER:PLAINTEXT",
     ] {
         assert_eq!(warnings(&format!("{MAP}={map}")), Ok(Vec::new()));

@@ -30,7 +30,7 @@ pub(super) fn save(args: &SaveArgs) -> Result<(), Failure> {
     if !run_on_quorum(async |search| write(args, search).await)? {
         return Err(Failure::Refused(
             "the policy changed during each attempt, so no backup was made. Save again when \
-             nobody changes it"
+             it stays the same"
                 .to_owned(),
         ));
     }

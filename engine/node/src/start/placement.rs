@@ -148,8 +148,8 @@ impl Placement {
         }
     }
 
-    /// Keeps all threads off the CPUs of the loops. Each loop then pins itself, after it has started
-    /// its own threads: they would inherit its CPU.
+    /// Keeps all threads off the CPUs of the loops. Each loop then pins itself, after it has
+    /// started its own threads: they would inherit its CPU.
     pub(super) fn reserve_cpus(&self) {
         let is_used = |index: &usize| *index < 2 + self.client_loops && (*index != 1 || self.split);
         let used = (0..self.cpus.len()).filter(is_used);

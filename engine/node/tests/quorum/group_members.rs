@@ -119,7 +119,7 @@ fn replace_leader(voters: &mut Voters, is_graceful: bool) -> TestResult {
     }
     voters.leader_after(old.leader_epoch)?;
     voters.restart(old.leader_id)?;
-    voters.wait_until_caught_up(old.leader_id)
+    Ok(voters.wait_until_caught_up(old.leader_id)?)
 }
 
 fn group(voters: &Voters, arguments: &[&str]) -> Result<String, String> {

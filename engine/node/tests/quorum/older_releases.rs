@@ -163,7 +163,7 @@ fn upgraded_voters_without_a_history_id_do_not_follow_a_first_voter_that_is_form
     voters.append(&"other\n".repeat(200))?;
     voters.start(2)?;
     voters.start(3)?;
-    crate::common::wait_for_log(&voters, 1, &["Resigned", "count this node among them"]);
+    wait_for_log(&voters, 1, &["Resigned", "count this node among them"]);
     voters.kill(1)?;
     assert_eq!(read_all(&voters.bootstrap()).len(), 60);
     Ok(())

@@ -130,10 +130,10 @@ fn only_the_raft_loop_runs_on_its_cpu() -> TestResult {
     let settings = format!("quorate.cores=fused\nquorate.pin.cpus={cpu}");
     let voter = voters(1).setting(settings).start()?;
     let mut on_it = Vec::new();
-    for task in std::fs::read_dir(format!("/proc/{}/task", voter.process(1).expect("it runs")))? {
+    for task in fs::read_dir(format!("/proc/{}/task", voter.process(1).expect("it runs")))? {
         let task = task?;
         let id = rustix::process::Pid::from_raw(task.file_name().to_string_lossy().parse()?);
-        let name = std::fs::read_to_string(task.path().join("comm")).unwrap_or_default();
+        let name = fs::read_to_string(task.path().join("comm")).unwrap_or_default();
         // The kernel places the workers of a ring.
         let may_run = rustix::thread::sched_getaffinity(id).is_ok_and(|set| set.is_set(cpu));
         if may_run && !name.starts_with("iou-") {

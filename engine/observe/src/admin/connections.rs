@@ -352,8 +352,8 @@ mod tests {
     #[test]
     fn a_request_that_never_ends_is_cut_off() {
         let served = serve(10);
-        let mut stream = served.connect();
         let begun = Instant::now();
+        let mut stream = served.connect();
         stream.write_all(b"GET / HTTP/1.1\r\nA: ").unwrap();
         let mut rest = Vec::new();
         assert_eq!(stream.read_to_end(&mut rest).unwrap_or(0), 0);

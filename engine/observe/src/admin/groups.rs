@@ -79,7 +79,8 @@ impl<'a> Groups<'a> {
         let warning = |(space, bytes, max, then): Space| {
             let max = max.filter(|max| bytes >= max / 100 * WARNING_PERCENT)?;
             Some(format!(
-                "Groups take {bytes} of {max} bytes of their space \"{space}\". At the bound, {then}."
+                "Groups take {bytes} of {max} bytes of their space \"{space}\". \
+                 At the bound, {then}."
             ))
         };
         Self {

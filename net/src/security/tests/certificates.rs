@@ -7,7 +7,8 @@ const NOW: (i32, i32) = (2020, 2999);
 
 fn stores(keys: &str, trusted: &str) -> String {
     format!(
-        "ssl.keystore.location={keys}\nssl.truststore.location={trusted}\nssl.client.auth=required\n"
+        "ssl.keystore.location={keys}\nssl.truststore.location={trusted}\n\
+         ssl.client.auth=required\n"
     )
 }
 
