@@ -65,11 +65,17 @@ fn split(key: &str) -> (&str, &str) {
         .unwrap_or_default()
 }
 
-/// A key for a listener that does not exist leaves the one that was meant open.
+/// A key for a listener that does not exist leaves the one that was meant open. A name in a
+/// complete protocol map is no typo: nodes with different listeners may share their settings.
 fn check_listener_keys(values: &Values, all: &[ListenerSettings]) -> Result<(), ConfigError> {
+    let map = values.text(&keys::LISTENER_SECURITY_PROTOCOL_MAP)?;
+    let mapped = crate::endpoints::mapped_listeners(map).unwrap_or_default();
+    let is_complete = all.iter().all(|one| mapped.contains(&one.name));
+    let mapped = mapped.iter().filter(|_| is_complete);
+    let names: Vec<&String> = mapped.chain(all.iter().map(|one| &one.name)).collect();
     for (key, entry) in &values.of_listeners {
         let (name, rest) = split(key);
-        if !all.iter().any(|one| one.name.eq_ignore_ascii_case(name)) {
+        if !names.iter().any(|known| known.eq_ignore_ascii_case(name)) {
             let known: Vec<&str> = all.iter().map(|one| &*one.name).collect();
             return Err(ConfigError::InvalidValue {
                 path: values.path().to_owned(),
@@ -107,7 +113,9 @@ pub(super) fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<St
     for (key, entry) in &values.of_listeners {
         let (name, key) = split(key);
         let mut named = all.iter().filter(|one| one.name.eq_ignore_ascii_case(name));
-        if !named.any(|one| is_read(key, one.protocol, true)) {
+        if named.clone().next().is_none() {
+            warn(entry, "this listener is not in listeners");
+        } else if !named.any(|one| is_read(key, one.protocol, true)) {
             warn(
                 entry,
                 &format!("the protocol of this listener does not use it. {MAP}"),

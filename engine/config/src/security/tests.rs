@@ -75,3 +75,16 @@ fn guard_without_effect_gets_a_warning() {
         );
     }
 }
+
+#[test]
+fn key_of_a_mapped_listener_that_this_node_lacks_gets_a_warning() {
+    let map = format!("{MAP}=CLIENT:PLAINTEXT,CONTROLLER:PLAINTEXT,OUTSIDE:SSL");
+    let said = warnings(&format!(
+        "{map}\nlistener.name.outside.ssl.client.auth=required"
+    ))
+    .unwrap();
+    assert!(
+        said.concat().contains("this listener is not in listeners"),
+        "{said:?}"
+    );
+}

@@ -40,6 +40,7 @@ const RUN: &[(&str, &str)] = &[
     ("docs/operations.md", "Disk space"),
     ("docs/security.md", "Set up a secured quorum"),
     ("docs/security.md", "Secure a running quorum"),
+    ("docs/security.md", "A missing file, and a new disk"),
 ];
 
 /// Sections whose shell blocks cannot run here, and why. Blocks of cargo commands need no entry:

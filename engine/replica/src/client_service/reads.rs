@@ -332,12 +332,13 @@ impl ClientService {
     fn fill_offsets(&self, replica: &Replica, reader: &mut Reader) {
         let end = match reader.end(replica).filter(|_| self.serves_reads(replica)) {
             // Only hidden batches follow. The client must not expect more.
-            Some(end) if end == reader.start => reader.asked,
-            end => end.unwrap_or(Offset(-1)),
+            Some(end) if end == reader.start => Some(reader.asked),
+            end => end,
         };
-        let partition = reader.partition_mut();
+        let (partition, earliest) = (reader.partition_mut(), replica.earliest_offset());
+        partition.log_start_offset = end.map_or(earliest, |end| end.min(earliest));
+        let end = end.unwrap_or(Offset(-1));
         (partition.high_watermark, partition.last_stable_offset) = (end, end);
-        partition.log_start_offset = replica.earliest_offset().min(partition.high_watermark);
     }
 }
 

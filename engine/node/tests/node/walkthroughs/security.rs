@@ -63,6 +63,14 @@ fn the_security_page_leads_to_a_secured_quorum() -> TestResult {
         refused.contains("CLUSTER_AUTHORIZATION_FAILED"),
         "{refused}"
     );
+
+    let users = |machine: &Machine| machine.dir.join("var/users.txt");
+    fs::remove_file(users(&machines[0]))?;
+    machines[0].run(&blocks(SECURITY, "A missing file, and a new disk")[0].code);
+    assert_eq!(
+        fs::read(users(&machines[0]))?,
+        fs::read(users(&machines[1]))?
+    );
     Ok(())
 }
 
