@@ -115,3 +115,14 @@ pub fn assert_passing(error: &KafkaError) {
         "a consumer got {error}"
     );
 }
+
+/// The earliest and the latest offset.
+pub fn watermarks(voters: &quorate_testbed::Voters) -> (i64, i64) {
+    let consumer: BaseConsumer = client_config(&voters.bootstrap())
+        .create()
+        .expect("a consumer");
+    wait_for("the offsets", s(30), || {
+        consumer.fetch_watermarks(TOPIC, 0, s(5)).ok()
+    })
+}
+

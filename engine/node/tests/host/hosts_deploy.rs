@@ -86,6 +86,8 @@ fn numbers() -> BTreeMap<&'static str, libc::c_long> {
         SYS_io_uring_register,
         SYS_io_uring_setup,
         SYS_ioctl,
+        SYS_ioprio_get,
+        SYS_ioprio_set,
         SYS_kill,
         SYS_listen,
         SYS_lseek,

@@ -3,7 +3,7 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{
+use crate::common::{watermarks, 
     RawClient, TestResult, assert_refused, commit_offset, committed_offset, get, quorate, read_all,
     run, s, voters, wait_for,
 };
@@ -184,7 +184,7 @@ fn back_up_and_restore(voters: &Voters, state: &State) -> TestResult {
     assert!(saved.contains("cleanup.policy=compact"), "{saved}");
     let inspected = quorate(&["snapshot", "inspect", "--json", &*file], "", s(30));
     let inspected: Value = serde_json::from_str(&inspected.expect_success())?;
-    let end = voters.leader()?.high_watermark.0;
+    let (_, end) = watermarks(voters);
     assert_eq!(inspected["end_offset"], end);
 
     let mut new = crate::common::voter().configure()?;

@@ -15,16 +15,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-/// One address for `targets`: each connection leads to the next of them.
+/// One address for `targets`: each connection leads to the next of them. The port is free again
+/// when the returned count is dropped.
 fn virtual_address(port: u16, targets: Vec<String>) -> Arc<AtomicUsize> {
     let listener = TcpListener::bind(("127.0.0.1", port)).expect("a free port");
     let taken = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&taken);
+    listener.set_nonblocking(true).expect("a socket");
     thread::spawn(move || {
-        for client in listener.incoming() {
+        while Arc::strong_count(&count) > 1 {
+            let Ok((client, _)) = listener.accept() else {
+                thread::sleep(std::time::Duration::from_millis(2));
+                continue;
+            };
             let index = count.fetch_add(1, Ordering::Relaxed);
             let target = TcpStream::connect(&targets[index % targets.len()]);
-            if let (Ok(client), Ok(target)) = (client, target) {
+            if let Ok(target) = target {
                 pass_on(&client, &target);
                 pass_on(&target, &client);
             }

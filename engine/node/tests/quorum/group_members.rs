@@ -1,6 +1,6 @@
 //! Members of consumer groups across leaders, the end of the log, and the commands for groups.
 
-use crate::common::{
+use crate::common::{watermarks, 
     TOPIC, TestResult, call, client_config, commit_offset, get, read_all, run, s, scrape, voters,
     wait_for,
 };
@@ -151,15 +151,6 @@ fn member_keeps_its_generation_and_assignment_until_it_leaves() -> TestResult {
     replace_leader(&mut voters, false)?;
     assert_eq!(member.heartbeat(&voters), ErrorCode::UNKNOWN_MEMBER_ID);
     Ok(())
-}
-
-fn watermarks(voters: &Voters) -> (i64, i64) {
-    let consumer: BaseConsumer = client_config(&voters.bootstrap())
-        .create()
-        .expect("a consumer");
-    wait_for("the offsets", s(30), || {
-        consumer.fetch_watermarks(TOPIC, 0, s(5)).ok()
-    })
 }
 
 #[test]

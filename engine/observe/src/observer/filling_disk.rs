@@ -29,7 +29,7 @@ impl FillingDisk {
         }
         self.next_look = now.plus_ms(REPORT_EVERY_MS);
         let snapshot = replica.log_keeping().snapshot_bytes;
-        let log = replica.log_size().bytes - snapshot;
+        let log = replica.batch_bytes();
         let free = free.map(|free| free + replica.snapshot_room());
         if free.is_none_or(|free| free >= room_needed(log, snapshot)) {
             return;

@@ -87,6 +87,13 @@ impl Replica {
         }
     }
 
+    /// Bytes of the batches on the disk, with those of groups.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn batch_bytes(&self) -> u64 {
+        self.index.bytes()
+    }
+
     fn snapshot_bytes(&self) -> u64 {
         let states = self.producers.states();
         let of_groups = states.groups().bytes() + states.members().bytes();
