@@ -125,4 +125,3 @@ pub fn watermarks(voters: &quorate_testbed::Voters) -> (i64, i64) {
         consumer.fetch_watermarks(TOPIC, 0, s(5)).ok()
     })
 }
-

@@ -30,7 +30,9 @@ mod watch;
 
 pub use background::Background;
 pub use browser::Browser;
-pub use clients::{Record, assert_passing, client_config, consumer_from, read_all, read_topic};
+pub use clients::{
+    Record, assert_passing, client_config, consumer_from, read_all, read_topic, watermarks,
+};
 pub use command::{Finished, QUORATE, Running, quorate, run};
 pub use dev::Dev;
 pub use door::{Door, Socket};

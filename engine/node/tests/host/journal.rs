@@ -21,7 +21,7 @@ pub fn followers_commit_while_the_journal_of_the_leader_stands_still() -> TestRe
     voters.append("first\n")?;
     let _frozen = below.freeze();
     // The journal begins its commit after 5 s, and holds the block with the file's time.
-    pause(s(7));
+    (0..140).for_each(|_| pause(std::time::Duration::from_millis(50)));
     voters.append("second\n")?;
     assert_eq!(voters.leader()?.leader_epoch, epoch);
     Ok(())

@@ -3,9 +3,9 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{watermarks, 
+use crate::common::{
     RawClient, TestResult, assert_refused, commit_offset, committed_offset, get, quorate, read_all,
-    run, s, voters, wait_for,
+    run, s, voters, wait_for, watermarks,
 };
 use quorate_storage::format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;

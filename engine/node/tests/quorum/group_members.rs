@@ -1,8 +1,7 @@
 //! Members of consumer groups across leaders, the end of the log, and the commands for groups.
 
-use crate::common::{watermarks, 
-    TOPIC, TestResult, call, client_config, commit_offset, get, read_all, run, s, scrape, voters,
-    wait_for,
+use crate::common::{
+    TestResult, call, commit_offset, get, read_all, run, s, scrape, voters, wait_for, watermarks,
 };
 use bytes::Bytes;
 use quorate_net::wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
@@ -11,7 +10,6 @@ use quorate_net::wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
 use quorate_net::wire::sync_group::{MemberAssignment, SyncGroupRequest, SyncGroupResponse};
 use quorate_raft::ErrorCode;
 use quorate_testbed::Voters;
-use rdkafka::consumer::{BaseConsumer, Consumer};
 
 const GROUP: &str = "readers";
 
