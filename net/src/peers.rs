@@ -423,7 +423,7 @@ impl Peers {
                     tracing::warn!(
                         peer = link.peer.id,
                         %error,
-                        "a peer sent a malformed response, so the connection is closed"
+                        "a peer refused this node or sent a malformed response"
                     );
                     self.fail(index, RequestFailure::Disconnected);
                     return;

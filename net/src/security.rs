@@ -75,7 +75,7 @@ pub(crate) use keeper::Written;
 #[cfg(feature = "server")]
 pub(crate) use missing::FileSet;
 #[cfg(feature = "server")]
-pub use rewrite::{change_file, install_file};
+pub use rewrite::{change_file, demand_rules, install_file};
 #[cfg(feature = "server")]
 pub use rules::{Operation, Pattern, Resource, Rights, Rule, Rules, parse_rules};
 #[cfg(feature = "server")]

@@ -15,7 +15,7 @@
 //! A leader stores a drawn id before it names it. Followers take the id of their leader. The id is
 //! no record of the log, so older releases and Kafka's nodes never see it.
 //!
-//! The checksum of its first batch tells a log without an id from others.
+//! The checksum of its first batch and its [`Landmarks`] tell a log without an id from others.
 //!
 //! The file of the id keeps how much of the log is known to be committed. No leader makes a replica
 //! truncate that, also one without an id.
@@ -27,7 +27,7 @@ use crate::message::FetchResponse;
 use crate::mutant::Mutant;
 use crate::progress::Progress;
 use crate::raft::{Raft, State};
-use crate::stamp::{FirstBatch, Stamp};
+use crate::stamp::{FirstBatch, Landmarks, Stamp};
 use crate::types::{Epoch, Instant, Offset};
 
 /// The committed offset is written at most this often, and a full disk is tried again.
@@ -163,6 +163,30 @@ impl Raft {
             crc,
             is_committed,
         })
+    }
+
+    pub(crate) fn landmarks(&self) -> Landmarks {
+        let is_set = |epoch: &Epoch| *epoch > Epoch(0);
+        if self.history.current.history.is_known() {
+            let is_alone = self.is_only_voter() && !self.is_only_voter_of_the_past();
+            let record = self.voters.record().filter(|_| is_alone);
+            return Landmarks {
+                origin_epoch: Some(self.history.current.origin_epoch).filter(is_set),
+                alone_since: record.map(|record| record.offset),
+                ..Landmarks::default()
+            };
+        }
+        let committed = self.known_committed().max(self.log_start_offset());
+        let record = self
+            .voters
+            .record_before(committed)
+            .filter(|_| committed > Offset(0));
+        let several = record.filter(|record| record.voters.voters().len() > 1);
+        Landmarks {
+            last_epoch: Some(self.log.last_epoch()).filter(is_set),
+            several_since: several.map(|record| record.offset),
+            ..Landmarks::default()
+        }
     }
 
     fn draw_id(&mut self) {

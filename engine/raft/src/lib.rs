@@ -96,7 +96,7 @@ pub use pipeline::FETCH_PIPELINE_DEPTH_MAX;
 pub use raft::Raft;
 pub use slow_disk::SlowDisk;
 pub use snapshot::{ANY_EPOCH, StoredSnapshot};
-pub use stamp::{FirstBatch, Mismatch, Rejected, Stamp};
+pub use stamp::{FirstBatch, Landmarks, Mismatch, Rejected, Stamp};
 pub use trouble::{DiskTrouble, OffsetRange};
 pub use types::*;
 pub use voters::{Reassignment, VotersRecord};

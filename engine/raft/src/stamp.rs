@@ -32,6 +32,8 @@ pub struct Stamp {
     pub is_founding: bool,
     /// The batch at offset 0, if its log has it.
     pub first_batch: Option<FirstBatch>,
+    /// What else tells its history from that of a log without an id.
+    pub landmarks: Landmarks,
     /// Its release knows no histories and no gate for formats.
     pub is_older: bool,
     /// The highest log version that it reads.
@@ -65,6 +67,33 @@ impl FirstBatch {
     }
 }
 
+/// Points of a log that no log of the same history lies on the wrong side of. A log with a known
+/// history names the first two, and any other log the last two.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Landmarks {
+    /// The epoch in which a restore or a recovery began the history.
+    pub origin_epoch: Option<Epoch>,
+    /// The offset of the record since which the replica is the only voter.
+    pub alone_since: Option<Offset>,
+    /// The epoch of its last record.
+    pub last_epoch: Option<Epoch>,
+    /// The offset of its last committed record of voters, if that names several.
+    pub several_since: Option<Offset>,
+}
+
+impl Landmarks {
+    /// No log of a history ends before its origin. And an only voter has all committed records.
+    fn exclude(self, other: Self) -> bool {
+        let (epochs, offsets) = (
+            self.origin_epoch.zip(other.last_epoch),
+            self.alone_since.zip(other.several_since),
+        );
+        epochs.is_some_and(|(origin, last)| last < origin)
+            || offsets.is_some_and(|(alone, several)| several >= alone)
+    }
+}
+
 impl Stamp {
     /// Stands for a release that sends no stamps and reads log versions up to this one.
     #[must_use]
@@ -89,7 +118,11 @@ impl Stamp {
             (own, its) => own != its,
         };
         let firsts = self.first_batch.zip(other.first_batch);
-        other_origin || other_id || firsts.is_some_and(|(own, its)| own.contradicts(its))
+        other_origin
+            || other_id
+            || firsts.is_some_and(|(own, its)| own.contradicts(its))
+            || self.landmarks.exclude(other.landmarks)
+            || other.landmarks.exclude(self.landmarks)
     }
 }
 
@@ -142,6 +175,7 @@ impl Raft {
             history: self.history.announced(),
             is_founding: self.is_founding(),
             first_batch: self.first_batch(),
+            landmarks: self.landmarks(),
             is_older: false,
             readable_version: self.formats.readable,
             stored_version: self.formats.stored,
@@ -340,6 +374,28 @@ mod tests {
             (first(1, 8, true), true),
         ] {
             assert_eq!(leader.contradicts(&other), contradicts, "{other:?}");
+        }
+    }
+
+    #[test]
+    fn log_without_an_id_belongs_to_no_history_that_began_or_went_on_without_it() {
+        let stamp = |landmarks| Stamp {
+            landmarks,
+            ..Stamp::default()
+        };
+        let known = stamp(Landmarks {
+            origin_epoch: Some(Epoch(100)),
+            alone_since: Some(Offset(50)),
+            ..Landmarks::default()
+        });
+        for (last, several, is_other) in [(100, 49, false), (99, 49, true), (100, 50, true)] {
+            let unknown = stamp(Landmarks {
+                last_epoch: Some(Epoch(last)),
+                several_since: Some(Offset(several)),
+                ..Landmarks::default()
+            });
+            assert_eq!(known.contradicts(&unknown), is_other, "{unknown:?}");
+            assert_eq!(unknown.contradicts(&known), is_other, "{unknown:?}");
         }
     }
 

@@ -63,9 +63,12 @@ impl Voters {
 
     /// Those of the last record that is committed, for a mistake on purpose.
     pub(crate) fn committed(&self, committed: Option<Offset>) -> &VoterSet {
-        let is_committed = |record: &&VotersRecord| Some(record.offset) < committed;
-        let last = self.records.iter().rfind(is_committed);
+        let last = committed.and_then(|end| self.record_before(end));
         last.map_or(&self.configured, |record| &record.voters)
+    }
+
+    pub(crate) fn record_before(&self, end: Offset) -> Option<&VotersRecord> {
+        self.records.iter().rfind(|record| record.offset < end)
     }
 
     pub(crate) fn record(&self) -> Option<&VotersRecord> {

@@ -180,6 +180,9 @@ impl World {
         if is_ahead && (node < self.scenario.voters || self.voters.are_logged) {
             self.break_leases();
         }
+        if is_ahead {
+            self.member.on_clock_jump(ms);
+        }
         self.nodes[node]
             .clocks
             .jump(if is_ahead { ms } else { -ms });

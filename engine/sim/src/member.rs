@@ -26,7 +26,7 @@ pub(crate) const MEMBERS: Lane = Lane::Loop(1);
 /// A new member needs no second JoinGroup in it, and DeleteGroups has it too.
 const VERSION: i16 = 2;
 
-/// No clock of the simulator lets such a session end.
+/// Only a long jump of a clock lets such a session end.
 const SESSION_MS: i32 = 1_800_000;
 
 /// Requests of one life of the consumer.
@@ -45,6 +45,14 @@ pub(crate) struct GroupMember {
 }
 
 impl GroupMember {
+    /// A monotonic clock jumps ahead. If that may end the session, the next life begins.
+    pub(crate) fn on_clock_jump(&mut self, ms: i64) {
+        if ms > i64::from(SESSION_MS) / 100 {
+            self.requests += 1;
+            (self.joined, self.assigned_in) = (None, None);
+        }
+    }
+
     fn next_request(&mut self, position: Offset) -> ApiRequest {
         self.requests += 1;
         let Some((member_id, generation_id)) = self.joined.clone() else {

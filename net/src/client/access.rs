@@ -185,10 +185,18 @@ pub fn ask(
     request: &ApiRequest,
     security: &ClientSecurity,
 ) -> Result<ApiResponse, SecurityError> {
-    let (host, port) = address;
-    let client = BlockingClient::open_secured(host, *port, "quorate", PATIENCE, security);
-    let asked = client.and_then(|mut client| client.ask(request));
-    asked.map_err(|error| SecurityError::new(error.to_string()))
+    open(address, security)?.ask(request).map_err(no_response)
+}
+
+fn open(
+    (host, port): &(String, u16),
+    security: &ClientSecurity,
+) -> Result<BlockingClient, SecurityError> {
+    BlockingClient::open_secured(host, *port, "quorate", PATIENCE, security).map_err(no_response)
+}
+
+fn no_response(error: impl ToString) -> SecurityError {
+    SecurityError::new(error.to_string())
 }
 
 /// The texts of a node's users and rules. A file that the node does not have is `None`.
@@ -229,12 +237,15 @@ pub fn change_node(
     list: &ApiRequest,
     is_done: impl Fn(&Listed) -> bool,
 ) -> Result<(), SecurityError> {
-    if let Some(refusal) = refusal(&ask(address, request, security)?) {
+    // The change may take this user's password or rights. So one login serves all requests.
+    let mut client = open(address, security)?;
+    if let Some(refusal) = refusal(&client.ask(request).map_err(no_response)?) {
         return Err(refusal);
     }
     #[allow(clippy::disallowed_methods)] // a caller that may wait
     for _ in 0..LOOKS {
-        if is_done(&listed(ask(address, list, security)?)?) {
+        let known = listed(client.ask(list).map_err(no_response)?);
+        if known.ok().is_none_or(|known| is_done(&known)) {
             return Ok(());
         }
         thread::sleep(LOOK_INTERVAL);

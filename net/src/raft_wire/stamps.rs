@@ -4,7 +4,7 @@ use crate::outbound::SOFTWARE_NAME;
 use crate::wire::NodeStamp;
 use crate::wire::api_versions::ApiVersionsRequest;
 use crate::{ApiRequest, ApiResponse};
-use quorate_raft::{FirstBatch, HistoryId, Stamp};
+use quorate_raft::{Epoch, FirstBatch, HistoryId, Landmarks, Offset, Stamp};
 
 /// Releases whose nodes may open a connection without an introduction.
 const FIRST_RELEASES: [&str; 2] = ["0.1.", "0.2."];
@@ -23,9 +23,16 @@ macro_rules! stamp_of {
     };
 }
 
+/// Stands for no offset. The first voters of a log have offset -1.
+const NOWHERE: Offset = Offset(-2);
+
 fn to_wire(stamp: Stamp) -> NodeStamp {
-    let first = stamp.first_batch;
+    let (first, marks) = (stamp.first_batch, stamp.landmarks);
     NodeStamp {
+        origin_epoch: marks.origin_epoch.unwrap_or_default(),
+        alone_since: marks.alone_since.unwrap_or(NOWHERE),
+        last_epoch: marks.last_epoch.unwrap_or_default(),
+        several_since: marks.several_since.unwrap_or(NOWHERE),
         first_state: first.map_or(0, |first| 1 + i8::from(first.is_committed)),
         first_epoch: first.map(|first| first.epoch).unwrap_or_default(),
         first_crc: first.map_or(0, |first| first.crc.cast_signed()),
@@ -50,6 +57,12 @@ fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
             crc: wire.first_crc.cast_unsigned(),
             is_committed: wire.first_state > 1,
         }),
+        landmarks: Landmarks {
+            origin_epoch: Some(wire.origin_epoch).filter(|epoch| *epoch > Epoch(0)),
+            alone_since: Some(wire.alone_since).filter(|offset| *offset > NOWHERE),
+            last_epoch: Some(wire.last_epoch).filter(|epoch| *epoch > Epoch(0)),
+            several_since: Some(wire.several_since).filter(|offset| *offset > NOWHERE),
+        },
         is_older: false,
         readable_version: wire.readable_version.cast_unsigned(),
         stored_version: wire.stored_version.cast_unsigned(),

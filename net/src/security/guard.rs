@@ -151,6 +151,11 @@ impl Guard {
         state.check_rules(&self.settings, text, &self.known_voters())
     }
 
+    /// Whether this user may be removed.
+    pub(super) fn check_removal(&self, user: &str) -> Result<(), SecurityError> {
+        (self.state()).check_removal(&self.settings, user, &self.known_voters())
+    }
+
     fn seen(&self) -> MutexGuard<'_, Seen> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -319,7 +324,8 @@ impl Gate {
     /// This end of a new connection, and the login that it asks for.
     pub(super) fn open(&self) -> Result<(Channel, Option<Login>), SecurityError> {
         if self.listener().kind == ListenerKind::Client {
-            self.guard.check_serving()?;
+            self.guard
+                .check_serving(self.listener().protocol.has_login())?;
         }
         let state = self.guard.state();
         let gate = &state.doors.gates[self.index];

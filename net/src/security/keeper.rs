@@ -8,6 +8,7 @@ use super::guard::{Guard, Order};
 use super::rewrite::{changed, rewrite};
 use super::state::State;
 use super::stores::now_s;
+use super::users::UserChange;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -72,6 +73,9 @@ impl Keeper {
                 self.look(must_load());
             }
         }
+        if self.guard.is_locked() {
+            self.guard.note_files();
+        }
         self.warn_of_ends();
     }
 
@@ -112,7 +116,11 @@ impl Keeper {
         let settings = &self.guard.settings;
         let must_exist = change.is_in(self.guard.loaded_files());
         match (change, &settings.rules_file) {
-            (Change::Users(_), _) => rewrite(&settings.users_file, must_exist, |text| {
+            (Change::Users(changes), _) => rewrite(&settings.users_file, must_exist, |text| {
+                changes.iter().try_for_each(|change| match change {
+                    UserChange::Remove(user, _) => self.guard.check_removal(user),
+                    UserChange::Set(..) => Ok(()),
+                })?;
                 changed(text, change)
             }),
             (Change::Rules(..), Some(path)) => rewrite(path, must_exist, |text| {

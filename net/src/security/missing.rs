@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// The file in the data directory that lists which of the two files the node has ever loaded.
+/// The file in the data directory that lists which of the two files the node needs. It has loaded
+/// them, or was locked without them.
 pub(super) const LOADED_NAME: &str = "quorate-security";
 
 /// A node that serves waits this long for a file that another voter has just got.
@@ -125,16 +126,16 @@ impl Missing {
     }
 
     pub(super) fn standing(&self, voters: &[NodeId]) -> Standing {
-        let lost = self.absent.and(self.loaded);
-        if !lost.is_empty() {
-            return Standing::Locked(lost, None);
-        }
         for (node, (files, since)) in &self.reports {
             let counts = voters.contains(node) || self.leader == Some(*node);
             let lacking = self.absent.and(*files);
             if counts && *since <= self.now && !lacking.is_empty() {
                 return Standing::Locked(lacking, Some(*node));
             }
+        }
+        let lost = self.absent.and(self.loaded);
+        if !lost.is_empty() {
+            return Standing::Locked(lost, None);
         }
         match self.absent.is_empty() || self.has_met_quorum {
             true => Standing::Open,

@@ -85,16 +85,22 @@ fn slip(name: &str) -> Option<&'static str> {
         let before = name.strip_suffix(marks);
         before.is_some_and(|before| !before.ends_with('\\'))
     };
+    let is_subject = name.contains('=');
+    let is_list = !is_subject && name.trim_end_matches([',', ';']).contains([',', ';']);
+    let has_remark = [" //", " ;", " --"].iter().any(|mark| name.contains(mark))
+        || (!is_subject && name.contains('#'));
     Some(if name.contains(is_invisible) {
         "has an invisible character. Type it again"
     } else if name.starts_with(is_quote) || has_open_end(&['"', '”']) {
         "has a quote without its partner"
-    } else if name.to_lowercase().contains("user:") {
+    } else if name.to_lowercase().contains("user:") || is_list {
         "names several users. Write one entry for each"
     } else if name != "*" && name.ends_with('*') {
         "ends with *, but only User:* stands for several users"
-    } else if name.contains(" //") || name.contains(" ;") || has_open_end(&[',', ';']) {
+    } else if has_remark || has_open_end(&[',', ';']) {
         "has more than a name. A comment begins with a space and #"
+    } else if name.starts_with('/') && is_subject {
+        "is a subject as OpenSSL writes it. Write /O=b/CN=a as CN=a,O=b"
     } else if is_spaced_subject(name) {
         "has spaces that the name of a certificate lacks. Write it as CN=a,O=b"
     } else {
@@ -173,6 +179,10 @@ mod tests {
     fn slips_are_refused_and_count_in_quotes() {
         for name in [
             "eve,User:bob",
+            "eve, bob",
+            "eve#left",
+            "eve -- left",
+            "/CN=eve",
             "ev*",
             "eve // left",
             "eve;",

@@ -3,8 +3,9 @@
 use super::SecurityError;
 use super::change::Change;
 use super::files::text_of;
-use super::missing::FileSet;
+use super::missing::{FileSet, LOADED_NAME};
 use super::rules::{changed_rules, parse_rules};
+use super::settings::NodeSettings;
 use super::users::{UserChange, Users, changed_users};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -152,12 +153,31 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
         .mode(0o600)
         .open(&new)?;
     file.write_all(text.as_bytes())?;
-    if let Some(rights) = rights {
+    if let Some(rights) = &rights {
         file.set_permissions(fs::Permissions::from_mode(rights.mode()))?;
-        // Only root may give a file away. Others have written their own.
-        let _ = std::os::unix::fs::fchown(&file, Some(rights.uid()), Some(rights.gid()));
     }
+    // A new file belongs to the owner of its folder. Only root may give a file away.
+    let owner = rights.map_or_else(|| fs::metadata(folder_of(path)), Ok)?;
+    let _ = std::os::unix::fs::fchown(&file, Some(owner.uid()), Some(owner.gid()));
     file.sync_all()?;
     fs::rename(&new, path)?;
     File::open(folder_of(path))?.sync_all()
+}
+
+/// Has the node of a restored data directory wait for its file of rules, if it would be open
+/// without one. A backup has the records, but not the rules that guarded them. Returns that file.
+///
+/// # Errors
+/// The directory cannot be written.
+#[doc(hidden)]
+pub fn demand_rules<'a>(settings: &'a NodeSettings, dir: &Path) -> io::Result<Option<&'a Path>> {
+    let file = settings.rules_file.as_deref();
+    let Some(file) = file.filter(|_| settings.allows_without_rule) else {
+        return Ok(None);
+    };
+    let files = FileSet {
+        rules: true,
+        ..FileSet::loaded_in(dir)
+    };
+    replace(&dir.join(LOADED_NAME), &files.lines()).map(|()| Some(file))
 }

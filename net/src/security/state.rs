@@ -7,7 +7,7 @@ use super::files::{Contents, Files};
 use super::login::Mechanism;
 use super::missing::FileSet;
 use super::names::NameRules;
-use super::principal::{Principal, parse_principal};
+use super::principal::{ANONYMOUS, Principal, parse_principal};
 use super::rules::{Operation, Resource, Rules, parse_rules};
 use super::settings::{ListenerSettings, NodeSettings, Protocol};
 use super::stores::Stores;
@@ -209,6 +209,24 @@ impl State {
         };
         check_voters(settings, Some(&rules), &self.doors, voters)
     }
+
+    /// Refuses to remove a user as which this node or a voter logs in.
+    pub(super) fn check_removal(
+        &self,
+        settings: &NodeSettings,
+        user: &str,
+        voters: &[KnownVoter],
+    ) -> Result<(), SecurityError> {
+        let logs_in = (settings.raft_listener()).is_some_and(|own| own.protocol.has_login());
+        let others = voters.iter().map(|(node, principal, _)| (*node, principal));
+        let mut nodes = others.chain([(settings.node_id, &self.doors.own_principal)]);
+        match nodes.find(|(_, principal)| logs_in && **principal == Principal::user(user)) {
+            Some((node, _)) => Err(SecurityError::new(format!(
+                "node {node} logs in as {user:?}. Give it another user first"
+            ))),
+            None => Ok(()),
+        }
+    }
 }
 
 impl Doors {
@@ -262,7 +280,30 @@ fn rules_of(settings: &NodeSettings, text: &str) -> Result<Rules, SecurityError>
         allows_without_rule: settings.allows_without_rule,
         topic: settings.topic.clone(),
     };
-    rules.check_effect().map(|()| rules)
+    rules.check_effect()?;
+    for rule in rules.rules.iter().filter(|rule| rule.is_deny) {
+        if let Some(name) = mapped_name(settings, &rule.principal) {
+            return Err(SecurityError::new(format!(
+                "the rule `{rule}` has no effect: ssl.principal.mapping.rules calls this user \
+                 User:{name}. Correct or remove it"
+            )));
+        }
+    }
+    Ok(rules)
+}
+
+/// The name for the subject of a certificate, if no listener leaves that subject as it is.
+fn mapped_name(settings: &NodeSettings, principal: &str) -> Option<String> {
+    let subject = principal.strip_prefix("User:");
+    let subject = subject.filter(|name| name.contains("CN="))?;
+    let listeners = settings.listeners.iter();
+    let encrypted = listeners.filter(|listener| listener.protocol.is_encrypted());
+    let names = encrypted.map(|listener| {
+        let text = settings.value(&listener.name, "ssl.principal.mapping.rules");
+        let name = NameRules::parse(&text?).ok()?.short(subject);
+        name.filter(|name| name != subject)
+    });
+    names.collect::<Option<Vec<String>>>()?.pop()
 }
 
 fn check_super_users(settings: &NodeSettings) -> Result<(), SecurityError> {
@@ -400,9 +441,13 @@ fn check_voters(
             let path = path.display();
             format!("{path} is missing (`quorate security copy` copies it from another node), so ")
         });
+        let hint = match name == ANONYMOUS {
+            true => ". If the node has a certificate, check ssl.principal.mapping.rules instead",
+            false => "",
+        };
         Err(SecurityError::new(format!(
             "{}the rules deny CLUSTER_ACTION to {name}, which is node {node}. Add: allow \
-             CLUSTER_ACTION cluster * {name}",
+             CLUSTER_ACTION cluster * {name}{hint}",
             missing.unwrap_or_default()
         )))
     };

@@ -230,6 +230,8 @@ fn store_text(
     let bytes = files.bytes(Path::new(&location))?;
     match bytes[..] {
         [0xfe, 0xed, 0xfe, 0xed, ..] => Err(must_convert("JKS", &location).at(&location)),
+        // A PKCS12 store begins with its version, 3. A key has 0 or 1 there.
+        [0x30, 0x82, _, _, 2, 1, 3, ..] => Err(must_convert("PKCS12", &location).at(&location)),
         _ if x509_parser::parse_x509_certificate(&bytes).is_ok() => {
             Err(from_der("certificate", "x509", &location))
         }

@@ -281,7 +281,7 @@ impl Known {
             && self.generation != generation
         {
             if self.gate.listener().kind == ListenerKind::Client {
-                guard.check_serving()?;
+                guard.check_serving(self.gate.listener().protocol.has_login())?;
             }
             self.rights = guard.rights_of(principal, self.host);
             self.generation = generation;

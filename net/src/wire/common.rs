@@ -1,7 +1,7 @@
 //! Structs that several APIs share.
 
 use super::message::message;
-use quorate_raft::{Epoch, ErrorCode, NodeId};
+use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
 
 message! {
     /// Where a node's controller listener is, in answers of the raft APIs.
@@ -45,6 +45,14 @@ message! {
         first_epoch: Epoch [0 +];
         /// Its checksum.
         first_crc: i32 [0 +];
+        /// The epoch in which its history began; 0 for none.
+        origin_epoch: Epoch [0 +];
+        /// The offset since which it is the only voter; below -1 for none.
+        alone_since: Offset [0 +];
+        /// The epoch of its last record, if it knows no history; else 0.
+        last_epoch: Epoch [0 +];
+        /// The offset since which it has several voters, if it knows no history; below -1 for none.
+        several_since: Offset [0 +];
     }
 
     /// Where a node serves clients, in answers to Fetch and Produce.

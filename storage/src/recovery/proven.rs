@@ -53,7 +53,7 @@ pub(crate) fn proven<D: Disk>(
             .map(|(base, bytes)| IndexedSegment::sealed(*base, *bytes))
             .collect(),
         voter_sets,
-        producers: ProducerStates::restore(what.producers, proof.at, &proof.producers)?,
+        producers: ProducerStates::restore_whole(what.producers, proof.at, &proof.producers)?,
         producers_at: proof.at,
         bytes: lengths.iter().map(|(_, bytes)| bytes).sum(),
     })

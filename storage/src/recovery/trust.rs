@@ -39,7 +39,7 @@ pub(crate) fn trust<D: Disk>(
     }
     let path = what.dir.join(PRODUCERS_NAME);
     let stored = read_file(disk, &path, PRODUCERS_FILE_BYTES_MAX).ok()?;
-    let producers = ProducerStates::restore(what.producers, end, &stored)?;
+    let producers = ProducerStates::restore_whole(what.producers, end, &stored)?;
     let voters = read_voter_sets(disk, what.dir).ok()?;
     let lengths = segment_lengths(disk, what.dir, &directory.segments).ok()?;
     if !marker.knows_groups

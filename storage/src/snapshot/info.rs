@@ -58,6 +58,13 @@ impl SnapshotInfo {
         self.earlier.last().map(|(_, made_ms)| *made_ms)
     }
 
+    /// Bytes of the batches that it has from the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record_bytes(&self) -> u64 {
+        self.data.1.saturating_sub(self.data.0)
+    }
+
     /// Whether it holds any batch of the log.
     #[doc(hidden)]
     #[must_use]

@@ -145,7 +145,7 @@ impl<'a> Backup<'a> {
     /// If it is not one whole batch, or does not follow the one before.
     pub fn add(&mut self, batch: &[u8]) -> Result<(), StorageError> {
         let header = BatchHeader::parse(batch).expect("a batch that was checked");
-        self.last = (header.epoch, header.max_timestamp);
+        self.last = (header.epoch.max(self.last.0), header.max_timestamp);
         if header.is_control() {
             return Ok(());
         }
@@ -153,7 +153,7 @@ impl<'a> Backup<'a> {
         self.writer.add(batch)
     }
 
-    /// Says an epoch that the quorum has reached, in case that the log has no batch.
+    /// Says an epoch that the quorum has reached. Its batches may all be control records.
     #[doc(hidden)]
     pub fn know_epoch(&mut self, epoch: Epoch) {
         self.last.0 = epoch;

@@ -14,7 +14,7 @@ use crate::recovery::found::Found;
 use crate::recovery::repair::newest_voters;
 use crate::snapshot::check::check_batches;
 use crate::tools::recover::{Survivor, read_survivor};
-use quorate_raft::{DirectoryId, Holder, OffsetAndEpoch, StoredHistory};
+use quorate_raft::{DirectoryId, Holder, Offset, OffsetAndEpoch, StoredHistory};
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -96,9 +96,22 @@ impl Remains {
     pub fn is_comparable(&self, other: &Self) -> bool {
         let (ours, theirs) = (self.history.history, other.history.history);
         let ids_agree = ours.id == theirs.id || ours.id == 0 || theirs.id == 0;
-        ours.origin == theirs.origin && ids_agree
+        let may_agree = ours.origin == theirs.origin && ids_agree
             || self.may_follow(other)
-            || other.may_follow(self)
+            || other.may_follow(self);
+        may_agree && !self.has_begun_without(other) && !other.has_begun_without(self)
+    }
+
+    /// Whether this log has an id and never had a second voter, and `other` the reverse.
+    fn has_begun_without(&self, other: &Self) -> bool {
+        let has_several = |log: &Self| {
+            let sets = newest_voters(&log.found);
+            sets.iter().any(|set| set.voters.voters.len() > 1)
+        };
+        let is_whole = self.found.log_start.offset == Offset(0);
+        let is_alone = is_whole && !newest_voters(&self.found).is_empty() && !has_several(self);
+        let has_only_id = self.history.history.id != 0 && !other.history.history.is_known();
+        has_only_id && is_alone && other.survivor.log_end > Offset(0) && has_several(other)
     }
 
     /// An empty log, or one of an older release, names no history. It can belong to that of `other`

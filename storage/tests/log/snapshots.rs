@@ -540,9 +540,10 @@ fn search_by_time_finds_the_same_record_as_a_look_at_all() {
             driver.settle().unwrap();
             if round == 1 {
                 let made = make(&driver, None, compact(), 10);
-                let start = trim(&mut driver, snapshot.insert(made));
+                // Segments still have some of the replaced records.
+                assert!(trim(&mut driver, &made) < snapshot.insert(made).id.offset);
                 let newest: BTreeMap<_, _> = all.iter().map(|one| (one.2, one.0)).collect();
-                all.retain(|(offset, _, key)| *offset >= start.0 || newest[key] == *offset);
+                all.retain(|(offset, _, key)| newest[key] == *offset);
             }
             if round == 3 {
                 let mut names = disk.list(&dir()).unwrap().into_iter();

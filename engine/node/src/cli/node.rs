@@ -17,6 +17,7 @@ use quorate_config::{ServerConfig, uuid};
 use quorate_dev::{self as dev, DevOptions, RunningQuorum, VoterLogging};
 use quorate_host::{io_engine, mount};
 use quorate_net::client::ClientError;
+use quorate_net::security::demand_rules;
 use quorate_observe::progress::Meter;
 use quorate_raft::{ErrorCode, NodeId};
 use quorate_storage::{FileDisk, check_data_dir, open_snapshot};
@@ -83,7 +84,15 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
         uuid::encode(*directory_id)
     ))?;
     if let (Formatted::New(_), Some(backup)) = (&formatted, &args.from) {
+        let rules = demand_rules(&config.security, &config.log_dir)?;
         out.line(restored(backup, args.gap.offset_gap)?)?;
+        if let Some(rules) = rules.filter(|file| !file.exists()) {
+            out.line(format_args!(
+                "a backup has no access rules. The node serves no client until {} is there. For \
+                 no rules, write an empty file",
+                rules.display()
+            ))?;
+        }
     }
     choose_flush_method(&config, args.flush_method.as_deref(), &mut out)?;
     Ok(out.flush()?)

@@ -70,6 +70,8 @@ async fn write(args: &SaveArgs, search: Search) -> Result<bool, CliError> {
 async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<bool, CliError> {
     let cluster_id = client.describe_cluster().await?.cluster_id;
     let policy = policy(client).await?;
+    // The leader knows its high watermark once it has responded to this.
+    client.list_offsets(OffsetSpec::Latest).await?;
     let quorum = client.describe_quorum().await?;
     let voters = voters(&quorum, policy);
     // Before the records, so that no offset is after their end.
@@ -78,13 +80,16 @@ async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<bool, CliErr
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
     let served = lowest_served(client, start).await?;
     let mut backup = Backup::create(&args.file, served, &cluster_id, voters, groups, unix_ms())?;
+    // Control records and the gap of a restore may follow the last record. Their offsets are used.
+    let mut used = start;
     for partition in quorum.topics.iter().flat_map(|topic| &topic.partitions) {
         backup.know_epoch(partition.leader_epoch);
+        used = used.max(partition.high_watermark);
     }
     let add = |_: &BatchHeader, batch: &[u8]| Ok(backup.add(batch)?);
     match copy_log(client, start, policy, &mut meter, add).await {
         Ok(copied) if copied.policy == policy => {
-            backup.finish(copied.end)?;
+            backup.finish(copied.end.max(used))?;
             Ok(true)
         }
         failed => {

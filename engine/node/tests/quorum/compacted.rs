@@ -5,7 +5,7 @@
 
 use crate::common::{
     RawClient, TestResult, assert_refused, commit_offset, committed_offset, get, quorate, read_all,
-    run, s, voters, wait_for, watermarks,
+    run, s, voters, wait_for,
 };
 use quorate_storage::format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;
@@ -184,7 +184,7 @@ fn back_up_and_restore(voters: &Voters, state: &State) -> TestResult {
     assert!(saved.contains("cleanup.policy=compact"), "{saved}");
     let inspected = quorate(&["snapshot", "inspect", "--json", &*file], "", s(30));
     let inspected: Value = serde_json::from_str(&inspected.expect_success())?;
-    let (_, end) = watermarks(voters);
+    let end = voters.leader()?.high_watermark.0;
     assert_eq!(inspected["end_offset"], end);
 
     let mut new = crate::common::voter().configure()?;

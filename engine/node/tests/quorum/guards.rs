@@ -94,6 +94,13 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
         said.contains("users.txt and") && said.contains("security copy"),
         "{said}"
     );
+    wait_for("the note of the lock", s(30), || {
+        fs::metadata(dir.join("quorate-security")).ok()
+    });
+    let mut add = Command::new(QUORATE);
+    add.args(["user", "add", "bob", "--file"])
+        .arg(dir.join("users.txt"));
+    assert!(!run(add, "secret\n", s(40)).status.success());
     secured.voters.append("one\n")?;
     secured.voters.wait_until_caught_up(3)?;
     let transfer = |secured: &Secured| {
@@ -224,6 +231,8 @@ fn change_counts_when_its_command_ends_and_a_removal_of_nothing_fails() -> TestR
         "{}",
         refused.stderr
     );
+    let refused = client(&["acl", "add", "deny READ topic * User:CN=eve"], "");
+    assert!(refused.stderr.contains("this user User:eve"), "{refused:?}");
     for arguments in [
         ["user", "remove", "e"],
         ["acl", "remove", "allow READ topic * e"],
@@ -252,5 +261,30 @@ fn commands_that_change_one_file_at_once_lose_no_rule() -> TestResult {
     assert_eq!(rules.lines().count(), 16);
     assert!(rules.contains("User:u7\n"), "{rules}");
     assert!(acl("remove", 16).stderr.contains("it has no rule"));
+    Ok(())
+}
+
+#[test]
+fn user_changes_its_own_password() -> TestResult {
+    let secured = Secured::start(1)?;
+    set_rules(
+        &secured,
+        1,
+        "allow ALTER cluster * alice\nallow ALL topic * alice\nallow ALL topic * bob",
+    )?;
+    let mut add = Command::new(QUORATE);
+    add.args([
+        "user",
+        "add",
+        "alice",
+        "--bootstrap-server",
+        &secured.bootstrap(PLAIN),
+    ]);
+    add.arg("--command-config")
+        .arg(secured.settings_file(PLAIN)?);
+    assert_eq!(
+        run(add, "another\n", s(40)).expect_success(),
+        "changed node 1\n"
+    );
     Ok(())
 }

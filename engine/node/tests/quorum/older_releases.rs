@@ -1,10 +1,12 @@
 //! This release beside the older ones, which `build-releases` builds from the repository.
 
 use crate::common::{
-    Load, QUORATE, TestResult, assert_refused, read_all, run, s, voters, wait_for_log,
+    Load, QUORATE, TestResult, assert_refused, quorate, read_all, run, s, scratch_dir, voters,
+    wait_for_log,
 };
 use crate::group_members::Member;
 use crate::histories::{format_anew, stored_history, unformatted};
+use crate::restoring::{SMALL, ask, compact_past, put};
 use quorate_raft::ErrorCode;
 use quorate_testbed::Voters;
 use std::path::{Path, PathBuf};
@@ -138,28 +140,41 @@ fn older_releases_follow_a_log_with_members_and_end_the_memberships_when_they_le
         assert_eq!(member.heartbeat(&voters), ErrorCode::UNKNOWN_MEMBER_ID);
     }
     assert_eq!(read_all(&voters.bootstrap()).len(), 2);
+
+    // What an older release notes at its clean stop lacks the members.
+    let member = Member::join(&voters);
+    for upgraded in [2, 3] {
+        voters.wait_until_caught_up(upgraded)?;
+        switch(&mut voters, upgraded, Path::new(QUORATE))?;
+    }
+    lead(&voters, 3)?;
+    assert_eq!(member.heartbeat(&voters), ErrorCode::NONE);
     Ok(())
 }
 
-#[test]
-#[ignore = "takes long; the README has the command"]
-fn upgraded_voters_without_a_history_id_do_not_follow_a_first_voter_that_is_formatted_again()
--> TestResult {
+/// Three voters of the second release, named in the log.
+fn older_quorum() -> TestResult<Voters> {
     let mut voters = unformatted()?;
     for id in 1..=3 {
         format_anew(&voters, id, &["--standalone"][..usize::from(id == 1)]);
         voters.set_program(id, &release(SECOND));
+        voters.set(id, SMALL)?;
     }
     voters.start_all()?;
     voters.wait_until_caught_up(2)?;
     voters.wait_until_caught_up(3)?;
     let grow = voters.client(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
     run(grow, "", s(60)).expect_success();
+    Ok(voters)
+}
+
+#[test]
+#[ignore = "takes long; the README has the command"]
+fn upgraded_voters_without_a_history_id_do_not_follow_a_first_voter_that_is_formatted_again()
+-> TestResult {
+    let mut voters = older_quorum()?;
     voters.append(&"kept\n".repeat(60))?;
-    voters.kill_all(&[1, 2, 3])?;
-    (1..=3).for_each(|id| voters.set_program(id, Path::new(QUORATE)));
-    format_anew(&voters, 1, &["--standalone"]);
-    voters.start(1)?;
+    begin_again(&mut voters, &[])?;
     voters.append(&"other\n".repeat(200))?;
     voters.start(2)?;
     voters.start(3)?;
@@ -167,4 +182,60 @@ fn upgraded_voters_without_a_history_id_do_not_follow_a_first_voter_that_is_form
     voters.kill(1)?;
     assert_eq!(read_all(&voters.bootstrap()).len(), 60);
     Ok(())
+}
+
+/// Empties voter 1 of a stopped quorum, and formats it as an only voter. All get this release.
+fn begin_again(voters: &mut Voters, more: &[&str]) -> TestResult {
+    voters.kill_all(&[1, 2, 3])?;
+    (1..=3).for_each(|id| voters.set_program(id, Path::new(QUORATE)));
+    format_anew(voters, 1, &[&["--standalone"], more].concat());
+    Ok(voters.start(1)?)
+}
+
+/// Voters 2 and 3 refuse voter 1, and keep so many records.
+fn assert_kept(voters: &mut Voters, records: usize) -> TestResult {
+    for id in [2, 3] {
+        voters.start(id)?;
+        wait_for_log(voters, id, &["another history"]);
+    }
+    voters.kill(1)?;
+    let values = read_all(&voters.bootstrap()).into_iter();
+    assert_eq!(
+        values
+            .filter(|one| one.value.as_deref() == Some(b"kept"))
+            .count(),
+        records
+    );
+    Ok(())
+}
+
+#[test]
+#[ignore = "takes long; the README has the command"]
+fn restored_voter_erases_no_voters_without_an_id() -> TestResult {
+    let (mut voters, dir) = (older_quorum()?, scratch_dir());
+    let backup = dir.path().join("backup").display().to_string();
+    voters.append("kept\n")?;
+    ask(&voters, &["snapshot", "save", &backup]);
+    voters.append(&"kept\n".repeat(59))?;
+    begin_again(&mut voters, &["--from", &backup])?;
+    assert_kept(&mut voters, 60)
+}
+
+#[test]
+#[ignore = "takes long; the README has the command"]
+fn new_first_voter_mixes_with_no_compacted_log_without_an_id() -> TestResult {
+    let mut voters = older_quorum()?;
+    ask(
+        &voters,
+        &["quorum", "policy", "--set", "cleanup.policy=compact"],
+    );
+    compact_past(&voters, put(&voters, "key", Some(b"kept"))?);
+    begin_again(&mut voters, &[])?;
+    voters.append(&"other\n".repeat(2000))?;
+    voters.stop(1)?;
+    let dirs = [1, 2].map(|id| voters.data_dir(id).display().to_string());
+    let recover = ["recover", "--plan", "--dir", &dirs[0], "--dir", &dirs[1]];
+    assert_refused(&quorate(&recover, "", s(60)), &["different histories"]);
+    voters.start(1)?;
+    assert_kept(&mut voters, 1)
 }

@@ -123,6 +123,24 @@ fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
 }
 
 #[test]
+fn second_run_keeps_what_a_group_committed_after_the_first() -> TestResult {
+    let mut voters = voter().start()?;
+    voters.append(&lines("early", 10))?;
+    for offset in [3, 7] {
+        wait_for("a commit", s(60), || {
+            commit_offset(voters.port(1), "g", offset)
+                .is_none()
+                .then_some(())
+        });
+        voters.stop(1)?;
+        recover(&voters, &[1], &[]).expect_success();
+        voters.start(1)?;
+        assert_eq!(committed_offset(&voters, "g"), Some(offset));
+    }
+    Ok(())
+}
+
+#[test]
 fn directory_that_was_formatted_again_proves_nothing() -> TestResult {
     for is_logged in [false, true] {
         let mut voters = voters(3).cluster_id("ours").start()?;

@@ -23,7 +23,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 pub const GAP: i64 = 1_000_000_000_000;
-const SMALL: &str = "internal.metadata.log.segment.bytes=65536
+pub const SMALL: &str = "internal.metadata.log.segment.bytes=65536
 metadata.log.max.record.bytes.between.snapshots=65536";
 
 pub fn ask(voters: &Voters, arguments: &[&str]) -> String {
@@ -436,5 +436,18 @@ fn backup_fails_if_deletions_expire_sooner_than_at_its_start() -> TestResult {
     });
     assert!(saved.stderr.contains("took longer than"), "{saved:?}");
     assert!(!saved.status.success() && !backup.exists(), "{saved:?}");
+    Ok(())
+}
+
+#[test]
+fn backup_of_a_restored_quorum_without_new_records_keeps_the_gap() -> TestResult {
+    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    voters.append(&lines("saved", 10))?;
+    for name in ["first", "second"] {
+        save(&voters, &dir.path().join(name));
+        restore(&mut voters, &dir.path().join(name))?;
+    }
+    assert_eq!(read_all(&voters.bootstrap()).len(), 10);
+    assert!(put(&voters, "key", Some(b"new"))? > 2 * GAP);
     Ok(())
 }

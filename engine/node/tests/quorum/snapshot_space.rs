@@ -135,3 +135,23 @@ fn batch_that_passes_the_size_limit_can_be_deleted() -> TestResult {
     });
     Ok(())
 }
+
+#[test]
+fn states_of_many_producers_do_not_use_up_the_size_limit() -> TestResult {
+    let node = compacted_node("log.max.bytes=100000")?;
+    let mut client = RawClient::connect(&node.address(1))?;
+    for _ in 0..3500 {
+        let producer = client.init_producer_id(None)?.id;
+        let mut builder = BatchBuilder::produced().idempotent(producer, 0, 0);
+        builder.push(NewRecord {
+            key: Some(b"key"),
+            ..NewRecord::value(1, b"")
+        });
+        let batch = builder.build();
+        wait_for("an append", s(30), || {
+            (client.produce(&batch).ok()?.error == 0).then_some(())
+        });
+    }
+    assert!(scrape(&node.admin_address(1))["quorate_snapshot_bytes"] > 100_000.0);
+    Ok(())
+}

@@ -7,6 +7,7 @@
 
 use super::Replica;
 use quorate_raft::Offset;
+use quorate_storage::SnapshotInfo;
 use quorate_storage::format::{Cleanup, Decompressor};
 
 /// Tombstones may take a tenth more than the quota, and this much: the last batch that was taken
@@ -94,11 +95,9 @@ impl Replica {
         self.index.bytes()
     }
 
+    /// Only its records count. No client can free the space of producers and groups.
     fn snapshot_bytes(&self) -> u64 {
-        let states = self.producers.states();
-        let of_groups = states.groups().bytes() + states.members().bytes();
-        let bytes = self.snapshot().map_or(0, |newest| newest.bytes);
-        bytes.saturating_sub(of_groups as u64)
+        self.snapshot().map_or(0, SnapshotInfo::record_bytes)
     }
 
     /// Bytes of the batches from `start` on, without those of groups. It may say a little more.

@@ -32,7 +32,7 @@ impl Guard {
         };
         let why = match voter {
             Some(voter) => format!("node {voter} has it"),
-            None => "this node has loaded it before".to_owned(),
+            None => "this node has needed it before".to_owned(),
         };
         Some(format!(
             "{} is missing, and {why}. So this node serves no client and does not lead. \
@@ -77,11 +77,14 @@ impl Guard {
         Err(SecurityError::new(text))
     }
 
-    /// Refuses a client, unless a missing file can give it no right.
-    pub(in crate::security) fn check_serving(&self) -> Result<(), SecurityError> {
-        let would_open = self.settings.allows_without_rule && self.state().absent.rules;
+    /// Refuses a client, unless a missing file can neither give it a right nor fail its login.
+    /// Applications end at a failed login, but try again after a closed connection.
+    pub(in crate::security) fn check_serving(&self, has_login: bool) -> Result<(), SecurityError> {
+        let absent = self.state().absent;
+        let would_open = self.settings.allows_without_rule && absent.rules;
+        let matters = would_open || (has_login && absent.users);
         match self.standing() {
-            Standing::Unsure if !would_open => Ok(()),
+            Standing::Unsure if !matters => Ok(()),
             _ => self.check_complete(),
         }
     }
@@ -141,11 +144,15 @@ impl Guard {
         self.problems.report(now, problem);
     }
 
-    /// Takes note of the files of a new state, also on the disk.
-    pub(super) fn note_files(&self) {
+    /// Takes note of the files of a new state and of a lock, also on the disk. So no command begins
+    /// a new file in the place of one that another voter has.
+    pub(in crate::security) fn note_files(&self) {
         let state = self.state();
         let mut seen = self.seen();
-        let loaded = seen.missing.loaded.or(state.present());
+        let mut loaded = seen.missing.loaded.or(state.present());
+        if let Standing::Locked(files, _) = seen.standing {
+            loaded = loaded.or(files);
+        }
         (seen.missing.absent, seen.missing.loaded) = (state.absent, loaded);
         self.review(&mut seen);
         drop(seen);

@@ -143,6 +143,16 @@ fn files_of_openssl_work_or_get_their_command() {
             &format!("openssl {command} -inform DER"),
         );
     }
+    let path = ours.path("file.p12");
+    fs::write(
+        &path,
+        [&[0x30, 0x82, 1, 3, 2, 1, 3, 0x30][..], &[0; 255]].concat(),
+    )
+    .unwrap();
+    says(
+        &open(&ours, &stores(&path, &path)).map(drop),
+        "openssl pkcs12 -in",
+    );
 }
 
 #[test]

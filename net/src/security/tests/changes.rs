@@ -205,3 +205,45 @@ fn metadata_tells_no_name_that_was_not_asked_for() {
         assert_ne!(asked[0].name.as_deref(), Some("log"));
     }
 }
+
+#[test]
+fn user_as_which_a_node_logs_in_cannot_be_removed() {
+    let (_dir, settings) = with_files(Protocol::SaslPlaintext, "");
+    let guard = Guard::open(settings, Problems::default()).unwrap();
+    let refused = guard.check_removal("alice").unwrap_err().to_string();
+    assert!(refused.contains("node 1 logs in as"), "{refused}");
+    assert_eq!(guard.check_removal("bob"), Ok(()));
+}
+
+#[test]
+fn restored_node_that_would_be_open_waits_for_its_rules() {
+    let (dir, mut settings) = with_files(Protocol::Plaintext, "");
+    settings.allows_without_rule = true;
+    fs::remove_file(dir.path().join("acls.txt")).unwrap();
+    let open = || {
+        Guard::open_in(
+            settings.clone(),
+            Problems::default(),
+            Some(dir.path().into()),
+        )
+    };
+    assert!(!open().unwrap().is_locked());
+    assert!(
+        crate::security::demand_rules(&settings, dir.path())
+            .unwrap()
+            .is_some()
+    );
+    assert!(open().unwrap().is_locked());
+}
+
+#[test]
+fn node_without_its_users_fails_no_login_before_it_has_met_the_quorum() {
+    let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
+    fs::remove_file(dir.path().join("users.txt")).unwrap();
+    let guard = Guard::open(settings, Problems::default()).unwrap();
+    let gate = guard.gates(ListenerKind::Client).remove(0);
+    let enters = || Visitor::enter(&gate, "10.1.1.1".parse().unwrap()).is_ok();
+    assert!(!enters());
+    guard.on_tick(Instant(0), Some(1));
+    assert!(enters(), "a first set-up");
+}

@@ -113,6 +113,18 @@ impl ProducerStates {
         self.encode_newest(end, self.len().min(IN_SNAPSHOT_MAX))
     }
 
+    /// As [`Self::restore`], but `None` for a file of release 0.2.0. That lacks the members of
+    /// groups, which the log has.
+    pub(crate) fn restore_whole(
+        limits: ProducerLimits,
+        end: Offset,
+        content: &[u8],
+    ) -> Option<Self> {
+        split_states(content)
+            .1
+            .and(Self::restore(limits, end, content))
+    }
+
     /// The states in a file's content; `None` unless it is whole and was taken at `end`.
     pub(crate) fn restore(limits: ProducerLimits, end: Offset, content: &[u8]) -> Option<Self> {
         let (mut rest, second) = split_states(content);
