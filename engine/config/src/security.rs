@@ -153,6 +153,17 @@ pub(super) fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<St
                 "each client has all rights. Set authorizer.class.name",
             );
         }
+        let is_open = |one: &&ListenerSettings| {
+            let is_plain = one.protocol == Protocol::Plaintext || settings.takes_plain_peers;
+            one.kind == ListenerKind::Controller && is_plain
+        };
+        if let Some(open) = all.iter().find(is_open).filter(|_| settings.has_login()) {
+            warnings.push(format!(
+                "{file}: listener {} needs no login, so whoever reaches it can add users. Secure \
+                 it, or set authorizer.class.name",
+                open.name
+            ));
+        }
     }
     warnings
 }

@@ -44,6 +44,16 @@ pub(crate) struct Group<T> {
     pub must_store: bool,
 }
 
+/// Whether a member got `id` after another one got `other`. Ids end with an epoch and a counter.
+fn is_later(id: &str, other: &str) -> bool {
+    let age = |id: &str| {
+        let mut numbers = id.rsplit('-').map(|number| number.parse::<u64>().ok());
+        let counter = numbers.next()??;
+        Some((numbers.next()??, counter))
+    };
+    age(id) > age(other)
+}
+
 impl<T> Default for Group<T> {
     fn default() -> Self {
         Self {
@@ -109,9 +119,11 @@ impl<T> Group<T> {
 
     fn check_id(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
         let is_it = |one: &Member<T>| instance.is_none() || one.instance() == instance;
+        // An earlier leader may have given the instance a later id, and not stored it.
+        let is_replaced = |known: &String| !is_later(id, known);
         if self.members.get(id).is_some_and(is_it) {
             Ok(())
-        } else if self.id_of_instance(instance).is_some() {
+        } else if self.id_of_instance(instance).is_some_and(is_replaced) {
             Err(ErrorCode::FENCED_INSTANCE_ID)
         } else {
             Err(ErrorCode::UNKNOWN_MEMBER_ID)

@@ -4,6 +4,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, setpriority_process};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::io;
+use std::sync::OnceLock;
 
 /// For `ioprio_get` and `ioprio_set`: one thread, and the class in the high bits of a priority.
 const IOPRIO_WHO_THREAD: libc::c_int = 1;
@@ -11,6 +12,9 @@ const IOPRIO_CLASS_SHIFT: u32 = 13;
 
 /// Best effort at level 6, which a nice value of 10 gives.
 const IOPRIO_BEST_EFFORT: libc::c_long = 2 << IOPRIO_CLASS_SHIFT | 6;
+
+/// The processors that [`reserve_cpus`] has left for all other threads.
+static OTHERS: OnceLock<CpuSet> = OnceLock::new();
 
 /// Binds the calling thread to processor `cpu` (0 is the first).
 ///
@@ -38,6 +42,7 @@ pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
     if cpus.is_empty() || others.count() == 0 {
         return Ok(());
     }
+    let _ = OTHERS.set(others);
     for task in std::fs::read_dir("/proc/self/task")? {
         let id = task?.file_name().to_str().and_then(|id| id.parse().ok());
         match sched_setaffinity(id.and_then(Pid::from_raw), &others) {
@@ -47,6 +52,13 @@ pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Takes the calling thread off the reserved processors. One that a loop starts inherits its CPU.
+pub(crate) fn leave_reserved_cpus() {
+    if let Some(others) = OTHERS.get() {
+        let _ = sched_setaffinity(None, others);
+    }
 }
 
 /// Lowers the priority of the calling thread: a loop that is woken on its CPU goes first. Without

@@ -19,6 +19,7 @@ mod latest;
 mod lives;
 mod lulls;
 mod member;
+mod member_steps;
 mod messages;
 mod mutant;
 mod network;

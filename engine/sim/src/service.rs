@@ -2,7 +2,7 @@
 //! node runs; here its requests are made, and its answers are taken apart and judged.
 
 use crate::checkers::{OpId, Violation};
-use crate::member::MEMBERS;
+use crate::member_steps::MEMBERS;
 use crate::mutant::Mutant;
 use crate::node::Asked;
 use crate::node::Reading;

@@ -11,7 +11,7 @@ use super::change::Change;
 use super::channel::Channel;
 use super::client::ClientSecurity;
 use super::login::Login;
-use super::missing::{FileSet, Missing, Standing};
+use super::missing::{FileSet, LOADED_NAME, Missing, Standing};
 use super::principal::Principal;
 use super::settings::{ListenerSettings, NodeSettings};
 use super::state::{KnownVoter, State};
@@ -98,7 +98,14 @@ impl Guard {
             .addresses
             .learn(guard.settings.node_id, &guard.own_listeners());
         if let Some(dir) = &guard.data_dir {
-            guard.seen().missing.loaded = FileSet::loaded_in(dir);
+            let loaded = FileSet::loaded_in(dir);
+            guard.seen().missing.loaded = loaded;
+            if loaded.rules && guard.settings.rules_file.is_none() {
+                tracing::warn!(
+                    "this node had access rules, and now each client has all rights. Set \
+                     authorizer.class.name again, or remove {LOADED_NAME} if that is meant"
+                );
+            }
         } else {
             // No raft loop will name a leader.
             let id = guard.settings.node_id;

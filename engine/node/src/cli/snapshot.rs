@@ -18,7 +18,7 @@ use quorate_storage::format::{
 use quorate_storage::{Backup, GroupOffsets, SnapshotContents, inspect_snapshot};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
 /// How often a copy begins, if retention removes records before they are read or the policy
@@ -27,7 +27,21 @@ const ATTEMPTS: u32 = 3;
 
 /// Writes the backup, reads it again and says what it holds.
 pub(super) fn save(args: &SaveArgs) -> Result<(), Failure> {
-    if !run_on_quorum(async |search| write(args, search).await)? {
+    // A symbolic link stays one.
+    let file = fs::canonicalize(&args.file).unwrap_or_else(|_| args.file.clone());
+    let mut lock_path = file.clone().into_os_string();
+    lock_path.push(".lock");
+    // Where no lock can be made, the backup fails with its own message, or goes on without one.
+    let lock = File::create(&lock_path).ok();
+    if let Some(Err(TryLockError::WouldBlock)) = lock.as_ref().map(File::try_lock) {
+        return Err(Failure::Refused(format!(
+            "another save writes {}. Wait until it ends, or name another file",
+            file.display()
+        )));
+    }
+    let written = run_on_quorum(async |search| write(args, &file, search).await);
+    let _ = fs::remove_file(lock_path);
+    if !written? {
         return Err(Failure::Refused(
             "the policy changed during each attempt, so no backup was made. Save again when \
              it stays the same"
@@ -43,13 +57,13 @@ pub(super) fn inspect(args: &InspectArgs) -> Result<(), CliError> {
 }
 
 /// As [`write_once`], with several attempts.
-async fn write(args: &SaveArgs, search: Search) -> Result<bool, CliError> {
+async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, CliError> {
     let Addresses(bootstrap) = &args.bootstrap_server;
     let options = options(&args.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
     let mut attempt = 1;
     loop {
-        match write_once(args, &mut client).await {
+        match write_once(args, file, &mut client).await {
             Err(CliError::Client(error))
                 if error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE)
                     && attempt < ATTEMPTS =>
@@ -67,7 +81,7 @@ async fn write(args: &SaveArgs, search: Search) -> Result<bool, CliError> {
 }
 
 /// Whether the backup is written. It is not if the policy has changed meanwhile.
-async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<bool, CliError> {
+async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result<bool, CliError> {
     let cluster_id = client.describe_cluster().await?.cluster_id;
     let policy = policy(client).await?;
     // The leader knows its high watermark once it has responded to this.
@@ -79,7 +93,7 @@ async fn write_once(args: &SaveArgs, client: &mut Client) -> Result<bool, CliErr
     let mut meter = Meter::new("saved", args.progress);
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
     let served = lowest_served(client, start).await?;
-    let mut backup = Backup::create(&args.file, served, &cluster_id, voters, groups, unix_ms())?;
+    let mut backup = Backup::create(file, served, &cluster_id, voters, groups, unix_ms())?;
     // Control records and the gap of a restore may follow the last record. Their offsets are used.
     let mut used = start;
     for partition in quorum.topics.iter().flat_map(|topic| &topic.partitions) {

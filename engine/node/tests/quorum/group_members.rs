@@ -152,6 +152,45 @@ fn member_keeps_its_generation_and_assignment_until_it_leaves() -> TestResult {
 }
 
 #[test]
+fn member_that_joins_during_a_handover_is_stored() -> TestResult {
+    let mut voters = voters(3).start()?;
+    let lagging = voters.leader()?.leader_id % 3 + 1;
+    voters.wait_until_caught_up(lagging)?;
+    voters.pause(lagging)?;
+    voters.append("one\n")?;
+    let transfer = voters.transfer(lagging);
+    let member = std::thread::scope(|scope| {
+        scope.spawn(|| run(transfer, "", s(60)));
+        (0..6).for_each(|_| crate::common::pause(std::time::Duration::from_millis(50)));
+        Member::join(&voters)
+    });
+    voters.resume(lagging)?;
+    replace_leader(&mut voters, false)?;
+    assert_eq!(member.heartbeat(&voters), ErrorCode::NONE);
+    Ok(())
+}
+
+#[test]
+fn static_member_with_an_id_that_was_never_stored_is_not_fenced() -> TestResult {
+    let voters = voters(1).start()?;
+    let Member { generation, .. } = Member::join(&voters);
+    for (member_id, error) in [
+        ("a-0000000000-0000000009", ErrorCode::FENCED_INSTANCE_ID),
+        ("a-0000000001-0000000009", ErrorCode::UNKNOWN_MEMBER_ID),
+    ] {
+        let request = HeartbeatRequest {
+            group_id: GROUP.to_owned(),
+            generation_id: generation,
+            member_id: member_id.to_owned(),
+            group_instance_id: Some("first".to_owned()),
+        };
+        let response: HeartbeatResponse = call(voters.port(1), request);
+        assert_eq!(response.error_code, error, "{member_id}");
+    }
+    Ok(())
+}
+
+#[test]
 fn latest_offset_follows_the_last_record_whatever_comes_after_it() -> TestResult {
     let mut voters = voters(3).start()?;
     assert_eq!(watermarks(&voters), (0, 0));

@@ -127,8 +127,14 @@ fn only_the_raft_loop_runs_on_its_cpu() -> TestResult {
     let (Some(cpu), Some(_)) = (cpus.next(), cpus.next()) else {
         return Ok(());
     };
-    let settings = format!("quorate.cores=fused\nquorate.pin.cpus={cpu}");
+    assert_own_cpu(cpu, "auto")?;
+    assert_own_cpu(cpu, "threads")
+}
+
+fn assert_own_cpu(cpu: usize, engine: &str) -> TestResult {
+    let settings = format!("quorate.cores=fused\nquorate.pin.cpus={cpu}\nio.engine={engine}");
     let voter = voters(1).setting(settings).start()?;
+    voter.append("one\n")?;
     let mut on_it = Vec::new();
     for task in fs::read_dir(format!("/proc/{}/task", voter.process(1).expect("it runs")))? {
         let task = task?;

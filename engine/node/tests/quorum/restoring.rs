@@ -451,3 +451,27 @@ fn backup_of_a_restored_quorum_without_new_records_keeps_the_gap() -> TestResult
     assert!(put(&voters, "key", Some(b"new"))? > 2 * GAP);
     Ok(())
 }
+
+#[test]
+fn save_follows_a_link_and_keeps_off_a_file_that_another_save_writes() -> TestResult {
+    let (voters, dir) = (voter().start()?, scratch_dir());
+    let [file, link, lock] = ["file", "link", "file.lock"].map(|name| dir.path().join(name));
+    fs::write(&file, "old")?;
+    std::os::unix::fs::symlink(&file, &link)?;
+    let other = fs::File::create(&lock)?;
+    other.lock()?;
+    let refused = run(
+        voters.client(&["snapshot", "save", &link.to_string_lossy()]),
+        "",
+        s(60),
+    );
+    assert!(
+        refused.stderr.contains("another save writes"),
+        "{refused:?}"
+    );
+    assert_eq!(fs::read(&file)?, b"old");
+    other.unlock()?;
+    save(&voters, &link);
+    assert!(link.is_symlink() && fs::read(&file)? != b"old" && !lock.exists());
+    Ok(())
+}

@@ -22,7 +22,7 @@ use quorate_net::{ApiRequest, ApiResponse};
 use quorate_raft::{ErrorCode, Instant, Offset, Role, Round};
 use quorate_storage::GroupOffsets;
 use quorate_storage::format::CommittedOffset;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// First version that asks for several keys at a time.
 const COORDINATORS_SINCE: i16 = 4;
@@ -64,6 +64,8 @@ impl Waiting {
 pub(super) struct Groups {
     /// It ends with the leadership.
     coordinator: Option<GroupCoordinator<Asker>>,
+    /// Changed members that the log has not taken yet. Meanwhile no member learns its place.
+    unstored: BTreeMap<String, Vec<u8>>,
     waiting: VecDeque<Waiting>,
     warnings: Throttle,
 }
@@ -72,6 +74,7 @@ impl Default for Groups {
     fn default() -> Self {
         Self {
             coordinator: None,
+            unstored: BTreeMap::new(),
             waiting: VecDeque::new(),
             warnings: Throttle::new(1, WARNING_MS),
         }
@@ -140,22 +143,24 @@ impl Groups {
             .coordinator
             .as_mut()
             .map(GroupCoordinator::take_changes);
-        for (group, members) in changes.unwrap_or_default() {
-            if !replica.store_group_members(now, &group, &members)
-                && self.warnings.admit(now.instant).is_some()
-            {
+        self.unstored.extend(changes.unwrap_or_default());
+        self.unstored.retain(|group, members| {
+            let stored = replica.store_group_members(now, group, members);
+            if stored == Ok(false) && self.warnings.admit(now.instant).is_some() {
                 tracing::warn!(
                     ?group,
                     "no room is left to store the members of a consumer group, so it will \
                      rebalance under the next leader. See quorate_group_bytes"
                 );
             }
-        }
-        let end = replica.group_records_end();
-        let is_committed = replica.raft().high_watermark() >= Some(end);
+            stored.is_err()
+        });
+        let (end, is_stored) = (replica.group_records_end(), self.unstored.is_empty());
+        let is_committed = is_stored && replica.raft().high_watermark() >= Some(end);
         for (asker, response) in responses {
             match refusal_for_member(&response).filter(|_| !is_committed) {
                 None => answers.push(asker.answer(response)),
+                Some(refusal) if !is_stored => answers.push(asker.answer(refusal)),
                 Some(refusal) => self.waiting.push_back(Waiting {
                     asker,
                     refusal,
@@ -181,7 +186,7 @@ impl Groups {
             .as_ref()
             .and_then(GroupCoordinator::next_deadline);
         if let Some(coordinator) = &mut self.coordinator
-            && due.is_some_and(|due| due <= now.instant)
+            && (due.is_some_and(|due| due <= now.instant) || !self.unstored.is_empty())
         {
             let mut out = Vec::new();
             coordinator.on_tick(now.instant, &mut out);
@@ -219,6 +224,7 @@ impl Groups {
         if let Some(coordinator) = self.coordinator.take() {
             coordinator.close(&mut out);
         }
+        self.unstored.clear();
         send(out, answers);
         answers.extend(self.waiting.drain(..).map(Waiting::refuse));
     }

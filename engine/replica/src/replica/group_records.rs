@@ -49,20 +49,29 @@ impl Replica {
 
     /// Stores the members of `group`, unless the log has the same ones. Returns whether there is
     /// room for them. If not, it stores none, so that no later leader takes earlier ones.
-    pub(crate) fn store_group_members(&mut self, now: Now, group: &str, members: &[u8]) -> bool {
+    ///
+    /// # Errors
+    /// This leader appends nothing now, as while it hands over.
+    pub(crate) fn store_group_members(
+        &mut self,
+        now: Now,
+        group: &str,
+        members: &[u8],
+    ) -> Result<bool, ErrorCode> {
         let stored = self.producers.states().members();
-        if stored.get(group) == members {
-            return true;
+        let is_stored = stored.get(group) == members;
+        // Groups must go on reading while the disk is full.
+        if is_stored || self.is_disk_full() {
+            return Ok(is_stored);
         }
         let has_room = members.is_empty()
             || stored.bytes_with(group, members) <= GroupMembers::BYTES_MAX
                 && !self.are_group_records_full();
         let members = if has_room { members } else { &[] };
         if stored.get(group) != members {
-            // A leader that has just resigned sends the members to the next one.
-            let _ = self.append_for_group(now, &group_members_batch(group, members, now.wall_ms));
+            self.append_for_group(now, &group_members_batch(group, members, now.wall_ms))?;
         }
-        has_room
+        Ok(has_room)
     }
 
     fn append_for_group(&mut self, now: Now, batch: &[u8]) -> Result<(), ErrorCode> {

@@ -103,9 +103,10 @@ impl Disk {
         for _ in 0..missing.min(WORKERS_MAX - self.workers.len()) {
             let shared = Arc::clone(&self.shared);
             self.shared.queue().running += 1;
-            let spawned = thread::Builder::new()
-                .name("disk".into())
-                .spawn(move || shared.work());
+            let spawned = thread::Builder::new().name("disk".into()).spawn(move || {
+                crate::cpu::leave_reserved_cpus();
+                shared.work();
+            });
             match spawned {
                 Ok(worker) => self.workers.push(worker),
                 Err(error) => {

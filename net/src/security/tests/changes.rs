@@ -228,11 +228,7 @@ fn restored_node_that_would_be_open_waits_for_its_rules() {
         )
     };
     assert!(!open().unwrap().is_locked());
-    assert!(
-        crate::security::demand_rules(&settings, dir.path())
-            .unwrap()
-            .is_some()
-    );
+    assert!(demand_rules(&settings, dir.path()).unwrap().is_some());
     assert!(open().unwrap().is_locked());
 }
 
@@ -240,7 +236,7 @@ fn restored_node_that_would_be_open_waits_for_its_rules() {
 fn node_without_its_users_fails_no_login_before_it_has_met_the_quorum() {
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
     fs::remove_file(dir.path().join("users.txt")).unwrap();
-    let guard = Guard::open(settings, Problems::default()).unwrap();
+    let guard = Guard::open_in(settings, Problems::default(), Some(dir.path().into())).unwrap();
     let gate = guard.gates(ListenerKind::Client).remove(0);
     let enters = || Visitor::enter(&gate, "10.1.1.1".parse().unwrap()).is_ok();
     assert!(!enters());
