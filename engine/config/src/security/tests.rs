@@ -92,5 +92,8 @@ fn key_of_a_mapped_listener_that_this_node_lacks_gets_a_warning() {
 #[test]
 fn open_controller_listener_beside_logins_gets_a_warning() {
     let said = warnings(&format!("{MAP}=CLIENT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT")).unwrap();
-    assert!(said.concat().contains("listener CONTROLLER needs no login"), "{said:?}");
+    assert!(
+        said.concat().contains("listener CONTROLLER needs no login"),
+        "{said:?}"
+    );
 }

@@ -210,9 +210,9 @@ fn change_counts_when_its_command_ends_and_a_removal_of_nothing_fails() -> TestR
     thread::scope(|scope| {
         for name in ["a", "b", "c", "d"] {
             scope.spawn(move || {
-                (0..5)
-                    .map(|_| client(&["user", "add", name], "x\n").expect_success())
-                    .count()
+                for _ in 0..5 {
+                    client(&["user", "add", name], "x\n").expect_success();
+                }
             });
         }
     });
