@@ -159,7 +159,7 @@ pub(super) fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<St
         };
         if let Some(open) = all.iter().find(is_open).filter(|_| settings.has_login()) {
             warnings.push(format!(
-                "{file}: listener {} needs no login, so whoever reaches it can add users. Secure \
+                "{file}: listener {} needs no login, so each client of it can add users. Secure \
                  it, or set authorizer.class.name",
                 open.name
             ));

@@ -176,7 +176,8 @@ impl Raft {
                 ..Landmarks::default()
             };
         }
-        let committed = self.known_committed().max(self.log_start_offset());
+        let snapshot = self.newest_snapshot().unwrap_or(self.log_start());
+        let committed = self.known_committed().max(snapshot.offset);
         let record = self
             .voters
             .record_before(committed)

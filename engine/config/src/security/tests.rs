@@ -63,7 +63,8 @@ fn guard_without_effect_gets_a_warning() {
     for lines in [
         "ssl.keystore.location=/node.pem",
         "listener.name.client.ssl.client.auth=required",
-        "ssl.client.auth=required\nlistener.security.protocol.map=CLIENT:SASL_SSL",
+        "ssl.client.auth=required\nlistener.security.protocol.map=CLIENT:SASL_SSL,\
+         CONTROLLER:SASL_SSL",
         "sasl.enabled.mechanisms=PLAIN",
         "super.users=User:admin",
         "quorate.acls.file=/acls.txt",

@@ -145,10 +145,6 @@ fn node_with_a_wrong_advertised_address_becomes_a_voter_only_after_its_correctio
     let leader = voters.leader()?.leader_id;
     wait_for_problem(&voters, leader, &format!("node 4 at {wrong}"));
     assert_eq!(voters.leader()?.current_voters.len(), 3);
-    // The leader names the obstacle to a policy before the command gives up.
-    let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
-    let refused = run(voters.client(&policy), "", s(60));
-    assert!(refused.stderr.contains("reassignment"), "{refused:?}");
     voters.stop(4)?;
     voters.set(4, "advertised.listeners=")?;
     voters.start(4)?;

@@ -125,6 +125,7 @@ fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
 #[test]
 fn second_run_keeps_what_a_group_committed_after_the_first() -> TestResult {
     let mut voters = voter().start()?;
+    upgrade(&voters);
     voters.append(&lines("early", 10))?;
     for offset in [3, 7] {
         wait_for("a commit", s(60), || {

@@ -191,7 +191,7 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
 
     let said = restore(&mut voters, &backup)?;
     assert!(
-        said.contains(&format!("begin at offset {}", GAP + 101)),
+        said.contains(&format!("begin at offset {}", GAP + 102)),
         "{said}"
     );
     assert_eq!(read_all(&voters.bootstrap()), saved);
