@@ -118,10 +118,9 @@ pub fn assert_passing(error: &KafkaError) {
 
 /// The earliest and the latest offset.
 pub fn watermarks(voters: &quorate_testbed::Voters) -> (i64, i64) {
-    let consumer: BaseConsumer = client_config(&voters.bootstrap())
-        .create()
-        .expect("a consumer");
     wait_for("the offsets", s(30), || {
+        // Without an assignment, librdkafka keeps metadata that names no leader for minutes.
+        let consumer: BaseConsumer = client_config(&voters.bootstrap()).create().ok()?;
         consumer.fetch_watermarks(TOPIC, 0, s(5)).ok()
     })
 }

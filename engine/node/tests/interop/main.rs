@@ -318,7 +318,7 @@ fn sarama_with_retries() -> TestResult {
 
 #[test]
 fn kcat_with_a_login() -> TestResult {
-    pass_it_secured(&KCAT, Way::Login("PLAIN"))
+    pass_it_secured(&KCAT, Way::Login("SCRAM-SHA-256"))
 }
 
 #[test]

@@ -10,8 +10,7 @@ unset LD_LIBRARY_PATH
 kcat=(kcat -b "$bootstrap" -d feature,protocol,broker,eos)
 if [[ -v QUORATE_USER ]]; then
   kcat+=(-X security.protocol=SASL_SSL -X "ssl.ca.location=$QUORATE_CA")
-  # librdkafka before 2.6.1 sends a wrong nonce in SCRAM.
-  kcat+=(-X sasl.mechanisms=PLAIN)
+  kcat+=(-X sasl.mechanisms=SCRAM-SHA-256)
   kcat+=(-X "sasl.username=$QUORATE_USER" -X "sasl.password=$QUORATE_PASSWORD")
 fi
 
