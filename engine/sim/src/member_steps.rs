@@ -18,7 +18,10 @@ impl World {
     /// The consumer sends its next request to this node, unless it knows a newer leader.
     pub(crate) fn step_member(&mut self, node: usize, running: &mut Running) {
         let raft = running.member.replica.raft();
-        if Some(raft.epoch()) < self.member.assigned_in {
+        // An only voter with a full disk serves members that it cannot store.
+        let stores_none =
+            running.member.replica.is_disk_full() && raft.voters().voters().len() == 1;
+        if Some(raft.epoch()) < self.member.assigned_in || stores_none {
             return;
         }
         let request = self.member.next_request(raft.log_end_offset());

@@ -60,9 +60,13 @@ impl Replica {
     ) -> Result<bool, ErrorCode> {
         let stored = self.producers.states().members();
         let is_stored = stored.get(group) == members;
-        // Groups must go on reading while the disk is full.
-        if is_stored || self.is_disk_full() {
-            return Ok(is_stored);
+        if is_stored {
+            return Ok(true);
+        }
+        // Another voter takes over from a full disk. Without one, groups must go on reading.
+        if self.is_disk_full() {
+            let is_alone = self.raft.voters().voters().len() == 1;
+            return is_alone.then_some(false).ok_or(ErrorCode::NOT_COORDINATOR);
         }
         let has_room = members.is_empty()
             || stored.bytes_with(group, members) <= GroupMembers::BYTES_MAX
