@@ -266,7 +266,8 @@ pub(super) fn security_protocol(map: Option<&str>, name: &str) -> Result<String,
             return Ok(protocol.to_uppercase());
         }
     }
-    let names_itself = matches!(name, "SSL" | "SASL_PLAINTEXT" | "SASL_SSL");
+    // A slip such as SASL_SLL becomes an unknown protocol, and no open listener.
+    let names_itself = name.starts_with("SSL") || name.starts_with("SASL");
     Ok(if names_itself { name } else { "PLAINTEXT" }.into())
 }
 

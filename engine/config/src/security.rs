@@ -154,8 +154,10 @@ pub(super) fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<St
             );
         }
         let is_open = |one: &&ListenerSettings| {
-            let is_plain = one.protocol == Protocol::Plaintext || settings.takes_plain_peers;
-            one.kind == ListenerKind::Controller && is_plain
+            let asks = settings.value(&one.name, keys::SSL_CLIENT_AUTH.name);
+            let asks = asks.is_some_and(|asks| asks.eq_ignore_ascii_case("required"));
+            let is_named = one.protocol.has_login() || (one.protocol.is_encrypted() && asks);
+            one.kind == ListenerKind::Controller && (!is_named || settings.takes_plain_peers)
         };
         if let Some(open) = all.iter().find(is_open).filter(|_| settings.has_login()) {
             warnings.push(format!(
@@ -164,6 +166,21 @@ pub(super) fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<St
                 open.name
             ));
         }
+    }
+    let map = values.text(&keys::LISTENER_SECURITY_PROTOCOL_MAP).ok();
+    let mapped = crate::endpoints::mapped_listeners(map.flatten()).unwrap_or_default();
+    let is_forgotten = |one: &&ListenerSettings| {
+        one.protocol == Protocol::Plaintext
+            && one.name != "PLAINTEXT"
+            && !mapped.contains(&one.name)
+    };
+    if all.iter().any(|one| one.protocol != Protocol::Plaintext) {
+        warnings.extend(all.iter().filter(is_forgotten).map(|one| {
+            format!(
+                "{file}: listener {} has no protocol, so it is open. {MAP}",
+                one.name
+            )
+        }));
     }
     warnings
 }

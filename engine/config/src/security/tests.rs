@@ -91,10 +91,31 @@ fn key_of_a_mapped_listener_that_this_node_lacks_gets_a_warning() {
 }
 
 #[test]
-fn open_controller_listener_beside_logins_gets_a_warning() {
-    let said = warnings(&format!("{MAP}=CLIENT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT")).unwrap();
+fn listener_that_is_open_beside_secured_ones_gets_a_warning() {
+    for (map, warning) in [
+        (
+            "CLIENT:SASL_SSL,CONTROLLER:PLAINTEXT",
+            "CONTROLLER needs no login",
+        ),
+        (
+            "CLIENT:SASL_SSL,CONTROLLER:SSL",
+            "CONTROLLER needs no login",
+        ),
+        ("SASL_SSL:SASL_SSL,CONTROLLER:SSL", "CLIENT has no protocol"),
+    ] {
+        let said = warnings(&format!("{MAP}={map}")).unwrap();
+        assert!(said.concat().contains(warning), "{map}: {said:?}");
+    }
+}
+
+#[test]
+fn listener_that_is_named_almost_like_a_protocol_is_refused() {
+    let text = NODE.replace("CLIENT", "SASL_SLL");
+    let error = ServerConfig::read(Path::new("a"), &text, "a").unwrap_err();
     assert!(
-        said.concat().contains("listener CONTROLLER needs no login"),
-        "{said:?}"
+        error
+            .to_string()
+            .contains("unknown security protocol SASL_SLL"),
+        "{error}"
     );
 }
