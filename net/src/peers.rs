@@ -300,7 +300,7 @@ impl Peers {
             on_the_wire: VecDeque::new(),
             directory_request: None,
             hints_request: None,
-            directory_asked: Instant(0),
+            directory_asked: None,
             opened_at: now,
             next_correlation: 1,
             records_at: None,
@@ -447,7 +447,7 @@ impl Peers {
         let link = self.links[index].as_mut().expect("checked by the caller");
         if link.directory_request == Some(correlation) {
             link.directory_request = None;
-            link.directory_asked = now;
+            link.directory_asked = Some(now);
             if let ApiResponse::DescribeCluster(response) = response {
                 let endpoints = raft_wire::client_endpoints(&response);
                 let from = link.peer.id;
@@ -639,7 +639,8 @@ impl Peers {
             true => DIRECTORY_REFRESH_MS,
             false => DIRECTORY_RETRY_MS,
         };
-        let is_due = now.ms_since(link.directory_asked) >= pause_ms;
+        // The first request carries this one along: a leader may never send another.
+        let is_due = (link.directory_asked).is_none_or(|at| now.ms_since(at) >= pause_ms);
         if is_due && link.directory_request.is_none() && is_quorate && link.peer.id >= 0 {
             let correlation = link.next_correlation();
             let wire = ApiRequest::DescribeCluster(DescribeClusterRequest {

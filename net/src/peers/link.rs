@@ -30,7 +30,7 @@ pub(super) struct Link {
     pub(super) directory_request: Option<i32>,
     /// The question where the voters are, ahead of a probe.
     pub(super) hints_request: Option<i32>,
-    pub(super) directory_asked: Instant,
+    pub(super) directory_asked: Option<Instant>,
     /// The peer has said where its clients find it, which may have changed since the last link.
     pub(super) has_told_endpoints: bool,
     pub(super) opened_at: Instant,

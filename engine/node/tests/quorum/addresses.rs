@@ -2,7 +2,8 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{TestError, TestResult, get, quorate, run, s, voters, wait_for};
+use crate::common::{TestError, TestResult, call, get, quorate, run, s, voters, wait_for};
+use quorate_net::wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use quorate_raft::Epoch;
 use quorate_testbed::Voters;
 use std::fs::{self, File};
@@ -237,6 +238,26 @@ fn only_voter_writes_its_new_address_only_after_it_has_reached_it() -> TestResul
     voters.start(1)?;
     wait_for("the log has the new address", s(60), || {
         is_in_log(&voters, 1, &right).then_some(())
+    });
+    Ok(())
+}
+
+#[test]
+fn leader_that_was_elected_at_its_start_names_all_nodes_to_clients() -> TestResult {
+    let mut voters = crate::common::voters(3).start()?;
+    let id = voters.leader()?.leader_id % 3 + 1;
+    voters.stop(id)?;
+    voters.restart(id)?;
+    wait_for("the transfer", s(60), || {
+        run(voters.transfer(id), "", s(40))
+            .status
+            .success()
+            .then_some(())
+    });
+    wait_for("all nodes in the response", s(20), || {
+        let cluster: DescribeClusterResponse =
+            call(voters.port(id), DescribeClusterRequest::default());
+        (cluster.brokers.len() == 3).then_some(())
     });
     Ok(())
 }
