@@ -244,7 +244,7 @@ fn only_voter_writes_its_new_address_only_after_it_has_reached_it() -> TestResul
 
 #[test]
 fn leader_that_was_elected_at_its_start_names_all_nodes_to_clients() -> TestResult {
-    let mut voters = crate::common::voters(3).start()?;
+    let mut voters = voters(3).start()?;
     let id = voters.leader()?.leader_id % 3 + 1;
     voters.stop(id)?;
     voters.restart(id)?;
