@@ -190,8 +190,12 @@ pub fn dev_runs_where_io_uring_is_forbidden() -> TestResult {
     only.args(["dev", "--only", &old.id.to_string(), "--dir"]);
     only.arg(dir.path().join("data")).stderr(Stdio::null());
     forbid(&mut only);
-    let mut only = only.spawn()?;
+    let (mut only, mut command) = (only.spawn()?, only);
     wait_for("the voter that was killed is ready", s(60), || {
+        // The killed process keeps its directory locked until its last write has ended.
+        if only.try_wait().ok()?.is_some() {
+            only = command.spawn().ok()?;
+        }
         let ready = get(&old.admin_address, "/readyz").ok()?;
         (ready.status == 200).then_some(())
     });
