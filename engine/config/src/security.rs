@@ -1,4 +1,4 @@
-//! The keys of a node's security. What an operator writes there counts, or the node says why not.
+//! The keys of a node's security. Each setting counts, or the node says why it does not.
 
 use super::error::Faults;
 use super::keys;

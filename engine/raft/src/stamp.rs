@@ -32,7 +32,7 @@ pub struct Stamp {
     pub is_founding: bool,
     /// The batch at offset 0, if its log has it.
     pub first_batch: Option<FirstBatch>,
-    /// What else tells its history from that of a log without an id.
+    /// These points also tell its history from that of a log without an id.
     pub landmarks: Landmarks,
     /// Its release knows no histories and no gate for formats.
     pub is_older: bool,

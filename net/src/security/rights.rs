@@ -109,7 +109,7 @@ fn need_of(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Need
     }
 }
 
-/// What nodes pass on for their clients, and ask for themselves. A request that names its sender
+/// Nodes send these requests for their clients and for themselves. A request that names its sender
 /// also needs the rights of that sender.
 const FROM_NODES: [ApiKey; 5] = [
     ApiKey::AddRaftVoter,

@@ -210,7 +210,7 @@ fn ask_any(place: &Place, request: &ApiRequest) -> Result<Listed, CliError> {
     Err(fault.into())
 }
 
-/// What a change adds and what it removes, as [`Listed`] has them.
+/// Returns the added and the removed entries of a change, as [`Listed`] has them.
 fn entries_of(change: &Change) -> (Vec<String>, Vec<String>) {
     let (mut added, mut removed) = (Vec::new(), Vec::new());
     match change {
