@@ -383,6 +383,15 @@ impl Raft {
         is_unknown && (!is_vote || self.history.incoming.is_some_and(lacks_id))
     }
 
+    /// A log that began under an older release may lack the disks of the other voters. Its quorum
+    /// is not new, so a voter with an empty log was most likely emptied. Of two voters, this one
+    /// has all committed records.
+    fn is_vote_of_empty_log_unsafe(&self) -> bool {
+        self.history.incoming.is_some_and(|stamp| stamp.is_empty())
+            && self.began_under_older_release()
+            && self.voters().len() > 2
+    }
+
     /// Whether the process at the address of `voter` has another directory than the log names.
     pub(crate) fn is_other_directory_at(&self, voter: NodeId) -> bool {
         let identities = self
@@ -442,7 +451,7 @@ impl Raft {
         if id != from || self.voters().get(id).is_none() {
             return None;
         }
-        if self.may_be_emptied(id, is_vote) {
+        if self.may_be_emptied(id, is_vote) || is_vote && self.is_vote_of_empty_log_unsafe() {
             return is_vote.then_some(RefusalReason::OtherDirectory);
         }
         let is_voter = self.voters().contains(answering.replica);
@@ -534,6 +543,9 @@ impl Raft {
     /// The silence of others counts from the start of this leadership on.
     pub(crate) fn on_leads(&mut self, now: Instant) {
         self.history.elected_after = self.log.last_epoch();
+        if self.voters().len() > 1 {
+            self.join_epoch();
+        }
         if let Some(identities) = &mut self.identities {
             identities.leads_since = now;
         }

@@ -307,7 +307,8 @@ impl Raft {
             let end = core::cmp::Reverse(progress.end);
             let preference = core::cmp::Reverse(self.preference(now, id));
             let severity = progress.trouble.severity();
-            (Some(id) != chosen, end, severity, preference, progress.key)
+            let rank = (Some(id) != chosen, progress.is_locked());
+            (rank, end, severity, preference, progress.key)
         });
         voters.iter().map(|progress| progress.key).collect()
     }

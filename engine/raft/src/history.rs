@@ -61,7 +61,7 @@ pub struct StoredHistory {
     pub origin_epoch: Epoch,
     /// All records before this offset are committed, and durable on this disk.
     pub committed: Offset,
-    /// The epoch of the leader from which the empty log took its first records; else 0.
+    /// The epoch in which the empty log got its first records beside other voters; else 0.
     pub joined_epoch: Epoch,
 }
 
@@ -274,8 +274,20 @@ impl Raft {
             && self.is_only_voter()
     }
 
-    /// The leader has served a Fetch. Whether this replica may take records: an empty log first
-    /// stores the epoch in which it joins.
+    /// Whether the first records of this log came from a release that stores no joined epoch.
+    pub(crate) fn began_under_older_release(&self) -> bool {
+        let StoredHistory {
+            history,
+            joined_epoch,
+            ..
+        } = self.history.current;
+        self.history.is_active()
+            && self.log.last_epoch() > Epoch(0)
+            && (joined_epoch, history.origin) == (Epoch(0), 0)
+    }
+
+    /// This replica has met a leader, or leads others. Whether it may take records: an empty log
+    /// first stores the epoch in which it joins.
     pub(crate) fn join_epoch(&mut self) -> bool {
         if self.history.is_active() && self.log.end() == Offset(0) {
             self.history.current.joined_epoch = self.epoch();

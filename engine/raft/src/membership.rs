@@ -507,7 +507,7 @@ impl Raft {
     }
 
     /// Whether a replica may become a voter: its last round of records took less than an election
-    /// (Raft thesis, 4.2.1), and it still fetches.
+    /// (Raft thesis, 4.2.1), it still fetches, and it may lead.
     fn has_caught_up(&self, now: Instant, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
@@ -520,7 +520,7 @@ impl Raft {
             caught_up.is_some_and(|at| now.ms_since(at) < self.config.election_timeout_ms)
                 && progress.has_fetched_within(now, self.config.fetch_timeout_ms)
         };
-        leader.observers.get(key).is_some_and(is_recent)
+        leader.observers.get(key).is_some_and(is_recent) && !self.is_locked_observer(key)
     }
 
     /// Whether of these voters a majority fetches, this leader included.
@@ -582,6 +582,7 @@ impl Raft {
         let is_there = |key: &ReplicaKey| {
             let known = leader.known(*key);
             let stays = staying.contains(*key) || self.is_mutant(Mutant::LeavingVoterLeads);
+            let known = known.filter(|known| !known.is_locked());
             stays && known.is_some_and(|known| known.has_fetched_within(now, fetch_timeout_ms))
         };
         // Kafka's leaders take no steps, and leave a reassignment to the next one of ours.

@@ -96,6 +96,11 @@ impl Progress {
         }
     }
 
+    /// Whether the replica says that it must not lead.
+    pub(crate) fn is_locked(&self) -> bool {
+        self.stamp.is_some_and(|stamp| stamp.is_locked)
+    }
+
     /// Whether its last Fetch came on this connection.
     pub(crate) fn is_on(&self, connection: u64) -> bool {
         self.last_fetch.is_some() && self.connection == connection

@@ -42,6 +42,8 @@ pub struct Stamp {
     pub stored_version: u8,
     /// The log version that it wants all voters to store, if it leads.
     pub wanted_version: u8,
+    /// Its node does not let it lead.
+    pub is_locked: bool,
 }
 
 /// The first batch of a log. It holds the time of the first election, so it tells histories apart
@@ -103,6 +105,12 @@ impl Stamp {
             readable_version,
             ..Self::default()
         }
+    }
+
+    /// Whether its log surely has no record and no history.
+    pub(crate) fn is_empty(&self) -> bool {
+        let has_history = self.is_older || self.is_founding || self.history.is_known();
+        !has_history && self.landmarks.last_epoch.is_none()
     }
 
     /// Whether the two logs surely have different histories.
@@ -180,6 +188,7 @@ impl Raft {
             readable_version: self.formats.readable,
             stored_version: self.formats.stored,
             wanted_version: self.wanted_version(),
+            is_locked: !self.may_lead,
         })
     }
 

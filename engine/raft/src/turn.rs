@@ -6,9 +6,10 @@
 use crate::error_code::ErrorCode;
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs, Role};
+use crate::progress::Progress;
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
 use crate::transitions::is_legal;
-use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset};
+use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
 
 impl Raft {
@@ -196,6 +197,17 @@ impl Raft {
     #[doc(hidden)]
     pub fn set_may_lead(&mut self, may_lead: bool) {
         self.may_lead = may_lead;
+    }
+
+    /// Whether this replica leads, and an observer says that it must not lead. It does not become
+    /// a voter, because a quorum of such voters stops.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_locked_observer(&self, key: ReplicaKey) -> bool {
+        let State::Leader(leader) = &self.state else {
+            return false;
+        };
+        leader.observers.get(key).is_some_and(Progress::is_locked)
     }
 
     /// See [`Raft::set_may_lead`].

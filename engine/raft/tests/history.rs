@@ -190,7 +190,9 @@ fn founder_names_its_id_after_the_first_commit_and_the_write() {
         let stamp = leader.raft.stamp().expect("a stamp");
         (stamp.history.id, stamp.is_founding)
     };
-    assert_eq!((announced(&leader), store(&mut leader)), ((0, true), None));
+    let first = store(&mut leader).expect("a write").content;
+    assert_eq!((first.history.id, first.joined_epoch), (0, Epoch(1)));
+    assert_eq!(announced(&leader), (0, true));
     assert_ne!(fetch(&mut leader, 3, Some(stamp(5))), ErrorCode::NONE);
     fetch(&mut leader, 2, Some(stamp(0)));
     assert_eq!(announced(&leader), (0, true));

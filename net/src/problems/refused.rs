@@ -42,7 +42,7 @@ fn describe(refused: &RefusedPeer, voters: &VoterSet) -> String {
         RefusalReason::OtherDirectory if !refused.holder.is_defined() => format!(
             "data directory {its_directory} will replace the lost data directory of voter {id}. \
              The voter does not count until all other voters are in sync and have stored the new \
-             directory"
+             directory. Start all other voters"
         ),
         RefusalReason::OtherDirectory if refused.holder == refused.replica.directory_id => format!(
             "voter {id} at {its_address} was emptied and formatted with its old directory id \

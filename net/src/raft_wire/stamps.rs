@@ -42,6 +42,7 @@ fn to_wire(stamp: Stamp) -> NodeStamp {
         readable_version: stamp.readable_version.cast_signed(),
         stored_version: stamp.stored_version.cast_signed(),
         wanted_version: stamp.wanted_version.cast_signed(),
+        is_locked: stamp.is_locked,
     }
 }
 
@@ -67,6 +68,7 @@ fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
         readable_version: wire.readable_version.cast_unsigned(),
         stored_version: wire.stored_version.cast_unsigned(),
         wanted_version: wire.wanted_version.cast_unsigned(),
+        is_locked: wire.is_locked,
     })
 }
 

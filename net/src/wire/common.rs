@@ -53,6 +53,8 @@ message! {
         last_epoch: Epoch [0 +];
         /// The offset since which it has several voters, if it knows no history; below -1 for none.
         several_since: Offset [0 +];
+        /// It must not lead.
+        is_locked: bool [0 +] [tag 0] [ignorable];
     }
 
     /// Where a node serves clients, in answers to Fetch and Produce.

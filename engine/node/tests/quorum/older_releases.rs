@@ -239,3 +239,31 @@ fn new_first_voter_mixes_with_no_compacted_log_without_an_id() -> TestResult {
     voters.start(1)?;
     assert_kept(&mut voters, 1)
 }
+
+#[test]
+#[ignore = "takes long; the README has the command"]
+fn emptied_voter_elects_no_lagging_one_that_knew_it_under_the_first_release() -> TestResult {
+    let mut voters = voters(3).program(release(FIRST)).start()?;
+    voters.append(&"kept\n".repeat(10))?;
+    let leader = voters.leader()?.leader_id;
+    let [emptied, lagging] = voters.others(leader)[..] else {
+        unreachable!("three voters")
+    };
+    voters.wait_until_caught_up(lagging)?;
+    voters.stop(lagging)?;
+    voters.append(&"kept\n".repeat(50))?;
+    voters.kill_all(&[leader, emptied])?;
+    (1..=3).for_each(|id| voters.set_program(id, Path::new(QUORATE)));
+    format_anew(&voters, emptied, &[]);
+    voters.start(emptied)?;
+    voters.start(lagging)?;
+    wait_for_log(
+        &voters,
+        lagging,
+        &["does not count", "Start all other voters"],
+    );
+    assert!(voters.try_leader().is_none());
+    voters.start(leader)?;
+    assert_eq!(read_all(&voters.bootstrap()).len(), 60);
+    Ok(voters.wait_until_caught_up(emptied)?)
+}

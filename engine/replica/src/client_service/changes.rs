@@ -409,6 +409,7 @@ fn carry_out(now: Now, replica: &mut Replica, wish: &Wish) -> Result<Offset, Vot
             if target
                 .iter()
                 .any(|id| raft.has_two_directories(now.instant, *id))
+                || !locked_nodes(now, replica, wish).is_empty()
             {
                 return Err(VoterChangeError::NotCaughtUp);
             }
@@ -431,6 +432,23 @@ fn carry_out(now: Now, replica: &mut Replica, wish: &Wish) -> Result<Offset, Vot
             replica.reassign_voters(now, &keys)
         }
     }
+}
+
+/// The locked nodes that a change would add.
+fn locked_nodes(now: Now, replica: &Replica, wish: &Wish) -> Vec<NodeId> {
+    let raft = replica.raft();
+    let keys: Vec<ReplicaKey> = match wish {
+        Wish::Change {
+            change: VoterChange::Add(voter),
+            ..
+        } => vec![voter.key],
+        Wish::Reassign { target, .. } => (target.iter())
+            .filter_map(|id| raft.replica_with_id(now.instant, *id))
+            .collect(),
+        _ => Vec::new(),
+    };
+    let locked = keys.into_iter().filter(|key| raft.is_locked_observer(*key));
+    locked.map(|key| key.id).collect()
 }
 
 fn named(ids: &[NodeId]) -> String {
@@ -457,7 +475,17 @@ fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) ->
         );
         return (Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message), true);
     }
+    let locked = locked_nodes(now, replica, wish);
     let (code, may_wait, message) = match error {
+        VoterChangeError::NotCaughtUp if !locked.is_empty() => (
+            ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+            true,
+            format!(
+                "these nodes are locked, so they could not lead: {}. Their logs say which users \
+                 or rules they lack. Run quorate security copy there, and try again",
+                named(&locked)
+            ),
+        ),
         VoterChangeError::NotLeader(_) => return (not_leader(), false),
         VoterChangeError::ConfiguredVoters => return (configured_voters(), false),
         VoterChangeError::LoggedVoters => (
