@@ -595,7 +595,7 @@ impl Peers {
                     guard.on_introduced(now, process);
                 }
                 if !is_quorate {
-                    guard.on_files_reported(now, id, FileSet::default());
+                    guard.on_files_reported(now, id, FileSet::default().to_wire());
                 }
             }
             let process = versions.and_then(|peer| raft_wire::process_from_wire(&peer.process));

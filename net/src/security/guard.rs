@@ -97,6 +97,7 @@ impl Guard {
             .seen()
             .addresses
             .learn(guard.settings.node_id, &guard.own_listeners());
+        guard.seen().missing.lacks_authorizer = guard.settings.rules_file.is_none();
         if let Some(dir) = &guard.data_dir {
             let loaded = FileSet::loaded_in(dir);
             guard.seen().missing.loaded = loaded;
@@ -115,6 +116,7 @@ impl Guard {
         if let Some(doubt) = &guard.state().doors.doubt {
             tracing::warn!("{doubt}");
         }
+        guard.state().warn_of_open_cluster();
         if guard.settings.has_login() {
             hashing::start();
         }
@@ -241,9 +243,7 @@ impl Guard {
     /// Another node has introduced itself on a controller listener.
     pub(crate) fn on_introduced(&self, now: Instant, process: &PeerProcess) {
         self.learn(process.node_id, &process.client_listeners, true);
-        if let Some(files) = FileSet::from_wire(process.security_files) {
-            self.on_files_reported(now, process.node_id, files);
-        }
+        self.on_files_reported(now, process.node_id, process.security_files);
     }
 
     /// Another node has responded to this node's DescribeCluster.

@@ -106,8 +106,12 @@ impl Keeper {
         if let Some(reason) = self.guard.lock_reason() {
             tracing::error!("{reason}");
         }
-        let summary = summary(&self.guard.state());
-        tracing::info!("loaded certificates, users and rules: {summary}");
+        let state = self.guard.state();
+        state.warn_of_open_cluster();
+        match faults.is_empty() {
+            true => tracing::info!("loaded certificates, users and rules: {}", summary(&state)),
+            false => tracing::info!("in use now: {}", summary(&state)),
+        }
         self.faults = faults;
         self.warned_s = 0;
     }
@@ -144,6 +148,17 @@ impl Keeper {
                     listener,
                     days,
                     "the certificate ends soon. Replace the file; the node loads the new one"
+                );
+            }
+        }
+        for (authority, ends_s) in &self.guard.state().doors.authorities {
+            let days = (ends_s - now_s).div_euclid(DAY_S);
+            if days < WARN_DAYS {
+                tracing::warn!(
+                    authority,
+                    days,
+                    "the authority of this node's certificate ends soon. Clients then refuse the \
+                     node. Change the authority"
                 );
             }
         }

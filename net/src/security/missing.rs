@@ -3,9 +3,13 @@
 //! A missing file is no empty file. It is harmless only in a first set-up: this node has never
 //! loaded it, and no other voter has entries in it. Otherwise the node is locked. It never fetches
 //! such a file by itself, because the copy of another node could revive a removed user.
+//!
+//! A node without an authorizer is locked too, if it starts beside a voter with one. Two kinds of
+//! nodes are not, so that a running quorum can turn its rules on and off: one that had met the
+//! quorum before, and one that has had rules itself.
 
 use quorate_raft::{Instant, NodeId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -18,6 +22,9 @@ const GRACE_MS: u64 = 10_000;
 
 /// Reports that are kept. Each is of another node.
 const REPORTS_MAX: usize = 256;
+
+/// The bit beside those of [`FileSet::to_wire`] by which a node says that it has an authorizer.
+pub(super) const HAS_AUTHORIZER: i8 = 1 << 3;
 
 /// Some of the two files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -91,6 +98,8 @@ pub(super) enum Standing {
     Unsure,
     /// These files are missing. The voter has them; `None`: this node has loaded them before.
     Locked(FileSet, Option<NodeId>),
+    /// This node has no authorizer, and this voter has one.
+    Unguarded(NodeId),
 }
 
 /// What a node knows of its missing files.
@@ -102,6 +111,10 @@ pub(super) struct Missing {
     pub(super) loaded: FileSet,
     /// The files with entries that other nodes have, and from when on that counts.
     reports: BTreeMap<NodeId, (FileSet, Instant)>,
+    /// This node has no authorizer.
+    pub(super) lacks_authorizer: bool,
+    /// The nodes that had an authorizer when this node started, and still have it.
+    authorizers: BTreeSet<NodeId>,
     leader: Option<NodeId>,
     /// A majority has elected this node, or its leader has reported.
     has_met_quorum: bool,
@@ -119,6 +132,15 @@ impl Missing {
         }
     }
 
+    /// Another node says whether it has an authorizer.
+    pub(super) fn on_authorizer(&mut self, node: NodeId, has_one: bool) {
+        if !has_one {
+            self.authorizers.remove(&node);
+        } else if !self.has_met_quorum && self.authorizers.len() < REPORTS_MAX {
+            self.authorizers.insert(node);
+        }
+    }
+
     /// `leader`: the one that this node follows, or `own` if it leads.
     pub(super) fn on_tick(&mut self, now: Instant, own: NodeId, leader: Option<NodeId>) {
         (self.now, self.leader) = (self.now.max(now), leader.or(self.leader));
@@ -126,10 +148,14 @@ impl Missing {
     }
 
     pub(super) fn standing(&self, voters: &[NodeId]) -> Standing {
+        let counts = |node: &NodeId| voters.contains(node) || self.leader == Some(*node);
+        let guarded = self.authorizers.iter().copied().find(counts);
+        if let Some(voter) = guarded.filter(|_| self.lacks_authorizer && !self.loaded.rules) {
+            return Standing::Unguarded(voter);
+        }
         for (node, (files, since)) in &self.reports {
-            let counts = voters.contains(node) || self.leader == Some(*node);
             let lacking = self.absent.and(*files);
-            if counts && *since <= self.now && !lacking.is_empty() {
+            if counts(node) && *since <= self.now && !lacking.is_empty() {
                 return Standing::Locked(lacking, Some(*node));
             }
         }
@@ -180,6 +206,26 @@ mod tests {
         assert_eq!(missing.standing(VOTERS), Standing::Open);
         missing.on_report(now.plus_ms(GRACE_MS), 2, RULES);
         assert_eq!(missing.standing(VOTERS), Standing::Locked(RULES, Some(2)));
+    }
+
+    #[test]
+    fn node_without_an_authorizer_is_locked_only_if_it_starts_beside_one() {
+        let started = |loaded| Missing {
+            lacks_authorizer: true,
+            loaded,
+            ..Missing::default()
+        };
+        let mut new = started(FileSet::default());
+        new.on_authorizer(2, true);
+        assert_eq!(new.standing(VOTERS), Standing::Unguarded(2));
+        new.on_authorizer(2, false);
+        new.on_tick(Instant(5), 1, Some(1));
+        new.on_authorizer(2, true);
+        assert_eq!(new.standing(VOTERS), Standing::Open, "rules are turned on");
+
+        let mut former = started(RULES);
+        former.on_authorizer(2, true);
+        assert_eq!(former.standing(VOTERS), Standing::Open, "turned off");
     }
 
     #[test]

@@ -68,8 +68,19 @@ fn is_spaced_subject(name: &str) -> bool {
     parts.any(|part| part.starts_with(' ') || part.contains(" =") || part.contains("= "))
 }
 
-/// Why a name without quotes is most likely not the name of anybody.
-fn slip(name: &str) -> Option<&'static str> {
+/// Whether words follow a name. `John Smith` and `CN=a,O=b c` can be names, `eve bob` hardly.
+fn has_more_words(name: &str) -> bool {
+    let is_capitalised = |word: &str| word.starts_with(char::is_uppercase);
+    let is_name = match name.contains('=') {
+        true => !name.ends_with([')', ']']),
+        false => name.split_whitespace().all(is_capitalised),
+    };
+    name.contains(char::is_whitespace) && !is_name
+}
+
+/// Why a name without quotes is most likely not the name of anybody. A wrong name in a rule that
+/// denies leaves the node open, so less doubt is enough there.
+fn slip(name: &str, is_denied: bool) -> Option<&'static str> {
     let is_invisible = |c| {
         matches!(
             c,
@@ -103,6 +114,8 @@ fn slip(name: &str) -> Option<&'static str> {
         "is a subject as OpenSSL writes it. Write /O=b/CN=a as CN=a,O=b"
     } else if is_spaced_subject(name) {
         "has spaces that the name of a certificate lacks. Write it as CN=a,O=b"
+    } else if is_denied && has_more_words(name) {
+        "has several words. Write one rule for each user, and a comment after a space and #"
     } else {
         return None;
     })
@@ -112,7 +125,7 @@ fn slip(name: &str) -> Option<&'static str> {
 ///
 /// # Errors
 /// Why the text is most likely not what its author meant.
-pub(super) fn parse_principal(text: &str) -> Result<String, String> {
+pub(super) fn parse_principal(text: &str, is_denied: bool) -> Result<String, String> {
     let named = after_prefix(text);
     let name = match (named.and_then(quoted), quoted(text)) {
         (Some(name), _) => name,
@@ -124,7 +137,7 @@ pub(super) fn parse_principal(text: &str) -> Result<String, String> {
             if kind.is_some_and(|(kind, _)| kind.chars().all(char::is_alphabetic)) {
                 return Err(format!("{whole:?} is not User:NAME. There are only users"));
             }
-            if let Some(slip) = slip(name) {
+            if let Some(slip) = slip(name, is_denied) {
                 return Err(format!(
                     "{whole:?} {slip}. If the name is right, write it as User:\"NAME\""
                 ));
@@ -139,8 +152,8 @@ pub(super) fn parse_principal(text: &str) -> Result<String, String> {
 }
 
 /// The user as [`parse_principal`] reads it: in quotes, if it needs them.
-pub(super) fn written_principal(principal: &str) -> String {
-    match parse_principal(principal).is_ok_and(|read| read == principal) {
+pub(super) fn written_principal(principal: &str, is_denied: bool) -> String {
+    match parse_principal(principal, is_denied).is_ok_and(|read| read == principal) {
         true => principal.to_owned(),
         false => format!(
             "User:\"{}\"",
@@ -162,16 +175,21 @@ mod tests {
             "User:'eve' # 'quoted'",
             "“User:eve”",
         ] {
-            assert_eq!(parse_principal(text).as_deref(), Ok("User:eve"), "{text}");
+            assert_eq!(
+                parse_principal(text, true).as_deref(),
+                Ok("User:eve"),
+                "{text}"
+            );
         }
         for name in [
             r"CN=a\#b,O=Ex\, Inc",
             "1.2.3=#0c0161",
             "o'brien",
+            "John Smith",
             "CN=*.example,O=b",
             "*",
         ] {
-            assert_eq!(parse_principal(name), Ok(format!("User:{name}")));
+            assert_eq!(parse_principal(name, true), Ok(format!("User:{name}")));
         }
     }
 
@@ -180,6 +198,9 @@ mod tests {
         for name in [
             "eve,User:bob",
             "eve, bob",
+            "eve bob",
+            "eve (left)",
+            "CN=eve (left)",
             "eve#left",
             "eve -- left",
             "/CN=eve",
@@ -192,9 +213,9 @@ mod tests {
             "\"eve",
         ] {
             let principal = format!("User:{name}");
-            assert!(parse_principal(&principal).is_err(), "{name}");
+            assert!(parse_principal(&principal, true).is_err(), "{name}");
             assert_eq!(
-                parse_principal(&written_principal(&principal)),
+                parse_principal(&written_principal(&principal, true), true),
                 Ok(principal)
             );
         }
@@ -205,7 +226,7 @@ mod tests {
             "Group:admins",
             "Usr:eve",
         ] {
-            assert!(parse_principal(text).is_err(), "{text}");
+            assert!(parse_principal(text, true).is_err(), "{text}");
         }
     }
 }

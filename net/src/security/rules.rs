@@ -154,7 +154,7 @@ impl fmt::Display for Rule {
         let word = if self.is_deny { "deny" } else { "allow" };
         let host = self.host.map_or("*".to_owned(), |host| host.to_string());
         let (operation, pattern) = (self.operation.name(), &self.pattern);
-        let principal = written_principal(&self.principal);
+        let principal = written_principal(&self.principal, self.is_deny);
         write!(f, "{word} {operation} {pattern} {host} {principal}")
     }
 }
@@ -198,7 +198,7 @@ fn line(text: &str) -> Result<Vec<Rule>, String> {
             )
         }
     };
-    let principal = parse_principal(principal.trim())?;
+    let principal = parse_principal(principal.trim(), is_deny)?;
     let rule = |name: &str| {
         Ok(Rule {
             is_deny,
@@ -329,6 +329,12 @@ impl Rules {
             return Err(SecurityError::new(text));
         }
         Ok(())
+    }
+
+    /// Whether there are rules, and each client has all rights on the cluster all the same.
+    pub(super) fn leaves_cluster_open(&self) -> bool {
+        let is_of_topic = |rule: &Rule| rule.pattern != Pattern::Cluster;
+        self.allows_without_rule && !self.rules.is_empty() && self.rules.iter().all(is_of_topic)
     }
 
     pub(super) fn is_super_user(&self, principal: &Principal) -> bool {
@@ -476,13 +482,13 @@ mod tests {
         let one = |text| parse_rules(text).unwrap();
         let changed = changed_rules(
             text,
-            &one("deny ALL cluster ::1 b c"),
+            &one("deny ALL cluster ::1 B C"),
             &one("allow READ topic * a"),
         );
-        let expected = "# ours\nallow WRITE topic * User:a\ndeny ALL cluster ::1 User:b c\n";
+        let expected = "# ours\nallow WRITE topic * User:a\ndeny ALL cluster ::1 User:B C\n";
         assert_eq!(changed, expected);
         assert_eq!(
-            changed_rules(&changed, &one("deny ALL cluster ::1 b c"), &[]),
+            changed_rules(&changed, &one("deny ALL cluster ::1 B C"), &[]),
             expected
         );
     }

@@ -10,13 +10,14 @@ use super::names::NameRules;
 use super::principal::{ANONYMOUS, Principal, parse_principal};
 use super::rules::{Operation, Resource, Rules, parse_rules};
 use super::settings::{ListenerSettings, NodeSettings, Protocol};
-use super::stores::Stores;
+use super::stores::{Ends, Stores};
 use super::users::Users;
 use super::{SecurityError, tls};
 use crate::apis::ListenerKind;
 use aws_lc_rs::digest;
 use quorate_raft::NodeId;
 use rustls::ServerConfig;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::Arc;
@@ -43,6 +44,8 @@ pub(super) struct Doors {
     pub(super) doubt: Option<SecurityError>,
     /// When certificates end, in seconds since 1970, by listener.
     pub(super) expiries: Vec<(String, i64)>,
+    /// The same for the authorities that have signed them, by subject.
+    pub(super) authorities: BTreeMap<String, i64>,
 }
 
 /// Everything that comes from files.
@@ -196,6 +199,17 @@ impl State {
         self.rules.as_ref().map(|rules| &*rules.value)
     }
 
+    /// Warns if the rules guard the topic, and each client may change them.
+    pub(super) fn warn_of_open_cluster(&self) {
+        if self.rules().is_some_and(Rules::leaves_cluster_open) {
+            tracing::warn!(
+                "no rule names the cluster, so allow.everyone.if.no.acl.found lets each client \
+                 change rules, users and voters. Add a rule such as: allow DESCRIBE cluster * \
+                 User:*. The nodes then need CLUSTER_ACTION"
+            );
+        }
+    }
+
     /// Whether the file of rules may have this text.
     pub(super) fn check_rules(
         &self,
@@ -232,10 +246,12 @@ impl State {
 impl Doors {
     fn load(settings: &NodeSettings, files: &Files) -> Result<Self, SecurityError> {
         let (mut gates, mut expiries) = (Vec::new(), Vec::new());
+        let mut authorities = BTreeMap::new();
         for listener in &settings.listeners {
-            let (gate, expiry) = load_gate(settings, listener, files)
+            let (gate, ends) = load_gate(settings, listener, files)
                 .map_err(|error| error.at(format!("listener {}", listener.name)))?;
-            expiries.extend(expiry.map(|at| (listener.name.clone(), at)));
+            expiries.extend(ends.own_s.map(|at| (listener.name.clone(), at)));
+            authorities.extend(ends.authorities);
             gates.push(gate);
         }
         let (peers, own_principal) = load_peers(settings, files, &gates)?;
@@ -245,6 +261,7 @@ impl Doors {
             peers,
             own_principal,
             expiries,
+            authorities,
         })
     }
 }
@@ -307,7 +324,7 @@ fn mapped_name(settings: &NodeSettings, principal: &str) -> Option<String> {
 }
 
 fn check_super_users(settings: &NodeSettings) -> Result<(), SecurityError> {
-    let is_wrong = |user: &&String| parse_principal(user).as_ref() != Ok(user);
+    let is_wrong = |user: &&String| parse_principal(user, false).as_ref() != Ok(user);
     match settings.super_users.iter().find(is_wrong) {
         Some(user) if settings.rules_file.is_some() => Err(SecurityError::new(format!(
             "super.users has {user:?}, which is not the name of one user. Write User:NAME, and \
@@ -349,7 +366,7 @@ fn load_gate(
     settings: &NodeSettings,
     listener: &ListenerSettings,
     files: &Files,
-) -> Result<(GateState, Option<i64>), SecurityError> {
+) -> Result<(GateState, Ends), SecurityError> {
     let get = |key: &str| match key {
         // As in Kafka: clients that log in need a certificate only if their listener says so.
         "ssl.client.auth" if listener.protocol.has_login() => {
@@ -365,10 +382,10 @@ fn load_gate(
             "quorate.plaintext.peers leads to SSL or SASL_SSL, not to SASL_PLAINTEXT. Remove it",
         ));
     }
-    let (mut tls, mut expiry) = (None, None);
+    let (mut tls, mut ends) = (None, Ends::default());
     if listener.protocol.is_encrypted() {
         let stores = Stores::read(&get, files)?;
-        expiry = stores.identity.as_ref().map(|own| own.details.not_after_s);
+        ends = stores.ends();
         tls = Some(tls::for_listener(stores)?);
     }
     let mechanisms = match listener.protocol.has_login() {
@@ -385,7 +402,7 @@ fn load_gate(
             SecurityError::new("connections.max.reauth.ms must be a whole number of ms")
         })?,
     };
-    Ok((gate, expiry))
+    Ok((gate, ends))
 }
 
 /// How this node reaches other voters, and what they call it.

@@ -59,7 +59,37 @@ pub(super) struct Stores {
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
 }
 
+/// When the certificates of a listener end, in seconds since 1970.
+#[derive(Default)]
+pub(super) struct Ends {
+    pub(super) own_s: Option<i64>,
+    /// The authorities above its own certificate, by subject.
+    pub(super) authorities: Vec<(String, i64)>,
+}
+
 impl Stores {
+    /// Of several certificates of one authority, the one that ends last counts.
+    pub(super) fn ends(&self) -> Ends {
+        let Some(own) = &self.identity else {
+            return Ends::default();
+        };
+        let known = own.chain.iter().skip(1).chain(&self.trusted);
+        let mut known: Vec<Details> = known.filter_map(|der| Details::read(der).ok()).collect();
+        known.retain(|one| one.subject != own.details.subject);
+        known.sort_by_key(|one| one.not_after_s);
+        let (mut authorities, mut issuer) = (Vec::new(), own.details.issuer.clone());
+        while let Some(found) = known.iter().rfind(|one| one.subject == issuer) {
+            let subject = std::mem::replace(&mut issuer, found.issuer.clone());
+            let ends_s = found.not_after_s;
+            known.retain(|one| one.subject != subject);
+            authorities.push((subject, ends_s));
+        }
+        Ends {
+            own_s: Some(own.details.not_after_s),
+            authorities,
+        }
+    }
+
     pub(super) fn read(get: &Lookup<'_>, files: &Files) -> Result<Self, SecurityError> {
         Ok(Self {
             identity: read_identity(get, files)?,

@@ -3,8 +3,8 @@
 #![allow(clippy::disallowed_methods)] // times of the harness
 
 use crate::common::{
-    QUORATE, Secured, TestResult, Way, get, quorate, run, s, scrape, scratch_dir, wait_for,
-    wait_for_log,
+    QUORATE, Secured, TestResult, Way, assert_refused, get, quorate, run, s, scrape, scratch_dir,
+    voters, wait_for, wait_for_log,
 };
 use quorate_net::client::blocking_client::BlockingClient;
 use quorate_net::security::ClientSecurity;
@@ -150,6 +150,38 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
     wait_until_ready(&secured, 3, 200);
     transfer(&secured).expect_success();
     run(secured.client(PLAIN, &["append"])?, "two\n", s(30)).expect_success();
+    Ok(())
+}
+
+#[test]
+fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter() -> TestResult {
+    let mut secured = Secured::of(voters(2).observers(1))?;
+    run(secured.voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    secured.voters.stop(3)?;
+    let (dir, config) = (
+        secured.voters.data_dir(3),
+        secured.voters.config(3).to_owned(),
+    );
+    fs::remove_file(dir.join("quorate-security"))?;
+    let whole = fs::read_to_string(&config)?;
+    fs::write(&config, whole.replace("authorizer.class.name", "#"))?;
+    secured.voters.start(3)?;
+    let said = wait_until_ready(&secured, 3, 503);
+    assert!(said.contains("authorizer.class.name is missing"), "{said}");
+    assert!(connect(&secured, 3, &secured.security(PLAIN)?).is_err());
+
+    secured.voters.append("one\n")?;
+    secured.voters.wait_until_caught_up(3)?;
+    let grow = |secured: &Secured| {
+        let words = ["quorum", "reassign", "--voters", "1,2,3", "--wait"];
+        run(secured.voters.client(&words), "", s(60))
+    };
+    assert_refused(&grow(&secured), &["are locked", ": 3."]);
+    fs::write(&config, whole)?;
+    secured.voters.stop(3)?;
+    secured.voters.start(3)?;
+    wait_until_ready(&secured, 3, 200);
+    grow(&secured).expect_success();
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use super::{Guard, Seen};
 use crate::problems::{Problem, ProblemKind};
 use crate::security::SecurityError;
-use crate::security::missing::{FileSet, LOADED_NAME, Standing};
+use crate::security::missing::{FileSet, HAS_AUTHORIZER, LOADED_NAME, Standing};
 use crate::security::principal::Principal;
 use crate::security::rewrite::replace;
 use crate::security::rules::Rights;
@@ -27,17 +27,28 @@ impl Guard {
     #[doc(hidden)]
     #[must_use]
     pub fn lock_reason(&self) -> Option<String> {
-        let Standing::Locked(files, voter) = self.standing() else {
-            return None;
+        const LOCKED: &str = "So this node serves no client and does not lead";
+        let (files, voter) = match self.standing() {
+            Standing::Open | Standing::Unsure => return None,
+            Standing::Locked(files, voter) => (files, voter),
+            Standing::Unguarded(voter) => {
+                return Some(format!(
+                    "authorizer.class.name is missing, and node {voter} has it. {LOCKED}. Set \
+                     this key and super.users as on that node, and restart this node"
+                ));
+            }
+        };
+        let (verb, them) = match files == FileSet::BOTH {
+            true => ("are", "them"),
+            false => ("is", "it"),
         };
         let why = match voter {
-            Some(voter) => format!("node {voter} has it"),
-            None => "this node has needed it before".to_owned(),
+            Some(voter) => format!("node {voter} has {them}"),
+            None => format!("this node has needed {them} before"),
         };
+        let paths = self.paths_of(files);
         Some(format!(
-            "{} is missing, and {why}. So this node serves no client and does not lead. \
-             {COPY_HINT}",
-            self.paths_of(files)
+            "{paths} {verb} missing, and {why}. {LOCKED}. {COPY_HINT}"
         ))
     }
 
@@ -58,19 +69,20 @@ impl Guard {
         self.seen().missing.loaded
     }
 
-    /// The files in which this node has entries, for other nodes.
+    /// The files in which this node has entries, and whether it has an authorizer, for other nodes.
     pub(crate) fn reported_files(&self) -> i8 {
-        self.state().filled().to_wire()
+        let has_authorizer = self.settings.rules_file.is_some();
+        self.state().filled().to_wire() | if has_authorizer { HAS_AUTHORIZER } else { 0 }
     }
 
     /// Refuses while this node does not know its users and rules.
     pub(in crate::security) fn check_complete(&self) -> Result<(), SecurityError> {
         let text = match self.standing() {
             Standing::Open => return Ok(()),
-            Standing::Locked(..) => self.lock_reason().unwrap_or_default(),
+            Standing::Locked(..) | Standing::Unguarded(_) => self.lock_reason().unwrap_or_default(),
             Standing::Unsure => format!(
-                "{} is missing, and this node does not know yet whether another voter has it. Try \
-                 again when the quorum has a leader",
+                "this node lacks {}, and does not know yet what the other voters have. Try again \
+                 when the quorum has a leader",
                 self.paths_of(self.state().absent)
             ),
         };
@@ -100,24 +112,28 @@ impl Guard {
         }
     }
 
-    /// Another node has entries in these files.
-    pub(crate) fn on_files_reported(&self, now: Instant, node: NodeId, files: FileSet) {
+    /// Another node has sent its [`Self::reported_files`]. An older release sends 0.
+    pub(crate) fn on_files_reported(&self, now: Instant, node: NodeId, bits: i8) {
+        let Some(files) = FileSet::from_wire(bits) else {
+            return;
+        };
         let mut seen = self.seen();
         seen.missing.on_report(now, node, files);
+        seen.missing.on_authorizer(node, bits & HAS_AUTHORIZER != 0);
         self.review(&mut seen);
     }
 
     /// The same from a DescribeCluster. An older release sends only its checksum. If that differs,
     /// it may have any file.
     pub(crate) fn on_checksum_reported(&self, now: Instant, node: NodeId, said: (i8, i64)) {
-        let (bits, checksum) = said;
-        let files = FileSet::from_wire(bits).unwrap_or_else(|| {
-            match checksum == 0 || checksum == self.checksum() {
-                true => FileSet::default(),
-                false => FileSet::BOTH,
+        let bits = match said {
+            (0, checksum) if checksum == 0 || checksum == self.checksum() => {
+                FileSet::default().to_wire()
             }
-        });
-        self.on_files_reported(now, node, files);
+            (0, _) => FileSet::BOTH.to_wire(),
+            (bits, _) => bits,
+        };
+        self.on_files_reported(now, node, bits);
     }
 
     /// Call it a few times a second, and when the leader changes. `leader`: the one that this node
@@ -171,7 +187,7 @@ impl Guard {
     pub(super) fn review(&self, seen: &mut Seen) {
         let standing = seen.missing.standing(&seen.voters);
         if std::mem::replace(&mut seen.standing, standing) != standing {
-            let is_locked = matches!(standing, Standing::Locked(..));
+            let is_locked = matches!(standing, Standing::Locked(..) | Standing::Unguarded(_));
             self.is_locked.store(is_locked, Ordering::Release);
             self.generation.fetch_add(1, Ordering::AcqRel);
         }

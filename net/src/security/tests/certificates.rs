@@ -69,6 +69,17 @@ fn common_name_counts_as_the_host_only_without_other_names() {
 }
 
 #[test]
+fn only_the_authority_of_the_own_certificate_has_its_end_watched() {
+    let (ours, theirs) = (Certificates::new("ours"), Certificates::new("theirs"));
+    let (node, both) = (ours.issue("node", &["localhost"], NOW), ours.path("both"));
+    fs::write(&both, [&*theirs.ca, &ours.ca].concat()).unwrap();
+    let state = open(&ours, &stores(&node, &both)).unwrap().guard.state();
+    let ends_s = date_time_ymd(2999, 1, 1).unix_timestamp();
+    let expected = [("CN=ours".to_owned(), ends_s)];
+    assert_eq!(state.doors.authorities, expected.into());
+}
+
+#[test]
 fn renewed_certificate_that_other_nodes_would_refuse_is_not_taken() {
     let (ours, theirs) = (Certificates::new("ours"), Certificates::new("theirs"));
     let node = ours.issue("node", &["localhost"], NOW);
