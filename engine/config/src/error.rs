@@ -29,8 +29,8 @@ pub enum ConfigError {
     },
     /// A key that does not exist.
     #[error(
-        "{}:{line}: unknown key {key:?}. {}",
-        path.display(), unknown::advice(key)
+        "{}:{line}: {}",
+        path.display(), unknown::describe(key, value)
     )]
     UnknownKey {
         /// The file.

@@ -77,8 +77,19 @@ pub(crate) fn instead(key: &str) -> Option<&'static str> {
     found.map(|(_, hint)| *hint)
 }
 
+/// An unknown key and its remedy. A line without a value may be a password, so it is not printed
+/// unless it resembles a key.
+pub(crate) fn describe(key: &str, value: &str) -> String {
+    let has_value = !value.trim_matches('=').is_empty();
+    match has_value || is_kafkas(key) || keys::misspelt(key).is_some() {
+        true => format!("unknown key {key:?}. {}", advice(key)),
+        false => "unknown key without a value. Remove the line, or join it with the line before"
+            .to_owned(),
+    }
+}
+
 /// The remedy for an unknown key.
-pub(crate) fn advice(key: &str) -> String {
+fn advice(key: &str) -> String {
     if is_kafkas(key) {
         let hint = instead(key)
             .map(|hint| format!(". {hint}"))

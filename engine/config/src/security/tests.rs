@@ -38,6 +38,8 @@ fn misspelt_listener_is_refused_and_no_secret_is_shown() {
             "same key",
         ),
         ("ssl.key.pasword=hunter2".into(), "unknown key"),
+        ("hunter2".into(), "without a value"),
+        ("hunter2==".into(), "without a value"),
     ] {
         let error = warnings(&lines).unwrap_err();
         assert!(
