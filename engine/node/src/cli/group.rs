@@ -183,6 +183,19 @@ async fn reset(client: &mut Client, group: &str, to: Target) -> Result<(), Failu
     if let Err(error) = client.commit_offset(group, offset).await {
         return Err(match error.error_code() {
             Some(ErrorCode::UNKNOWN_MEMBER_ID) => Failure::Refused(in_use(group)),
+            Some(ErrorCode::INVALID_COMMIT_OFFSET_SIZE) => Failure::Refused(
+                "the offsets of all groups fill their space. Delete unused groups with `quorate \
+                 group delete`"
+                    .to_owned(),
+            ),
+            Some(ErrorCode::POLICY_VIOLATION) => Failure::Refused(
+                "the records of groups have reached their bound in the log. Raise log.max.bytes, \
+                 or set retention.ms with `quorate quorum policy`"
+                    .to_owned(),
+            ),
+            Some(ErrorCode::INVALID_GROUP_ID) => Failure::Refused(
+                "the name of a group must have 1 to 512 bytes. Choose another one".to_owned(),
+            ),
             _ => error.into(),
         });
     }
