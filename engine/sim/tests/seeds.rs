@@ -90,8 +90,7 @@ fn failing_run_is_made_smaller_and_still_fails() {
 }
 
 /// Those that need a rare coincidence are left to `--mutants`, which makes all of them.
-const RARE: [Mutant; 6] = [
-    Mutant::CopyHeard,
+const RARE: [Mutant; 5] = [
     Mutant::EndedSessionCounts,
     Mutant::DeposedFetchCounts,
     Mutant::SlowVotesIgnored,
@@ -102,7 +101,8 @@ const RARE: [Mutant; 6] = [
 /// A mistake, the fault that shows it, and the checkers that must report it.
 type Pair = (Mutant, Fault, fn(&Violation) -> bool);
 
-const PAIRS: [Pair; 14] = [
+const PAIRS: [Pair; 15] = [
+    (Mutant::CopyHeard, Fault::Stray, |_| true),
     (Mutant::NoCheckQuorum, Fault::CutOffLeader, is_alone),
     (Mutant::ReadNotConfirmed, Fault::RefusePort, is_stale),
     (
