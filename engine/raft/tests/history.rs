@@ -461,6 +461,38 @@ fn epochs_of_an_emptied_voter_end_no_election() {
 }
 
 #[test]
+fn vote_of_an_empty_log_counts_unless_the_own_log_began_under_an_older_release() {
+    for (joined_epoch, last_epoch, role) in [
+        (1, None, Role::Candidate),
+        (0, Some(Epoch(1)), Role::Candidate),
+        (0, None, Role::Prospective),
+    ] {
+        let mut replica = Replica::voter(1, None, 3);
+        let stored = StoredHistory {
+            joined_epoch: Epoch(joined_epoch),
+            ..StoredHistory::default()
+        };
+        replica.raft.know_history(stored, 0, DRAWN);
+        replica.act(|raft, now, _| {
+            raft.identify(now, process(key(1), 1), &[]);
+            raft.on_introduced(now, 2, &process(key(2), 1));
+        });
+        while replica.raft.role() != Role::Prospective {
+            replica.elapse(100);
+        }
+        let (_, id, _) = (replica.take_sent().into_iter())
+            .rfind(|(to, _, request)| *to == 2 && matches!(request, Request::Vote(_)))
+            .expect("a pre-vote");
+        let mut voter = stamp(0);
+        voter.landmarks.last_epoch = last_epoch;
+        replica.act(|raft, now, out| {
+            raft.on_stamped_response(now, (2, id), Some(voter), &granted(1), &[], Vec::new(), out);
+        });
+        assert_eq!(replica.raft.role(), role, "{joined_epoch} {last_epoch:?}");
+    }
+}
+
+#[test]
 fn only_voter_stores_its_id_before_its_first_record() {
     let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
     alone.raft.know_history(StoredHistory::default(), 1, DRAWN);
