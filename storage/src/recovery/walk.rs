@@ -323,11 +323,9 @@ impl<'a> Walk<'a> {
         let limit = limit.min(file.len().during(Operation::Read, path)?);
         // They are not in the way while batches are checked.
         let mut ahead = self.ahead.take();
-        let mut voters = mem::take(&mut self.voter_sets);
         let is_ahead = (ahead.as_mut()).is_some_and(|ahead| ahead.open(path, limit));
-        let mut see = |header: &BatchHeader, batch: &[u8], control: &mut Vec<u8>| {
+        let see = |header: &BatchHeader, batch: &[u8], control: &mut Vec<u8>| {
             if header.is_control() {
-                voters.observe(header, batch);
                 batch.clone_into(control);
             }
         };
@@ -353,9 +351,6 @@ impl<'a> Walk<'a> {
             }
         };
         self.ahead = ahead;
-        // The last batch may not be the one that belongs there.
-        voters.truncate_to(self.next);
-        self.voter_sets = voters;
         extent
     }
 
@@ -384,6 +379,8 @@ impl<'a> Walk<'a> {
                     indexes.add(&header, position);
                     indexed.add(header.base_offset, position, end_position);
                     self.advance(&header, &control);
+                    // Only now: no checksum covers the offset of a torn batch.
+                    self.voter_sets.observe(&header, &control);
                     if self.bytes - self.told >= PROGRESS_BYTES {
                         self.tell(path);
                     }

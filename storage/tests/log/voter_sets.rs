@@ -69,6 +69,28 @@ fn voters_are_found_after_a_clean_stop_and_after_a_crash() {
 }
 
 #[test]
+fn voters_of_a_torn_batch_with_a_wrong_offset_do_not_count() {
+    let segment = dir().join("00000000000000000000.log");
+    let last = voters_batch(Offset(2), Epoch(1), 7, false, &voters(&[1, 2]));
+    let write = |filler| {
+        let disk = SimDisk::new();
+        let mut driver = open(&disk, config(SEGMENT)).unwrap();
+        name_voters(&mut driver, 1, &[1]);
+        driver.fill(1, 1, filler);
+        name_voters(&mut driver, 1, &[1, 2]);
+        driver.settle().unwrap();
+        let bytes = disk.content(&segment).unwrap();
+        let at = bytes.windows(last.len()).position(|one| one == &last[..]);
+        (disk, at.unwrap())
+    };
+    // The offset ends a sector that was not written. The checksum does not cover it.
+    let (disk, at) = write(200 + 504 - write(200).1);
+    assert_eq!(at, 504);
+    disk.edit(&segment, |bytes| bytes[at..512].fill(0));
+    assert_eq!(found(&disk), [(0, vec![1])]);
+}
+
+#[test]
 fn identity_says_it_before_the_log_does() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
