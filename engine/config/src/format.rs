@@ -186,8 +186,9 @@ pub enum FormatError {
     },
     /// A log without an identity.
     #[error(
-        "{} contains a log, but {} has no meta.properties. The log may belong to another node: \
-         restore its meta.properties, or move the log away before you format",
+        "{} contains a log, but {} has no meta.properties. The log may belong to another node, \
+         or to a format that failed: restore its meta.properties, or move the log away before you \
+         format",
         log.display(), dir.display()
     )]
     LogWithoutMeta {
@@ -313,7 +314,11 @@ pub fn format_with_gap(
         }
         return Ok(Formatted::Already(meta));
     }
-    refuse_foreign_log(config)?;
+    let is_written_again = |name: &str| match from {
+        Some(_) => is_left_by_restore(name),
+        None => *first != FirstVoters::Configured && name.starts_with(BOOTSTRAP_SNAPSHOT),
+    };
+    refuse_foreign_log(config, is_written_again)?;
     let mut meta = new_meta(config, request.cluster_id)?;
     if let Some(directory_id) = own {
         meta.directory_id = directory_id.0;
@@ -412,13 +417,16 @@ fn check_cluster(
     }
 }
 
-/// A log's directory may hold what an interrupted formatting leaves, and what a new file system has
-/// if one is mounted there. Nothing else.
-fn refuse_foreign_log(config: &ServerConfig) -> Result<(), FormatError> {
+/// A log's directory may hold what a new file system has, and what an interrupted formatting has
+/// left if this one writes it again. Anything else would become a part of the new log.
+fn refuse_foreign_log(
+    config: &ServerConfig,
+    is_written_again: impl Fn(&str) -> bool,
+) -> Result<(), FormatError> {
     let log = config.topic_dir();
     let names = names_in(&log)?;
     let is_harmless = |name: &String| {
-        name.starts_with(PARTITION_METADATA) || is_left_by_restore(name) || name == LOST_AND_FOUND
+        name.starts_with(PARTITION_METADATA) || is_written_again(name) || name == LOST_AND_FOUND
     };
     if names.iter().all(is_harmless) {
         return Ok(());

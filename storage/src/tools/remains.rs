@@ -10,6 +10,7 @@ use crate::format::{BatchHeader, batches};
 use crate::log::history_file::read_history;
 use crate::log::segment_index::SegmentIndex;
 use crate::log::state_file::read_voter_holders;
+use crate::log::voter_sets::LoggedSet;
 use crate::recovery::found::Found;
 use crate::recovery::repair::newest_voters;
 use crate::snapshot::check::check_batches;
@@ -152,11 +153,17 @@ impl Remains {
         Ok(self.walk(|_, _| Ok(true))?)
     }
 
-    /// Whether a recovered log has got a record from a client, a commit of a group, or another
-    /// voter.
+    /// Whether a recovered log has got a record from a client, a commit of a group, another voter
+    /// or another policy.
     fn is_used(&self) -> Result<bool, StorageError> {
         let sets = newest_voters(&self.found);
-        let mut is_used = sets.iter().any(|set| set.voters.voters.len() != 1);
+        let snapshot = self.found.snapshot.as_ref();
+        let first = snapshot.and_then(|snapshot| snapshot.voters.as_ref()?.voters.policy);
+        let is_changed = |LoggedSet { voters, .. }: &LoggedSet| {
+            let is_other = |policy| policy != first.unwrap_or_default();
+            voters.voters.len() != 1 || voters.policy.is_some_and(is_other)
+        };
+        let mut is_used = sets.iter().any(is_changed);
         self.walk(|header, batch| {
             is_used |= !header.is_control() || crate::format::group_offset_in(batch).is_some();
             Ok(!is_used)

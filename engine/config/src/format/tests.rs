@@ -154,6 +154,18 @@ fn an_interrupted_formatting_can_be_repeated() {
 }
 
 #[test]
+fn files_of_a_failed_restore_become_no_part_of_another_log() {
+    let snapshot = "00000001000000000020-0000100001.checkpoint";
+    for name in [snapshot, "quorate-history", BOOTSTRAP_SNAPSHOT] {
+        let dir = tempfile::tempdir().unwrap();
+        let config = config(dir.path(), 1);
+        fs::create_dir(config.topic_dir()).unwrap();
+        fs::write(config.topic_dir().join(name), "").unwrap();
+        refused(format(&config, request(None)), &["a format that failed"]);
+    }
+}
+
+#[test]
 fn a_log_of_another_topic_id_is_not_started_on() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = config(dir.path(), 1);

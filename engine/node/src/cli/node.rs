@@ -105,9 +105,13 @@ fn restored(backup: &Path, offset_gap: i64) -> Result<String, CliError> {
     let end = info.id.offset.0;
     Ok(format!(
         "restored the records before offset {end}, with cleanup.policy={}. New records begin at \
-         offset {}, so that no offset is used twice",
+         offset {}{}",
         policy.unwrap_or_default().cleanup,
-        end + offset_gap
+        end + offset_gap,
+        match offset_gap {
+            0 => "",
+            _ => ", so that no offset is used twice",
+        }
     ))
 }
 

@@ -142,6 +142,22 @@ fn second_run_keeps_what_a_group_committed_after_the_first() -> TestResult {
 }
 
 #[test]
+fn second_run_keeps_a_policy_that_was_set_after_the_first() -> TestResult {
+    let mut voters = voter().start()?;
+    upgrade(&voters);
+    for policy in ["delete", "keep"] {
+        let setting = format!("cleanup.policy={policy}");
+        ask(&voters, &["quorum", "policy", "--set", &setting]);
+        voters.stop(1)?;
+        recover(&voters, &[1], &[]).expect_success();
+        voters.start(1)?;
+        let shown = ask(&voters, &["quorum", "policy"]);
+        assert!(shown.contains(&setting), "{shown}");
+    }
+    Ok(())
+}
+
+#[test]
 fn directory_that_was_formatted_again_proves_nothing() -> TestResult {
     for is_logged in [false, true] {
         let mut voters = voters(3).cluster_id("ours").start()?;
