@@ -4,7 +4,7 @@
 //! The reserve is a file. Where a small file finds no room, the reserve is removed, the file is
 //! written, and the reserve is made again, as large as there is room for. So a node goes on voting
 //! on a full disk until somebody takes that room away in between, and then as soon as there is room
-//! again.
+//! again. If the reserve is gone, a small file takes the room of the next snapshot.
 
 use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
 use crate::segment::{BLOCK_BYTES, TEMPORARY_SUFFIX};
@@ -15,7 +15,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Name of the reserve.
 pub(crate) const RESERVE_NAME: &str = "space.reserve";
 
-/// Its size. A small file takes a block or two, its name may take one more; file systems that never
+/// Name of the room for the next snapshot.
+pub(crate) const SNAPSHOT_ROOM_NAME: &str = "snapshot.reserve.tmp";
+
+/// Size of the reserve. A small file takes a block or two, its name may take one more; file systems that never
 /// write in place (btrfs) need several times as much for a moment.
 pub(crate) const RESERVE_BYTES: usize = 64 * 1024;
 
@@ -58,8 +61,11 @@ pub(crate) fn write_file_atomically<D: Disk>(
         // Whoever took the room may have given it back.
         written = write_temporary(disk, dir, name, content);
     }
-    if written.as_ref().is_err_and(is_no_room) && release(disk, dir)? {
-        written = write_temporary(disk, dir, name, content);
+    for kept in [RESERVE_NAME, SNAPSHOT_ROOM_NAME] {
+        let is_needed = written.as_ref().is_err_and(is_no_room);
+        if is_needed && found(disk.remove(&dir.join(kept)))?.is_some() {
+            written = write_temporary(disk, dir, name, content);
+        }
     }
     written?;
     disk.rename(&dir.join(temporary(name)), &dir.join(name))?;

@@ -4,14 +4,12 @@
 //! The room is an empty file with allocated blocks. The next snapshot that is made or loaded takes
 //! this file and is written into it. A start removes the file, like every other `.tmp` file.
 
-use crate::disk::reserve::{self, is_no_room};
+use crate::disk::reserve::{self, SNAPSHOT_ROOM_NAME as ROOM_NAME, is_no_room};
 use crate::disk::{Disk, DiskFile, OpenMode, found};
 use crate::error::{Context, Operation, StorageError};
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
-
-const ROOM_NAME: &str = "snapshot.reserve.tmp";
 
 /// Keeps as many of the `wanted` bytes as there is room for, and returns how many. Without room for
 /// the least of them it keeps the `held` bytes. For 0 bytes the file is removed.
@@ -68,6 +66,17 @@ pub(crate) fn create_in_room<D: Disk>(disk: &D, part: &Path) -> io::Result<D::Fi
 mod tests {
     use super::*;
     use crate::sim_disk::SimDisk;
+
+    #[test]
+    fn vote_takes_the_room_if_the_reserve_is_gone() {
+        let (disk, dir) = (SimDisk::new(), Path::new("/log"));
+        disk.create_dir_all(dir).unwrap();
+        keep_snapshot_room(&disk, dir, 0, 1 << 20..=1 << 20).unwrap();
+        disk.limit_room(Some(disk.used_room()));
+        reserve::write_file_atomically(&disk, dir, "quorum-state", b"vote").unwrap();
+        let names = ["quorum-state", reserve::RESERVE_NAME];
+        assert_eq!(disk.list(dir).unwrap(), names);
+    }
 
     #[test]
     fn as_much_room_is_kept_as_there_is() {
