@@ -1,7 +1,8 @@
 //! Decides which processes are heard as voters, and which data directory takes the place of a lost
 //! one. What is known of them, and why that matters, is in `identity`.
 
-use crate::identity::{Held, Holder, Introduction, RefusalReason, are_on_other_disks};
+use crate::error_code::ErrorCode;
+use crate::identity::{Held, Holder, Introduction, RefusalReason, are_on_other_disks, names_disk};
 use crate::message::{FetchSnapshotResponse, Request, Response, VoteResponse};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken};
@@ -392,6 +393,19 @@ impl Raft {
             && self.voters().len() > 2
     }
 
+    /// The directory of a fixed voter that has run this release. A Vote request names it, so that
+    /// another directory refuses by itself: the first release does not say which one it has.
+    pub(crate) fn held_key(&self, id: NodeId) -> Option<ReplicaKey> {
+        let Holder {
+            directory_id,
+            start,
+            ..
+        } = self.identities.as_ref()?.held.get(&id)?.holder;
+        let is_fixed = !self.has_voters_in_log() && self.voters().len() > 2;
+        let is_named = is_fixed && names_disk(start) && !self.is_mutant(Mutant::StrayHeard);
+        is_named.then_some(ReplicaKey { id, directory_id })
+    }
+
     /// Whether the process at the address of `voter` has another directory than the log names.
     pub(crate) fn is_other_directory_at(&self, voter: NodeId) -> bool {
         let identities = self
@@ -415,7 +429,7 @@ impl Raft {
         let identities = self.identities.as_ref();
         let answering = identities.and_then(|identities| identities.answering.get(&from));
         let is_vote = match response {
-            Response::Vote(vote) => vote.granted,
+            Response::Vote(vote) => vote.granted || vote.error == ErrorCode::INVALID_VOTER_KEY,
             Response::BeginQuorumEpoch(response) => response.error.is_none(),
             _ => false,
         };

@@ -45,9 +45,14 @@ pub fn start_id(disk: u32, random: u64) -> u64 {
     NAMES_DISK << 48 | (u64::from(disk) & LOW) << 24 | random & LOW
 }
 
+/// Whether [`start_id`] has made this id. Older releases draw all its bits.
+pub(crate) fn names_disk(start: u64) -> bool {
+    start >> 48 == NAMES_DISK
+}
+
 /// Whether two starts surely ran on different logs.
 pub(crate) fn are_on_other_disks(one: u64, other: u64) -> bool {
-    one >> 48 == NAMES_DISK && other >> 48 == NAMES_DISK && one >> 24 != other >> 24
+    names_disk(one) && names_disk(other) && one >> 24 != other >> 24
 }
 
 /// What a process says of itself before its first request or response on a connection.

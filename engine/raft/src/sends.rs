@@ -67,7 +67,7 @@ impl Raft {
         let asked: Vec<NodeId> = self.other_voters().filter(|id| is_out(*id)).collect();
         for voter in self.ready_voters(&asked) {
             let request = Request::Vote(VoteRequest {
-                voter: self.voter_key(voter.id),
+                voter: (self.held_key(voter.id)).or_else(|| self.voter_key(voter.id)),
                 epoch: self.epoch(),
                 replica: self.config.local,
                 last: self.log.durable_position(),

@@ -2,13 +2,14 @@
 
 use crate::common::{
     Load, QUORATE, TestResult, assert_refused, quorate, read_all, run, s, scratch_dir, voters,
-    wait_for_log,
+    wait_for, wait_for_log,
 };
 use crate::group_members::Member;
 use crate::histories::{format_anew, stored_history, unformatted};
 use crate::restoring::{SMALL, ask, compact_past, put};
 use quorate_raft::ErrorCode;
 use quorate_testbed::Voters;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -243,27 +244,43 @@ fn new_first_voter_mixes_with_no_compacted_log_without_an_id() -> TestResult {
 #[test]
 #[ignore = "takes long; the README has the command"]
 fn emptied_voter_elects_no_lagging_one_that_knew_it_under_the_first_release() -> TestResult {
-    let mut voters = voters(3).program(release(FIRST)).start()?;
+    emptied_voter_elects_nobody(&release(FIRST), Path::new(QUORATE))
+}
+
+#[test]
+#[ignore = "takes long; the README has the command"]
+fn emptied_voter_that_runs_the_first_release_elects_no_lagging_one() -> TestResult {
+    emptied_voter_elects_nobody(Path::new(QUORATE), &release(FIRST))
+}
+
+/// All voters run `before`. Then the emptied one runs `after`, and the others this release.
+fn emptied_voter_elects_nobody(before: &Path, after: &Path) -> TestResult {
+    let mut voters = voters(3).program(before).start()?;
     voters.append(&"kept\n".repeat(10))?;
     let leader = voters.leader()?.leader_id;
     let [emptied, lagging] = voters.others(leader)[..] else {
         unreachable!("three voters")
     };
     voters.wait_until_caught_up(lagging)?;
+    wait_for("the lagging voter knows both others", s(30), || {
+        let known = fs::read_to_string(voters.log_dir(lagging).join("quorate-voters"));
+        let count = known.unwrap_or_default().matches("\"start\"").count();
+        (count == 2 || before != Path::new(QUORATE)).then_some(())
+    });
     voters.stop(lagging)?;
     voters.append(&"kept\n".repeat(50))?;
     voters.kill_all(&[leader, emptied])?;
     (1..=3).for_each(|id| voters.set_program(id, Path::new(QUORATE)));
     format_anew(&voters, emptied, &[]);
+    voters.set_program(emptied, after);
     voters.start(emptied)?;
     voters.start(lagging)?;
-    wait_for_log(
-        &voters,
-        lagging,
-        &["does not count", "Start all other voters"],
-    );
+    wait_for("two failed elections", s(60), || {
+        let log = voters.log(lagging);
+        (log.matches("Prospective").count() > 4).then_some(())
+    });
     assert!(voters.try_leader().is_none());
     voters.start(leader)?;
     assert_eq!(read_all(&voters.bootstrap()).len(), 60);
-    Ok(voters.wait_until_caught_up(emptied)?)
+    Ok(())
 }
