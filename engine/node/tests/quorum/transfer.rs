@@ -9,6 +9,10 @@ use common::{
     Background, Finished, Load, RawClient, Record, TestResult, batch, read_all, run, s,
     stop_and_compare, voters, wait_for,
 };
+use quorate_net::ApiResponse;
+use quorate_net::client::blocking_client::BlockingClient;
+use quorate_net::security::ClientSecurity;
+use quorate_net::wire::metadata::MetadataRequest;
 use quorate_testbed::Voters;
 use std::collections::HashMap;
 use std::io;
@@ -176,5 +180,37 @@ fn producer_with_acks_0_loses_its_connection_when_the_node_no_longer_leads() -> 
     let values = read_all(&voters.bootstrap()).into_iter();
     let values: Vec<_> = values.filter_map(|record| record.value).collect();
     assert_eq!(values, [b"heard"]);
+    Ok(())
+}
+
+#[test]
+fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
+    let mut voters = voters(3).start()?;
+    let [away, third] = voters.others(voters.leader()?.leader_id)[..] else {
+        unreachable!("three voters")
+    };
+    let (security, port) = (ClientSecurity::default(), voters.port(third));
+    let mut client = BlockingClient::open_secured("127.0.0.1", port, "test", s(30), &security)?;
+    let mut leader_and_nodes = || match client.ask(&MetadataRequest::default().into()) {
+        Ok(ApiResponse::Metadata(said)) => {
+            let nodes: Vec<i32> = said.brokers.iter().map(|one| one.node_id).collect();
+            (said.controller_id, nodes)
+        }
+        other => panic!("{other:?}"),
+    };
+    wait_for("all nodes", s(60), || {
+        leader_and_nodes().1.contains(&away).then_some(())
+    });
+    voters.stop(away)?;
+    wait_for("the absence", s(60), || {
+        (!leader_and_nodes().1.contains(&away)).then_some(())
+    });
+    voters.start(away)?;
+    wait_for("the new leader", s(60), || {
+        run(voters.transfer(away), "", s(30));
+        let (leader, nodes) = leader_and_nodes();
+        assert!(leader < 0 || nodes.contains(&leader), "{leader} {nodes:?}");
+        (leader == away).then_some(())
+    });
     Ok(())
 }

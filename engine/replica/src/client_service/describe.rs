@@ -44,7 +44,8 @@ impl ClientService {
     fn is_present(&self, now: Now, replica: &Replica, id: NodeId) -> bool {
         match replica.raft().role() {
             Role::Leader => !replica.raft().is_silent(now.instant, id),
-            _ => !self.directory.is_absent(id),
+            // The leader before may have missed the one of now.
+            _ => !self.directory.is_absent(id) || replica.raft().leader_id() == Some(id),
         }
     }
 
