@@ -160,7 +160,15 @@ impl<T> Coordinator<T> {
             log.append(&expired, None)?;
             tracing::info!(group = ?expired, "deleted the offset of an unused consumer group");
         }
-        log.append(group, Some(&new))
+        let appended = log.append(group, Some(&new));
+        if appended == Err(ErrorCode::POLICY_VIOLATION) && self.warnings.admit(now).is_some() {
+            tracing::warn!(
+                ?group,
+                "cannot commit the offset of a consumer group: the records of groups have reached \
+                 their bound in the log. Raise log.max.bytes, or let the log be compacted"
+            );
+        }
+        appended
     }
 
     fn oldest_expired(&self, log: &impl OffsetLog) -> Option<String> {

@@ -12,6 +12,9 @@ use quorate_raft::{ErrorCode, Offset};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
+const RIGHTS: &str = "A user needs DESCRIBE on the topic to see groups, READ to reset them, and \
+                      DELETE to delete them. A log with records=kraft has no groups";
+
 #[derive(Serialize)]
 struct Group {
     group: String,
@@ -43,6 +46,11 @@ pub(super) fn run(command: &GroupCommand) -> Result<(), Failure> {
             GroupCommand::Delete(args) => delete(client, &args.groups).await,
         };
         match done {
+            Err(Failure::Known(CliError::Client(error)))
+                if error.error_code() == Some(ErrorCode::GROUP_AUTHORIZATION_FAILED) =>
+            {
+                Ok(Err(Failure::Refused(format!("{error}. {RIGHTS}"))))
+            }
             Err(Failure::Known(error)) => Err(error),
             done => Ok(done),
         }
@@ -190,7 +198,7 @@ async fn reset(client: &mut Client, group: &str, to: Target) -> Result<(), Failu
             ),
             Some(ErrorCode::POLICY_VIOLATION) => Failure::Refused(
                 "the records of groups have reached their bound in the log. Raise log.max.bytes, \
-                 or set retention.ms with `quorate quorum policy`"
+                 or let the log be compacted with `quorate quorum policy`"
                     .to_owned(),
             ),
             Some(ErrorCode::INVALID_GROUP_ID) => Failure::Refused(
