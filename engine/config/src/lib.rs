@@ -330,7 +330,7 @@ impl ServerConfig {
         };
         check_order_of_limits(&values, &mut faults);
         faults.finish(path, config.next_steps())?;
-        let unused = security::without_effect(&values, &config.security);
+        let unused = security::warnings(&values, &config.security);
         Ok((config, [values.warnings, unused].concat()))
     }
 

@@ -1,14 +1,17 @@
 //! The keys of a node's security. Each setting counts, or the node says why it does not.
 
+mod warnings;
+
+pub(super) use warnings::warnings;
+
 use super::error::Faults;
 use super::keys;
 use super::values::Values;
 use super::{
     AUTHORIZERS, ConfigError, Listener, ValueFault, listeners, read_log_dir, read_topic_name,
 };
-use crate::properties::Property;
 use quorate_net::ListenerKind;
-use quorate_net::security::{ListenerSettings, NodeSettings, Protocol, with_home};
+use quorate_net::security::{ListenerSettings, NodeSettings, with_home};
 use quorate_raft::NodeId;
 use std::path::Path;
 
@@ -89,100 +92,6 @@ fn check_listener_keys(values: &Values, all: &[ListenerSettings]) -> Result<(), 
         }
     }
     Ok(())
-}
-
-/// Whether a listener of this protocol reads the key. `is_own`: the key is for it alone.
-fn is_read(key: &str, protocol: Protocol, is_own: bool) -> bool {
-    match key {
-        // As in Kafka.
-        "ssl.client.auth" if !is_own => protocol == Protocol::Ssl,
-        _ if key.starts_with("ssl.") => protocol.is_encrypted(),
-        _ => protocol.has_login(),
-    }
-}
-
-/// A warning for each setting that promises a guard, and has no effect.
-pub(super) fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<String> {
-    const MAP: &str = "Check listener.security.protocol.map";
-    let file = values.path().display();
-    let mut warnings = Vec::new();
-    let mut warn = |Property { key, line, .. }: &Property, why: &str| {
-        warnings.push(format!("{file}:{line}: {key} has no effect: {why}"));
-    };
-    let all = &settings.listeners;
-    for (key, entry) in &values.of_listeners {
-        let (name, key) = split(key);
-        let mut named = all.iter().filter(|one| one.name.eq_ignore_ascii_case(name));
-        if named.clone().next().is_none() {
-            warn(entry, "this listener is not in listeners");
-        } else if !named.any(|one| is_read(key, one.protocol, true)) {
-            warn(
-                entry,
-                &format!("the protocol of this listener does not use it. {MAP}"),
-            );
-        } else if key.ends_with("sasl.jaas.config") && entry.value.contains(" user_") {
-            warn(
-                entry,
-                "it cannot name users. Add them with `quorate user add`",
-            );
-        }
-    }
-    for key in [
-        &keys::SSL_KEYSTORE_LOCATION,
-        &keys::SSL_KEYSTORE_CHAIN,
-        &keys::SSL_CLIENT_AUTH,
-        &keys::SASL_MECHANISMS,
-        &keys::MAX_REAUTH,
-        &keys::USERS_FILE,
-    ] {
-        let entry = values.entry(key).filter(|entry| entry.value != "none");
-        if let Some(entry) = entry
-            && !all.iter().any(|one| is_read(key.name, one.protocol, false))
-        {
-            warn(
-                entry,
-                &format!("no listener has a protocol that uses it. {MAP}"),
-            );
-        }
-    }
-    if settings.rules_file.is_none() {
-        let keys = [&keys::SUPER_USERS, &keys::ALLOW_EVERYONE, &keys::ACLS_FILE];
-        for entry in keys.into_iter().filter_map(|key| values.entry(key)) {
-            warn(
-                entry,
-                "each client has all rights. Set authorizer.class.name",
-            );
-        }
-        let is_open = |one: &&ListenerSettings| {
-            let asks = settings.value(&one.name, keys::SSL_CLIENT_AUTH.name);
-            let asks = asks.is_some_and(|asks| asks.eq_ignore_ascii_case("required"));
-            let is_named = one.protocol.has_login() || (one.protocol.is_encrypted() && asks);
-            one.kind == ListenerKind::Controller && (!is_named || settings.takes_plain_peers)
-        };
-        if let Some(open) = all.iter().find(is_open).filter(|_| settings.has_login()) {
-            warnings.push(format!(
-                "{file}: listener {} needs no login, so each client of it can add users. Secure \
-                 it, or set authorizer.class.name",
-                open.name
-            ));
-        }
-    }
-    let map = values.text(&keys::LISTENER_SECURITY_PROTOCOL_MAP).ok();
-    let mapped = crate::endpoints::mapped_listeners(map.flatten()).unwrap_or_default();
-    let is_forgotten = |one: &&ListenerSettings| {
-        one.protocol == Protocol::Plaintext
-            && one.name != "PLAINTEXT"
-            && !mapped.contains(&one.name)
-    };
-    if all.iter().any(|one| one.protocol != Protocol::Plaintext) {
-        warnings.extend(all.iter().filter(is_forgotten).map(|one| {
-            format!(
-                "{file}: listener {} has no protocol, so it is open. {MAP}",
-                one.name
-            )
-        }));
-    }
-    warnings
 }
 
 #[cfg(test)]

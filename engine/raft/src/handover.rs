@@ -154,7 +154,15 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let named = request.preferred_candidates.first().map(|key| key.id);
+        let is_locked = |id| {
+            self.locked_replicas(now)
+                .iter()
+                .any(|key| key.id == id && self.voters().contains(*key))
+        };
         match named {
+            Some(id) if is_locked(id) => {
+                self.answer_end(token, Some(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE), out);
+            }
             Some(id) if self.other_voters().any(|voter| voter == id) => {
                 self.begin_transfer(now, id, Cause::Order, Some(token), out);
             }

@@ -520,7 +520,7 @@ impl Raft {
             caught_up.is_some_and(|at| now.ms_since(at) < self.config.election_timeout_ms)
                 && progress.has_fetched_within(now, self.config.fetch_timeout_ms)
         };
-        leader.observers.get(key).is_some_and(is_recent) && !self.is_locked_observer(key)
+        leader.observers.get(key).is_some_and(is_recent) && !self.is_locked(key)
     }
 
     /// Whether of these voters a majority fetches, this leader included.

@@ -199,15 +199,28 @@ impl Raft {
         self.may_lead = may_lead;
     }
 
-    /// Whether this replica leads, and an observer says that it must not lead. It does not become
-    /// a voter, because a quorum of such voters stops.
+    /// Whether this replica leads, and another one says that it must not lead. Such a replica does
+    /// not become a voter, because a quorum of them stops.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_locked_observer(&self, key: ReplicaKey) -> bool {
+    pub fn is_locked(&self, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        leader.observers.get(key).is_some_and(Progress::is_locked)
+        leader.known(key).is_some_and(Progress::is_locked)
+    }
+
+    /// The replicas that fetch from this leader, and say that they must not lead.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn locked_replicas(&self, now: Instant) -> Vec<ReplicaKey> {
+        let State::Leader(leader) = &self.state else {
+            return Vec::new();
+        };
+        let all = leader.voters.values().chain(leader.observers.active(now));
+        let there = all.filter(|one| one.is_there(now, self.config.fetch_timeout_ms));
+        let locked = there.filter(|one| one.is_locked());
+        locked.map(|one| one.key).collect()
     }
 
     /// See [`Raft::set_may_lead`].

@@ -287,7 +287,7 @@ impl Guard {
         let since = *seen.differs_since.entry(node).or_insert(now);
         if now.ms_since(since) >= DIFFERENCE_MS {
             let text = "its users or access rules differ from those of this node. Compare `quorate \
-                        user list` and `quorate acl list` of both";
+                        user list` and `quorate acl list` of both, and authorizer.class.name";
             self.problems.report(
                 now,
                 Problem {

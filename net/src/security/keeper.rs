@@ -13,8 +13,11 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-/// Between two looks at the files.
-const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+/// The longest turn. SIGHUP and the note of a lock wait so long at most.
+const TURN: Duration = Duration::from_millis(200);
+
+/// Turns between two looks at the files.
+const LOOK_TURNS: u32 = 10;
 
 /// What was wrong is tried again, although no file has changed: a certificate may count by now.
 const RETRY_S: i64 = 30;
@@ -37,6 +40,7 @@ pub struct Keeper {
     seen: Contents,
     /// What was wrong at the last load, so that it is said once.
     faults: Vec<String>,
+    idle_turns: u32,
     loaded_s: i64,
     warned_s: i64,
 }
@@ -53,14 +57,15 @@ impl Keeper {
             changes,
             seen,
             faults: Vec::new(),
+            idle_turns: 0,
             loaded_s: 0,
             warned_s: 0,
         }
     }
 
-    /// Waits for a change, or until it is time to look. `must_load` has it look at once.
+    /// Waits a moment for a change, and looks at the files when it is time. `must_load` has it look at once.
     pub fn turn(&mut self, must_load: impl Fn() -> bool) {
-        match self.changes.recv_timeout(LOOK_INTERVAL) {
+        match self.changes.recv_timeout(TURN) {
             Ok((change, written)) => {
                 let result = self.write(&change);
                 if let Err(error) = &result {
@@ -70,7 +75,12 @@ impl Keeper {
                 let _ = written.send(result);
             }
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {
-                self.look(must_load());
+                let must_load = must_load();
+                self.idle_turns += 1;
+                if must_load || self.idle_turns == LOOK_TURNS {
+                    self.idle_turns = 0;
+                    self.look(must_load);
+                }
             }
         }
         if self.guard.is_locked() {

@@ -6,10 +6,11 @@
 //!
 //! A node without an authorizer is locked too, if it starts beside a voter with one. Two kinds of
 //! nodes are not, so that a running quorum can turn its rules on and off: one that had met the
-//! quorum before, and one that has had rules itself.
+//! quorum before, and one that has had rules itself. They only do not lead while most voters
+//! have an authorizer.
 
 use quorate_raft::{Instant, NodeId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
@@ -113,8 +114,8 @@ pub(super) struct Missing {
     reports: BTreeMap<NodeId, (FileSet, Instant)>,
     /// This node has no authorizer.
     pub(super) lacks_authorizer: bool,
-    /// The nodes that had an authorizer when this node started, and still have it.
-    authorizers: BTreeSet<NodeId>,
+    /// The nodes with an authorizer, and whether they had it when this node started.
+    authorizers: BTreeMap<NodeId, bool>,
     leader: Option<NodeId>,
     /// A majority has elected this node, or its leader has reported.
     has_met_quorum: bool,
@@ -136,9 +137,15 @@ impl Missing {
     pub(super) fn on_authorizer(&mut self, node: NodeId, has_one: bool) {
         if !has_one {
             self.authorizers.remove(&node);
-        } else if !self.has_met_quorum && self.authorizers.len() < REPORTS_MAX {
-            self.authorizers.insert(node);
+        } else if self.authorizers.len() < REPORTS_MAX {
+            self.authorizers.entry(node).or_insert(!self.has_met_quorum);
         }
+    }
+
+    /// Whether this node lacks an authorizer, and a majority of the voters has one.
+    pub(super) fn is_less_guarded(&self, voters: &[NodeId]) -> bool {
+        let guarded = voters.iter().filter(|id| self.authorizers.contains_key(id));
+        self.lacks_authorizer && 2 * guarded.count() > voters.len()
     }
 
     /// `leader`: the one that this node follows, or `own` if it leads.
@@ -149,7 +156,8 @@ impl Missing {
 
     pub(super) fn standing(&self, voters: &[NodeId]) -> Standing {
         let counts = |node: &NodeId| voters.contains(node) || self.leader == Some(*node);
-        let guarded = self.authorizers.iter().copied().find(counts);
+        let at_start = self.authorizers.iter().filter(|(_, had_it)| **had_it);
+        let guarded = at_start.map(|(node, _)| *node).find(counts);
         if let Some(voter) = guarded.filter(|_| self.lacks_authorizer && !self.loaded.rules) {
             return Standing::Unguarded(voter);
         }
@@ -222,6 +230,9 @@ mod tests {
         new.on_tick(Instant(5), 1, Some(1));
         new.on_authorizer(2, true);
         assert_eq!(new.standing(VOTERS), Standing::Open, "rules are turned on");
+        assert!(!new.is_less_guarded(VOTERS));
+        new.on_authorizer(3, true);
+        assert!(new.is_less_guarded(VOTERS));
 
         let mut former = started(RULES);
         former.on_authorizer(2, true);

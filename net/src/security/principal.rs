@@ -78,6 +78,12 @@ fn has_more_words(name: &str) -> bool {
     name.contains(char::is_whitespace) && !is_name
 }
 
+/// Whether a name has small letters where this node writes capitals.
+fn has_wrong_case(name: &str) -> bool {
+    let is_anonymous = name.eq_ignore_ascii_case("anonymous") && name != "ANONYMOUS";
+    is_anonymous || name.split(',').any(|part| part.starts_with("cn="))
+}
+
 /// Why a name without quotes is most likely not the name of anybody. A wrong name in a rule that
 /// denies leaves the node open, so less doubt is enough there.
 fn slip(name: &str, is_denied: bool) -> Option<&'static str> {
@@ -116,6 +122,10 @@ fn slip(name: &str, is_denied: bool) -> Option<&'static str> {
         "has spaces that the name of a certificate lacks. Write it as CN=a,O=b"
     } else if is_denied && has_more_words(name) {
         "has several words. Write one rule for each user, and a comment after a space and #"
+    } else if is_denied && name.ends_with(['\'', '’']) {
+        "has a quote without its partner"
+    } else if is_denied && has_wrong_case(name) {
+        "has the wrong case. Write CN=a,O=b, or ANONYMOUS"
     } else {
         return None;
     })
@@ -199,6 +209,9 @@ mod tests {
             "eve,User:bob",
             "eve, bob",
             "eve bob",
+            "eve'",
+            "cn=eve",
+            "anonymous",
             "eve (left)",
             "CN=eve (left)",
             "eve#left",

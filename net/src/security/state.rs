@@ -10,7 +10,7 @@ use super::names::NameRules;
 use super::principal::{ANONYMOUS, Principal, parse_principal};
 use super::rules::{Operation, Resource, Rules, parse_rules};
 use super::settings::{ListenerSettings, NodeSettings, Protocol};
-use super::stores::{Ends, Stores};
+use super::stores::{Ends, Identity, Stores};
 use super::users::Users;
 use super::{SecurityError, tls};
 use crate::apis::ListenerKind;
@@ -427,7 +427,19 @@ fn load_peers(
             Some(account) => Some(Principal::user(&account.user)),
             None if protocol.is_encrypted() => {
                 let identity = Stores::read(&get, files)?.identity;
-                identity.and_then(|own| gate.names.principal(&own.details))
+                let name = |own: Identity| {
+                    let subject = &own.details.subject;
+                    let is_needed = settings.rules_file.is_some()
+                        && get("ssl.client.auth").is_some_and(|asks| asks != "none");
+                    match gate.names.principal(&own.details) {
+                        None if is_needed => Err(SecurityError::new(format!(
+                            "ssl.principal.mapping.rules has no rule for {subject}, the certificate \
+                             of this node. Add one, such as RULE:^.*CN=([^,]*).*$/$1/"
+                        ))),
+                        name => Ok(name),
+                    }
+                };
+                identity.map(name).transpose()?.flatten()
             }
             None => None,
         };
@@ -459,7 +471,10 @@ fn check_voters(
             format!("{path} is missing (`quorate security copy` copies it from another node), so ")
         });
         let hint = match name == ANONYMOUS {
-            true => ". If the node has a certificate, check ssl.principal.mapping.rules instead",
+            true => {
+                ". That opens the quorum to each client, so better let the nodes show a \
+                     certificate or log in"
+            }
             false => "",
         };
         Err(SecurityError::new(format!(

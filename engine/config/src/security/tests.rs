@@ -67,6 +67,7 @@ fn guard_without_effect_gets_a_warning() {
         "listener.name.client.ssl.client.auth=required",
         "ssl.client.auth=required\nlistener.security.protocol.map=CLIENT:SASL_SSL,\
          CONTROLLER:SASL_SSL",
+        "ssl.client.auth=required\nlistener.security.protocol.map=CLIENT:SASL_SSL,CONTROLLER:SSL",
         "sasl.enabled.mechanisms=PLAIN",
         "super.users=User:admin",
         "quorate.acls.file=/acls.txt",
@@ -120,4 +121,14 @@ fn listener_that_is_named_almost_like_a_protocol_is_refused() {
             .contains("unknown security protocol SASL_SLL"),
         "{error}"
     );
+}
+
+#[test]
+fn controller_listener_without_a_login_gets_a_warning_if_everyone_is_allowed() {
+    let lines = format!(
+        "{MAP}=CLIENT:SASL_SSL,CONTROLLER:SSL\nallow.everyone.if.no.acl.found=true\n\
+         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    );
+    let said = warnings(&lines).unwrap().concat();
+    assert!(said.contains("CONTROLLER needs no login"), "{said}");
 }

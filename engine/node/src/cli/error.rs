@@ -42,7 +42,7 @@ pub enum CliError {
     #[error(transparent)]
     Security(#[from] SecurityError),
     /// The files of some nodes are as they were.
-    #[error("not all nodes have the change: {nodes}. Repeat the command when they run")]
+    #[error("not all nodes have the change: {nodes}. Repeat the command when the cause is gone")]
     NotOnAllNodes {
         /// Which, and why.
         nodes: String,
@@ -72,8 +72,8 @@ pub enum CliError {
     },
     /// A hand-over to a voter that has not got everything.
     #[error(
-        "voter {id} does not respond or does not catch up in time, so the leader stays. Check that \
-         voter, then try again"
+        "voter {id} does not respond or does not catch up in time, or it is locked, so the leader \
+         stays. Check that voter, then try again"
     )]
     NotCaughtUp {
         /// Its id.

@@ -129,7 +129,13 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
         command.arg("--command-config").arg(settings);
         run(command, "", s(60))
     };
-    assert!(!transfer(&secured).status.success());
+    let epoch = secured.voters.leader()?.leader_epoch;
+    assert_refused(&transfer(&secured), &["it is locked"]);
+    assert_eq!(secured.voters.leader()?.leader_epoch, epoch);
+    wait_for("the leader's report", s(30), || {
+        let said = run(secured.voters.client(&["quorum", "describe"]), "", s(30));
+        said.stdout.contains("the node is locked").then_some(())
+    });
     assert!(!dir.join("users.txt").exists());
 
     let copy = |from: &str| {
@@ -182,6 +188,27 @@ fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter()
     secured.voters.start(3)?;
     wait_until_ready(&secured, 3, 200);
     grow(&secured).expect_success();
+    Ok(())
+}
+
+#[test]
+fn voter_that_drops_its_authorizer_alone_does_not_lead_and_changes_no_user() -> TestResult {
+    let mut secured = Secured::start(3)?;
+    secured.voters.stop(3)?;
+    let config = secured.voters.config(3);
+    let whole = fs::read_to_string(config)?;
+    fs::write(config, whole.replace("authorizer.class.name", "#"))?;
+    secured.voters.start(3)?;
+    wait_for_log(&secured.voters, 3, &["most voters have it"]);
+    let users = fs::read(secured.voters.data_dir(3).join("users.txt"))?;
+    let add = secured.client(PLAIN, &["user", "add", "admin"])?;
+    assert!(!run(add, "guess\n", s(40)).status.success());
+    assert_eq!(
+        fs::read(secured.voters.data_dir(3).join("users.txt"))?,
+        users
+    );
+    let leader = secured.voters.leader()?.leader_id;
+    wait_for_log(&secured.voters, leader, &["node 3", "the node is locked"]);
     Ok(())
 }
 

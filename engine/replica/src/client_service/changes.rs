@@ -434,7 +434,7 @@ fn carry_out(now: Now, replica: &mut Replica, wish: &Wish) -> Result<Offset, Vot
     }
 }
 
-/// The locked nodes that a change would add.
+/// The locked nodes that a change would add, or leave as the only voters.
 fn locked_nodes(now: Now, replica: &Replica, wish: &Wish) -> Vec<NodeId> {
     let raft = replica.raft();
     let keys: Vec<ReplicaKey> = match wish {
@@ -447,8 +447,10 @@ fn locked_nodes(now: Now, replica: &Replica, wish: &Wish) -> Vec<NodeId> {
             .collect(),
         _ => Vec::new(),
     };
-    let locked = keys.into_iter().filter(|key| raft.is_locked_observer(*key));
-    locked.map(|key| key.id).collect()
+    let are_all = keys.iter().all(|key| raft.is_locked(*key));
+    let counts =
+        |key: &ReplicaKey| are_all || raft.is_locked(*key) && !raft.voters().contains(*key);
+    keys.into_iter().filter(counts).map(|key| key.id).collect()
 }
 
 fn named(ids: &[NodeId]) -> String {

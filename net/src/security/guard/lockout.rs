@@ -15,8 +15,12 @@ use std::sync::atomic::Ordering;
 const COPY_HINT: &str = "Restore the file, or run `quorate security copy \
     --config FILE --from HOST:PORT` on this node. If it is to have no entries, write an empty one";
 
+const LESS_GUARDED: &str = "authorizer.class.name is missing, and most voters have it. So this \
+    node does not lead and changes no user. Set this key and super.users as on the other nodes, \
+    and restart this node";
+
 impl Guard {
-    /// Whether this node must not lead, because a file is missing.
+    /// Whether this node must not lead, because a file or its authorizer is missing.
     #[doc(hidden)]
     #[must_use]
     pub fn is_locked(&self) -> bool {
@@ -75,8 +79,16 @@ impl Guard {
         self.state().filled().to_wire() | if has_authorizer { HAS_AUTHORIZER } else { 0 }
     }
 
-    /// Refuses while this node does not know its users and rules.
+    /// Refuses while this node does not know its users and rules, or must not lead without them.
     pub(in crate::security) fn check_complete(&self) -> Result<(), SecurityError> {
+        self.check_standing()?;
+        match self.is_locked() {
+            true => Err(SecurityError::new(LESS_GUARDED)),
+            false => Ok(()),
+        }
+    }
+
+    fn check_standing(&self) -> Result<(), SecurityError> {
         let text = match self.standing() {
             Standing::Open => return Ok(()),
             Standing::Locked(..) | Standing::Unguarded(_) => self.lock_reason().unwrap_or_default(),
@@ -97,7 +109,7 @@ impl Guard {
         let matters = would_open || (has_login && absent.users);
         match self.standing() {
             Standing::Unsure if !matters => Ok(()),
-            _ => self.check_complete(),
+            _ => self.check_standing(),
         }
     }
 
@@ -144,9 +156,11 @@ impl Guard {
         let mut seen = self.seen();
         seen.missing.on_tick(now, id, leader);
         self.review(&mut seen);
+        let is_less_guarded = seen.missing.is_less_guarded(&seen.voters);
         drop(seen);
         let kind = ProblemKind::DifferentRights;
-        let Some(text) = self.lock_reason() else {
+        let less_guarded = || is_less_guarded.then(|| LESS_GUARDED.to_owned());
+        let Some(text) = self.lock_reason().or_else(less_guarded) else {
             return self.problems.resolve(kind, id);
         };
         let own = self.settings.raft_listener();
@@ -186,9 +200,10 @@ impl Guard {
 
     pub(super) fn review(&self, seen: &mut Seen) {
         let standing = seen.missing.standing(&seen.voters);
+        let is_locked = matches!(standing, Standing::Locked(..) | Standing::Unguarded(_))
+            || seen.missing.is_less_guarded(&seen.voters);
+        self.is_locked.store(is_locked, Ordering::Release);
         if std::mem::replace(&mut seen.standing, standing) != standing {
-            let is_locked = matches!(standing, Standing::Locked(..) | Standing::Unguarded(_));
-            self.is_locked.store(is_locked, Ordering::Release);
             self.generation.fetch_add(1, Ordering::AcqRel);
         }
     }

@@ -34,6 +34,8 @@ pub(super) struct Processes {
     voters: Vec<NodeId>,
     /// Ids of processes whose advertised addresses were reported, and when.
     unreached: (Vec<NodeId>, Instant),
+    /// Ids of the locked nodes that were reported then.
+    locked: Vec<NodeId>,
     problems: Problems,
 }
 
@@ -44,6 +46,7 @@ impl Processes {
             refused: Vec::new(),
             voters: Vec::new(),
             unreached: Default::default(),
+            locked: Vec::new(),
             problems,
         }
     }
@@ -78,6 +81,40 @@ impl RaftLoop {
             };
             problems.report(now.instant, problem);
             reported.push(id);
+        }
+        self.report_locked(now);
+    }
+
+    /// Reports the locked nodes that fetch from this leader. They serve no client, so no command
+    /// could ask them.
+    fn report_locked(&mut self, now: Now) {
+        let raft = self.member.replica.raft();
+        let Processes {
+            locked: reported,
+            problems,
+            ..
+        } = &mut self.processes;
+        let (kind, locked) = (
+            ProblemKind::DifferentRights,
+            raft.locked_replicas(now.instant),
+        );
+        for id in reported.drain(..) {
+            if locked.iter().all(|key| key.id != id) {
+                problems.resolve(kind, id);
+            }
+        }
+        for key in locked {
+            let text = "the node is locked, so it cannot lead. It lacks users.txt, acls.txt or \
+                        authorizer.class.name. Its log and its /readyz?verbose say which";
+            let address = raft.endpoint_of(key).map(|endpoint| endpoint.to_string());
+            let problem = Problem {
+                kind,
+                id: key.id,
+                address: address.unwrap_or_default(),
+                text: text.to_owned(),
+            };
+            problems.report(now.instant, problem);
+            reported.push(key.id);
         }
     }
 
