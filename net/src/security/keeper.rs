@@ -63,7 +63,8 @@ impl Keeper {
         }
     }
 
-    /// Waits a moment for a change, and looks at the files when it is time. `must_load` has it look at once.
+    /// Waits a moment for a change, and looks at the files when it is time.
+    /// `must_load` has it look at once.
     pub fn turn(&mut self, must_load: impl Fn() -> bool) {
         match self.changes.recv_timeout(TURN) {
             Ok((change, written)) => {

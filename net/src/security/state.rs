@@ -433,8 +433,8 @@ fn load_peers(
                         && get("ssl.client.auth").is_some_and(|asks| asks != "none");
                     match gate.names.principal(&own.details) {
                         None if is_needed => Err(SecurityError::new(format!(
-                            "ssl.principal.mapping.rules has no rule for {subject}, the certificate \
-                             of this node. Add one, such as RULE:^.*CN=([^,]*).*$/$1/"
+                            "ssl.principal.mapping.rules has no rule for {subject}, the \
+                             certificate of this node. Add one, such as RULE:^.*CN=([^,]*).*$/$1/"
                         ))),
                         name => Ok(name),
                     }

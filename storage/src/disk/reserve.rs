@@ -18,8 +18,8 @@ pub(crate) const RESERVE_NAME: &str = "space.reserve";
 /// Name of the room for the next snapshot.
 pub(crate) const SNAPSHOT_ROOM_NAME: &str = "snapshot.reserve.tmp";
 
-/// Size of the reserve. A small file takes a block or two, its name may take one more; file systems that never
-/// write in place (btrfs) need several times as much for a moment.
+/// Size of the reserve. A small file takes a block or two, its name may take one more; file
+/// systems that never write in place (btrfs) need several times as much for a moment.
 pub(crate) const RESERVE_BYTES: usize = 64 * 1024;
 
 /// Held by whoever needs the room of the reserve, or all that there is: threads that write votes

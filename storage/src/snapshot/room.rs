@@ -71,7 +71,7 @@ mod tests {
     fn vote_takes_the_room_if_the_reserve_is_gone() {
         let (disk, dir) = (SimDisk::new(), Path::new("/log"));
         disk.create_dir_all(dir).unwrap();
-        keep_snapshot_room(&disk, dir, 0, 1 << 20..=1 << 20).unwrap();
+        disk.put(&dir.join(ROOM_NAME), &vec![0; 1 << 20]);
         disk.limit_room(Some(disk.used_room()));
         reserve::write_file_atomically(&disk, dir, "quorum-state", b"vote").unwrap();
         let names = ["quorum-state", reserve::RESERVE_NAME];
