@@ -33,6 +33,10 @@ use crate::types::{Epoch, Instant, Offset};
 /// The committed offset is written at most this often, and a full disk is tried again.
 const WRITE_INTERVAL_MS: u64 = 1_000;
 
+/// The control records of the first leader end here at the latest.
+#[doc(hidden)]
+pub const FIRST_LEADER_END: Offset = Offset(3);
+
 /// Names a history.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -133,6 +137,12 @@ impl Raft {
             committed: stored.committed.min(self.log.end()),
             ..stored
         };
+        // An older release notes no committed offset. Its quorum has most likely had a first commit
+        // if clients have appended, and then a leader with another first batch has another history.
+        let has_appends = self.log.end() > FIRST_LEADER_END;
+        if stored == StoredHistory::default() && self.began_under_older_release() && has_appends {
+            self.history.current.committed = Offset(1);
+        }
         self.formats.stored = log_version;
         let is_new = self.is_founding() || self.log.last_epoch() <= stored.origin_epoch;
         if self.is_only_voter() && is_new && self.history.lacks_id() {

@@ -84,7 +84,7 @@ pub use discovery::is_probe;
 pub use error_code::*;
 pub use formats::LOG_VERSION_MAX;
 pub use handover::HandOver;
-pub use history::{HistoryId, HistoryWrite, StoredHistory};
+pub use history::{FIRST_LEADER_END, HistoryId, HistoryWrite, StoredHistory};
 pub use identity::*;
 pub use leap::EPOCH_LEAP_MAX;
 pub use membership::{VoterChange, VoterChangeError};

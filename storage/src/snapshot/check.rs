@@ -36,6 +36,18 @@ pub(crate) struct BatchOrder {
     sum: u32,
 }
 
+/// The end of the last data record in a snapshot, or 0. Release 0.2.0 does not store it.
+pub(crate) fn data_end_in<D: Disk>(disk: &D, path: &Path) -> Result<Offset, RecoveryError> {
+    let mut end = Offset(0);
+    check_batches(disk, path, |header, _| {
+        if !header.is_control() {
+            end = header.end_offset();
+        }
+        Ok(())
+    })?;
+    Ok(end)
+}
+
 impl BatchOrder {
     pub(crate) fn see(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), SnapshotFault> {
         let base = header.base_offset;

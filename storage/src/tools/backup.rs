@@ -12,7 +12,7 @@ use crate::log::group_offsets::GroupOffsets;
 use crate::log::history_file::HISTORY_NAME;
 use crate::log::log_start::LOG_START_NAME;
 use crate::log::producers::{ProducerLimits, ProducerStates};
-use crate::snapshot::check::check_batches;
+use crate::snapshot::check::{check_batches, data_end_in};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
 use crate::tools::fresh_start::{OFFSET_GAP, after_gap, begin_log};
@@ -288,7 +288,11 @@ pub fn restore_backup_with_gap(
     let read = |stored: Vec<u8>| {
         ProducerStates::restore(ProducerLimits::default(), backup.id.offset, &stored)
     };
-    let producers = stored.producers.and_then(read);
+    let mut producers = stored.producers.and_then(read);
+    // An end that is only assumed would lie in the gap, where readers would wait for a record.
+    if let Some(states) = (producers.as_mut()).filter(|one| one.data_end > backup.id.offset) {
+        states.data_end = data_end_in(&FileDisk, path).map_err(explain(path))?;
+    }
     // Without earlier snapshots, the time of the tombstones starts with the first compaction.
     let header = SnapshotHeader {
         last_timestamp: backup.last_timestamp_ms,

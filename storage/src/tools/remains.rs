@@ -15,7 +15,9 @@ use crate::recovery::found::Found;
 use crate::recovery::repair::newest_voters;
 use crate::snapshot::check::check_batches;
 use crate::tools::recover::{Survivor, read_survivor};
-use quorate_raft::{DirectoryId, Holder, Offset, OffsetAndEpoch, StoredHistory};
+use quorate_raft::{
+    DirectoryId, Epoch, FIRST_LEADER_END, Holder, Offset, OffsetAndEpoch, StoredHistory,
+};
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -100,7 +102,31 @@ impl Remains {
         let may_agree = ours.origin == theirs.origin && ids_agree
             || self.may_follow(other)
             || other.may_follow(self);
-        may_agree && !self.has_begun_without(other) && !other.has_begun_without(self)
+        let firsts = self
+            .committed_first_batch()
+            .zip(other.committed_first_batch());
+        may_agree
+            && firsts.is_none_or(|(own, its)| own == its)
+            && !self.has_begun_without(other)
+            && !other.has_begun_without(self)
+    }
+
+    /// Epoch and checksum of the batch at offset 0, if it is committed. A log of an older release
+    /// does not say, so it counts once clients have appended.
+    fn committed_first_batch(&self) -> Option<(Epoch, u32)> {
+        let is_older = self.history == StoredHistory::default();
+        let is_committed = self.history.committed > Offset(0)
+            || self.history.history.id != 0
+            || is_older && self.survivor.log_end > FIRST_LEADER_END;
+        let mut first = None;
+        if is_committed && self.found.log_start.offset == Offset(0) {
+            // Damage is reported when the records are checked.
+            let _ = self.walk(|header, _| {
+                first = Some((header.epoch, header.crc));
+                Ok(false)
+            });
+        }
+        first
     }
 
     /// Whether this log has an id and never had a second voter, and `other` the reverse.

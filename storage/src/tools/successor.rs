@@ -11,7 +11,7 @@ use crate::format::{
 };
 use crate::log::state_file::{PARTITION_METADATA_NAME, read_partition_metadata};
 use crate::recovery::repair::newest_voters;
-use crate::snapshot::check::check_batches;
+use crate::snapshot::check::{check_batches, data_end_in};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::write::SnapshotWriter;
 use crate::tools::fresh_start::begin_log;
@@ -63,7 +63,7 @@ impl Successor<'_> {
 
     fn write_files(&self, new: &Path, progress: &mut dyn FnMut(u64)) -> Result<(), RecoveryError> {
         let path = SnapshotWriter::<FileDisk>::usual_path(new, self.start);
-        let mut writer = SnapshotWriter::create(&FileDisk, new, path, self.header())?;
+        let mut writer = SnapshotWriter::create(&FileDisk, new, path, self.header()?)?;
         let mut add = |header: &BatchHeader, batch: &[u8]| {
             progress(header.size as u64);
             match header.is_control() {
@@ -95,8 +95,31 @@ impl Successor<'_> {
         Ok(())
     }
 
-    fn header(&self) -> SnapshotHeader {
+    /// The end of the last data record. After a snapshot of release 0.2.0 the log only assumes one
+    /// at its first batch, which the new log does not have.
+    fn data_end(&self) -> Result<Offset, RecoveryError> {
+        let known = self.remains.found.producers.data_end;
+        let is_before = |one: &&SnapshotInfo| {
+            one.readable_from.is_some() && known.0.checked_sub(1) == Some(one.id.offset.0)
+        };
+        let Some(snapshot) = self.snapshot().filter(is_before) else {
+            return Ok(known);
+        };
+        let mut is_data = false;
+        self.remains.walk(|header, _| {
+            is_data = !header.is_control() && header.end_offset() == known;
+            Ok(header.end_offset() < known)
+        })?;
+        match is_data {
+            true => Ok(known),
+            false => data_end_in(&FileDisk, &snapshot.path(&self.remains.survivor.dir)),
+        }
+    }
+
+    fn header(&self) -> Result<SnapshotHeader, RecoveryError> {
         let found = &self.remains.found;
+        let mut producers = found.producers.clone();
+        producers.data_end = self.data_end()?;
         let snapshot = self.snapshot();
         let readable = snapshot.map(|one| one.readable_from.unwrap_or(one.id.offset));
         let mut sets = newest_voters(found);
@@ -105,14 +128,14 @@ impl Successor<'_> {
         let mut sets = sets.into_iter().rev();
         let named = sets.clone().find_map(|set| set.voters.cluster_id);
         let cluster_id = self.cluster_id.map(str::to_owned).or(named);
-        SnapshotHeader {
+        Ok(SnapshotHeader {
             last_timestamp: snapshot.map_or(0, |snapshot| snapshot.last_timestamp_ms),
             place: Some(SnapshotPlace {
                 id: self.start,
                 readable_from: readable.unwrap_or(found.log_start.offset),
             }),
             cluster_id: cluster_id.clone(),
-            producers: Some(found.producers.snapshot_newest(self.start.offset)),
+            producers: Some(producers.snapshot_newest(self.start.offset)),
             voters: Some(LoggedVoters {
                 voters: vec![self.voter.clone()],
                 cluster_id,
@@ -120,7 +143,7 @@ impl Successor<'_> {
                 ..LoggedVoters::default()
             }),
             ..SnapshotHeader::default()
-        }
+        })
     }
 
     /// The snapshot that stands for the first records. Kafka's counts only if segments are gone.

@@ -284,3 +284,49 @@ fn emptied_voter_elects_nobody(before: &Path, after: &Path) -> TestResult {
     assert_eq!(read_all(&voters.bootstrap()).len(), 60);
     Ok(())
 }
+
+#[test]
+#[ignore = "takes long; the README has the command"]
+fn only_intact_voter_of_an_older_release_keeps_its_log_beside_two_emptied_ones() -> TestResult {
+    let mut voters = voters(3).program(release(FIRST)).start()?;
+    voters.append(&"kept\n".repeat(60))?;
+    voters.wait_until_caught_up(3)?;
+    voters.kill_all(&[1, 2, 3])?;
+    (1..=3).for_each(|id| voters.set_program(id, Path::new(QUORATE)));
+    for id in [1, 2] {
+        format_anew(&voters, id, &[]);
+        // The new log begins in a later epoch, as after a split vote.
+        let state = r#"{"leaderId":-1,"leaderEpoch":50,"votedId":-1,"appliedOffset":0,
+            "clusterId":"","currentVoters":[{"voterId":1},{"voterId":2},{"voterId":3}],
+            "data_version":0}"#;
+        fs::write(voters.log_dir(id).join("quorum-state"), state)?;
+        voters.start(id)?;
+    }
+    voters.append("other\n")?;
+    let history = stored_history(&voters, 1);
+    assert_eq!(stored_history(&voters, 2), history);
+    voters.stop(1)?;
+    voters.stop(2)?;
+    let dirs = [1, 3].map(|id| voters.data_dir(id).display().to_string());
+    let recover = ["recover", "--plan", "--dir", &dirs[0], "--dir", &dirs[1]];
+    assert_refused(&quorate(&recover, "", s(60)), &["different histories"]);
+    (1..=3).try_for_each(|id| voters.start(id))?;
+    wait_for_log(&voters, 3, &["another history"]);
+    assert!(!voters.log(3).contains("truncating the log"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "takes long; the README has the command"]
+fn readers_reach_the_end_of_a_backup_of_the_second_release() -> TestResult {
+    let (mut voters, dir) = (older_quorum()?, scratch_dir());
+    let backup = dir.path().join("backup").display().to_string();
+    voters.append("kept\n")?;
+    let mut save = Command::new(release(SECOND));
+    save.args(["snapshot", "save", &backup, "--bootstrap-server"]);
+    save.arg(voters.bootstrap());
+    run(save, "", s(60)).expect_success();
+    begin_again(&mut voters, &["--from", &backup])?;
+    assert!(ask(&voters, &["tail"]).contains("kept"));
+    Ok(())
+}
