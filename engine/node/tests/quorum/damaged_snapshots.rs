@@ -165,6 +165,8 @@ fn leader_that_has_never_compacted_makes_a_snapshot_for_a_damaged_voter() -> Tes
             let start: usize = first.file_stem()?.to_str()?.parse().ok()?;
             (start > KEYS).then_some(())
         });
+        // The timestamps of these records are from 1970.
+        set(&voters, "retention.ms=-1");
         set(&voters, policy);
         // A start forgets all but the newest policies.
         for day in 2..12 {

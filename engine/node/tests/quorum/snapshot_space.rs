@@ -140,7 +140,16 @@ fn batch_that_passes_the_size_limit_can_be_deleted() -> TestResult {
 fn states_of_many_producers_do_not_use_up_the_size_limit() -> TestResult {
     let node = compacted_node("log.max.bytes=100000")?;
     let mut client = RawClient::connect(&node.address(1))?;
-    for _ in 0..3500 {
+    let is_large = || scrape(&node.admin_address(1))["quorate_snapshot_bytes"] > 100_000.0;
+    // Snapshots can lag behind the appends. The last 500 come beside one that exceeds the limit.
+    let mut end = None;
+    for count in 0..20_000 {
+        if count % 500 == 0 && end.is_none() && is_large() {
+            end = Some(count + 500);
+        }
+        if end == Some(count) {
+            return Ok(());
+        }
         let producer = client.init_producer_id(None)?.id;
         let mut builder = BatchBuilder::produced().idempotent(producer, 0, 0);
         builder.push(NewRecord {
@@ -152,6 +161,5 @@ fn states_of_many_producers_do_not_use_up_the_size_limit() -> TestResult {
             (client.produce(&batch).ok()?.error == 0).then_some(())
         });
     }
-    assert!(scrape(&node.admin_address(1))["quorate_snapshot_bytes"] > 100_000.0);
-    Ok(())
+    panic!("no snapshot exceeds the limit")
 }
