@@ -114,11 +114,12 @@ impl Leader {
         self.transfer.as_ref().map(|transfer| transfer.deadline)
     }
 
-    /// A voter has fetched.
+    /// A voter has fetched. A locked one would not stand, so the leader stays.
     pub(crate) fn tell_transfer(&mut self, voter: NodeId, end: Offset) {
         let high_watermark = self.high_watermark;
         if let Some(transfer) = &mut self.transfer
             && transfer.successor == voter
+            && !self.voters.get(&voter).is_some_and(Progress::is_locked)
         {
             transfer.on_fetch(end, high_watermark);
         }
@@ -154,15 +155,7 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let named = request.preferred_candidates.first().map(|key| key.id);
-        let is_locked = |id| {
-            self.locked_replicas(now)
-                .iter()
-                .any(|key| key.id == id && self.voters().contains(*key))
-        };
         match named {
-            Some(id) if is_locked(id) => {
-                self.answer_end(token, Some(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE), out);
-            }
             Some(id) if self.other_voters().any(|voter| voter == id) => {
                 self.begin_transfer(now, id, Cause::Order, Some(token), out);
             }

@@ -149,7 +149,8 @@ impl Transport {
         self.receive_buffer.clear();
         match self.stream.read(&mut self.receive_buffer).await {
             Ok(0) if !self.channel.is_open() => {
-                let words = "it ended the TLS handshake. Check that its listener is encrypted";
+                let words = "it ended the TLS handshake. Check that its listener is encrypted, and \
+                             that the node is not locked";
                 Err(self.disconnected(io::Error::new(io::ErrorKind::UnexpectedEof, words)))
             }
             Ok(0) => Err(self.disconnected(io::ErrorKind::UnexpectedEof.into())),

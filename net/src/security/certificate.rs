@@ -34,6 +34,8 @@ pub(super) struct Details {
     /// The uses that its extensions allow.
     pub(super) is_for_servers: bool,
     pub(super) is_for_clients: bool,
+    /// Its key may sign. Java refuses it otherwise, and rustls does not.
+    pub(super) may_sign: bool,
     /// Who signed it.
     pub(super) issuer: String,
     /// The time in which it counts, in seconds since 1970.
@@ -50,7 +52,8 @@ impl Details {
         let purposes = certificate.extended_key_usage().map_err(unreadable)?;
         let purposes = purposes.map(|extension| extension.value);
         let usage = certificate.key_usage().map_err(unreadable)?;
-        let is_for_tls = usage.map(|extension| extension.value).is_none_or(|usage| {
+        let usage = usage.map(|extension| extension.value);
+        let is_for_tls = usage.is_none_or(|usage| {
             usage.digital_signature() || usage.key_encipherment() || usage.key_agreement()
         });
         let hosts = certificate.subject_alternative_name().map_err(unreadable)?;
@@ -64,6 +67,7 @@ impl Details {
             is_version_3: certificate.version() == X509Version::V3,
             is_for_servers: is_for_tls && purposes.is_none_or(|all| all.server_auth || all.any),
             is_for_clients: is_for_tls && purposes.is_none_or(|all| all.client_auth || all.any),
+            may_sign: usage.is_none_or(|usage| usage.digital_signature()),
             issuer: name(certificate.issuer(), text_of),
             not_before_s: validity.not_before.timestamp(),
             not_after_s: validity.not_after.timestamp(),

@@ -117,6 +117,8 @@ pub(super) struct Missing {
     /// The nodes with an authorizer, and whether they had it when this node started.
     authorizers: BTreeMap<NodeId, bool>,
     leader: Option<NodeId>,
+    /// This node has led since its start.
+    has_led: bool,
     /// A majority has elected this node, or its leader has reported.
     has_met_quorum: bool,
     now: Instant,
@@ -142,15 +144,26 @@ impl Missing {
         }
     }
 
-    /// Whether this node lacks an authorizer, and a majority of the voters has one.
-    pub(super) fn is_less_guarded(&self, voters: &[NodeId]) -> bool {
-        let guarded = voters.iter().filter(|id| self.authorizers.contains_key(id));
-        self.lacks_authorizer && 2 * guarded.count() > voters.len()
+    /// Whether this node lacks an authorizer, and its leader has one. A follower may not know the
+    /// other followers.
+    pub(super) fn has_more_guarded_leader(&self) -> bool {
+        let is_guarded = |leader| self.authorizers.contains_key(&leader);
+        self.lacks_authorizer && self.leader.is_some_and(is_guarded)
+    }
+
+    /// Whether this node lacks an authorizer, and a majority of the voters has one. A node that has
+    /// led has met all voters that run, so it fails closed on the others.
+    pub(super) fn is_less_guarded(&self, own: NodeId, voters: &[NodeId]) -> bool {
+        let count = |is: &dyn Fn(&NodeId) -> bool| voters.iter().filter(|id| is(id)).count();
+        let guarded = count(&|id| self.authorizers.contains_key(id));
+        let unknown = count(&|id| self.has_led && *id != own && !self.reports.contains_key(id));
+        self.lacks_authorizer && guarded > 0 && 2 * (guarded + unknown) > voters.len()
     }
 
     /// `leader`: the one that this node follows, or `own` if it leads.
     pub(super) fn on_tick(&mut self, now: Instant, own: NodeId, leader: Option<NodeId>) {
         (self.now, self.leader) = (self.now.max(now), leader.or(self.leader));
+        self.has_led |= leader == Some(own);
         self.has_met_quorum |= leader.is_some_and(|id| id == own || self.reports.contains_key(&id));
     }
 
@@ -230,9 +243,12 @@ mod tests {
         new.on_tick(Instant(5), 1, Some(1));
         new.on_authorizer(2, true);
         assert_eq!(new.standing(VOTERS), Standing::Open, "rules are turned on");
-        assert!(!new.is_less_guarded(VOTERS));
+        new.on_report(Instant(5), 2, RULES);
+        assert!(new.is_less_guarded(1, VOTERS), "voter 3 may have one");
+        new.on_report(Instant(5), 3, FileSet::default());
+        assert!(!new.is_less_guarded(1, VOTERS));
         new.on_authorizer(3, true);
-        assert!(new.is_less_guarded(VOTERS));
+        assert!(new.is_less_guarded(1, VOTERS));
 
         let mut former = started(RULES);
         former.on_authorizer(2, true);

@@ -40,7 +40,7 @@ pub(super) struct Doors {
     pub(super) peers: ClientSecurity,
     /// How they know it.
     own_principal: Principal,
-    /// Why this node would refuse its own certificate. Other nodes may still take it.
+    /// Why some would refuse a certificate of this node. Others may still take it.
     pub(super) doubt: Option<SecurityError>,
     /// When certificates end, in seconds since 1970, by listener.
     pub(super) expiries: Vec<(String, i64)>,
@@ -256,7 +256,7 @@ impl Doors {
         }
         let (peers, own_principal) = load_peers(settings, files, &gates)?;
         Ok(Self {
-            doubt: try_own_listener(settings, files, &gates)?,
+            doubt: try_own_listener(settings, files, &gates)?.or(check_signing(settings, files)),
             gates,
             peers,
             own_principal,
@@ -332,6 +332,22 @@ fn check_super_users(settings: &NodeSettings) -> Result<(), SecurityError> {
         ))),
         _ => Ok(()),
     }
+}
+
+/// The first certificate whose key may not sign. A node still starts with it.
+fn check_signing(settings: &NodeSettings, files: &Files) -> Option<SecurityError> {
+    let mut encrypted = (settings.listeners.iter()).filter(|one| one.protocol.is_encrypted());
+    encrypted.find_map(|listener| {
+        let get = |key: &str| settings.value(&listener.name, key);
+        let own = Stores::read(&get, files).ok()?.identity?.details;
+        (!own.may_sign).then(|| {
+            SecurityError::new(format!(
+                "listener {}: Java's clients refuse the certificate of {}. Make it again with \
+                 keyUsage=digitalSignature",
+                listener.name, own.subject
+            ))
+        })
+    })
 }
 
 /// Shakes hands with the listener of the voters, as they will. Returns a fault that they need not

@@ -303,6 +303,19 @@ impl Known {
         })
     }
 
+    /// Whether a client may not read by the rules of now. Its Fetch may have waited for long.
+    fn has_lost_read(&self) -> bool {
+        let guard = &self.gate.guard;
+        let rights = match &self.principal {
+            Some(principal) if self.generation != guard.generation() => {
+                guard.rights_of(principal, self.host)
+            }
+            _ => self.rights,
+        };
+        self.gate.listener().kind == ListenerKind::Client
+            && !rights.has(Resource::Topic, Operation::Read)
+    }
+
     fn edit<'a>(&self, response: &'a ApiResponse) -> Cow<'a, ApiResponse> {
         let mut response = Cow::Borrowed(response);
         let guard = &self.gate.guard;
@@ -320,6 +333,18 @@ impl Known {
                     topic.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
                     topic.topic_id = Uuid::ZERO;
                     topic.partitions.clear();
+                }
+            }
+            ApiResponse::Fetch(_) if self.has_lost_read() => {
+                let ApiResponse::Fetch(fetch) = response.to_mut() else {
+                    unreachable!("it was one")
+                };
+                let topics = fetch.responses.iter_mut();
+                for partition in topics.flat_map(|topic| &mut topic.partitions) {
+                    if !partition.records.is_empty() {
+                        partition.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+                        partition.records.clear();
+                    }
                 }
             }
             ApiResponse::DescribeCluster(_) if self.node.is_some() => {

@@ -192,14 +192,17 @@ fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter()
 }
 
 #[test]
-fn voter_that_drops_its_authorizer_alone_does_not_lead_and_changes_no_user() -> TestResult {
+fn voter_that_drops_its_authorizer_alone_changes_no_user_and_does_not_lead() -> TestResult {
     let mut secured = Secured::start(3)?;
     secured.voters.stop(3)?;
+    secured.voters.append("without it\n")?;
     let config = secured.voters.config(3);
     let whole = fs::read_to_string(config)?;
     fs::write(config, whole.replace("authorizer.class.name", "#"))?;
     secured.voters.start(3)?;
-    wait_for_log(&secured.voters, 3, &["most voters have it"]);
+    secured.voters.append("one\n")?;
+    secured.voters.wait_until_caught_up(3)?;
+    wait_until_ready(&secured, 3, 200);
     let users = fs::read(secured.voters.data_dir(3).join("users.txt"))?;
     let add = secured.client(PLAIN, &["user", "add", "admin"])?;
     assert!(!run(add, "guess\n", s(40)).status.success());
@@ -207,8 +210,10 @@ fn voter_that_drops_its_authorizer_alone_does_not_lead_and_changes_no_user() -> 
         fs::read(secured.voters.data_dir(3).join("users.txt"))?,
         users
     );
+    // It meets the other follower in the next election.
     let leader = secured.voters.leader()?.leader_id;
-    wait_for_log(&secured.voters, leader, &["node 3", "the node is locked"]);
+    secured.voters.kill(leader)?;
+    wait_for_log(&secured.voters, 3, &["most voters may have it"]);
     Ok(())
 }
 

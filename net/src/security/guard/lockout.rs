@@ -15,9 +15,8 @@ use std::sync::atomic::Ordering;
 const COPY_HINT: &str = "Restore the file, or run `quorate security copy \
     --config FILE --from HOST:PORT` on this node. If it is to have no entries, write an empty one";
 
-const LESS_GUARDED: &str = "authorizer.class.name is missing, and most voters have it. So this \
-    node does not lead and changes no user. Set this key and super.users as on the other nodes, \
-    and restart this node";
+/// The remedy for a missing authorizer.
+const SET_HINT: &str = "Set this key and super.users as on the other nodes, and restart this node";
 
 impl Guard {
     /// Whether this node must not lead, because a file or its authorizer is missing.
@@ -37,8 +36,8 @@ impl Guard {
             Standing::Locked(files, voter) => (files, voter),
             Standing::Unguarded(voter) => {
                 return Some(format!(
-                    "authorizer.class.name is missing, and node {voter} has it. {LOCKED}. Set \
-                     this key and super.users as on that node, and restart this node"
+                    "authorizer.class.name is missing, and node {voter} has it. {LOCKED}. \
+                     {SET_HINT}"
                 ));
             }
         };
@@ -79,11 +78,14 @@ impl Guard {
         self.state().filled().to_wire() | if has_authorizer { HAS_AUTHORIZER } else { 0 }
     }
 
-    /// Refuses while this node does not know its users and rules, or must not lead without them.
+    /// Refuses while this node lacks users, rules, or the authorizer that other voters have.
     pub(in crate::security) fn check_complete(&self) -> Result<(), SecurityError> {
         self.check_standing()?;
-        match self.is_locked() {
-            true => Err(SecurityError::new(LESS_GUARDED)),
+        match self.is_locked() || self.seen().missing.has_more_guarded_leader() {
+            true => Err(SecurityError::new(format!(
+                "authorizer.class.name is missing, and other voters have it. So this node changes \
+                 and copies no user. {SET_HINT}"
+            ))),
             false => Ok(()),
         }
     }
@@ -156,10 +158,13 @@ impl Guard {
         let mut seen = self.seen();
         seen.missing.on_tick(now, id, leader);
         self.review(&mut seen);
-        let is_less_guarded = seen.missing.is_less_guarded(&seen.voters);
+        let is_less_guarded = seen.missing.is_less_guarded(id, &seen.voters);
         drop(seen);
         let kind = ProblemKind::DifferentRights;
-        let less_guarded = || is_less_guarded.then(|| LESS_GUARDED.to_owned());
+        let less_guarded = || {
+            let says = "authorizer.class.name is missing, and most voters may have it";
+            is_less_guarded.then(|| format!("{says}. So this node does not lead. {SET_HINT}"))
+        };
         let Some(text) = self.lock_reason().or_else(less_guarded) else {
             return self.problems.resolve(kind, id);
         };
@@ -201,7 +206,7 @@ impl Guard {
     pub(super) fn review(&self, seen: &mut Seen) {
         let standing = seen.missing.standing(&seen.voters);
         let is_locked = matches!(standing, Standing::Locked(..) | Standing::Unguarded(_))
-            || seen.missing.is_less_guarded(&seen.voters);
+            || (seen.missing).is_less_guarded(self.settings.node_id, &seen.voters);
         self.is_locked.store(is_locked, Ordering::Release);
         if std::mem::replace(&mut seen.standing, standing) != standing {
             self.generation.fetch_add(1, Ordering::AcqRel);

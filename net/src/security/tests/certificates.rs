@@ -90,7 +90,10 @@ fn renewed_certificate_that_other_nodes_would_refuse_is_not_taken() {
         parameters.extended_key_usages = vec![usage];
         parameters
     };
+    let mut for_encryption = parameters("node", &["localhost"], NOW);
+    for_encryption.key_usages = vec![rcgen::KeyUsagePurpose::KeyEncipherment];
     for (parameters, issuer, fault) in [
+        (for_encryption, &ours, "keyUsage=digitalSignature"),
         (
             with_usage(ExtendedKeyUsagePurpose::ServerAuth),
             &ours,

@@ -4,6 +4,7 @@ use super::*;
 use crate::security::rules::{Operation, Resource};
 use crate::wire::alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramUpsertion};
 use crate::wire::create_acls::AclCreation;
+use crate::wire::fetch::{FetchPartitionResponse, FetchResponse, FetchTopicResponse};
 use crate::wire::metadata::MetadataTopicRequest;
 
 const JAAS: &str = "sasl.mechanism.controller.protocol=PLAIN\nsasl.jaas.config=x.PlainLoginModule \
@@ -242,4 +243,40 @@ fn node_without_its_users_fails_no_login_before_it_has_met_the_quorum() {
     assert!(!enters());
     guard.on_tick(Instant(0), Some(1));
     assert!(enters(), "a first set-up");
+}
+
+#[test]
+fn fetch_that_has_waited_gets_no_records_after_its_rule_is_removed() {
+    let (dir, mut settings) = with_files(Protocol::Plaintext, "");
+    settings.allows_without_rule = true;
+    let allow = |user| {
+        let rule = format!("allow READ topic * User:{user}\n");
+        fs::write(dir.path().join("acls.txt"), rule).unwrap();
+    };
+    allow("ANONYMOUS");
+    let guard = Guard::open(settings, Problems::default()).unwrap();
+    let gate = guard.gates(ListenerKind::Client).remove(0);
+    let (mut visitor, _) = Visitor::enter(&gate, "10.1.1.1".parse().unwrap()).unwrap();
+    visitor.judge(Instant(0), None, &mut MetadataRequest::default().into(), 9);
+    let response = ApiResponse::Fetch(FetchResponse {
+        responses: vec![FetchTopicResponse {
+            partitions: vec![FetchPartitionResponse {
+                records: vec!["records".into()],
+                ..Default::default()
+            }],
+            ..Default::default()
+        }],
+        ..Default::default()
+    });
+    let sent = || match &*visitor.edit(&response) {
+        ApiResponse::Fetch(fetch) => {
+            let partition = &fetch.responses[0].partitions[0];
+            (partition.error_code.0, partition.records.len())
+        }
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(sent(), (0, 1));
+    allow("bob");
+    assert_eq!(guard.reload(), []);
+    assert_eq!(sent(), (29, 0));
 }
