@@ -48,7 +48,8 @@ fn a_batch_that_rots_is_refused_to_consumers_and_everything_else_is_served() -> 
     assert_eq!(error_at(60), 0);
     assert_eq!(error_at(100), 0);
     let samples = scrape(&voter.admin_address(1));
-    assert_eq!(samples["quorate_log_read_faults_total"], 2.0);
+    // The node's own reads in the background may have met the batch too.
+    assert!(samples["quorate_log_read_faults_total"] >= 2.0);
     let line = wait_for("the fault in the log", s(5), || {
         let text = voter.log(1);
         let line = text.lines().find(|line| line.contains("is damaged"));
