@@ -97,12 +97,14 @@ impl RaftService {
             FromWire::Refused(refusal) => Routed::Refused(refusal),
             // The core never sees a repair. Batches of another history must not be mixed in.
             FromWire::Other(ApiRequest::Fetch(_))
-                if (self.own_stamp.zip(stamp)).is_some_and(|(own, its)| own.contradicts(&its)) =>
+                if (self.own_stamp.zip(stamp)).is_some_and(|(own, its)| may_differ(&own, &its)) =>
             {
-                Routed::Refused(ApiResponse::Fetch(FetchResponse {
+                let mut refusal = ApiResponse::Fetch(FetchResponse {
                     error_code: ErrorCode::INCONSISTENT_VOTER_SET,
                     ..FetchResponse::default()
-                }))
+                });
+                raft_wire::stamp_response(&mut refusal, self.own_stamp);
+                Routed::Refused(refusal)
             }
             FromWire::Other(other) => {
                 if let ApiRequest::ApiVersions(request) = &other
@@ -180,7 +182,12 @@ impl RaftService {
             self.sent_at.insert(origin.connection, now);
         }
         let mut wire = raft_wire::response_to_wire(&self.identity, version, response, records);
-        if self.senders.contains_key(&origin.connection) {
+        // A repair sends a stamp, and no introduction.
+        let has_stamp = || {
+            self.stamp_of(origin.connection)
+                .is_some_and(|it| !it.is_older)
+        };
+        if self.senders.contains_key(&origin.connection) || has_stamp() {
             raft_wire::stamp_response(&mut wire, self.own_stamp);
             if let ApiResponse::Fetch(fetch) = &mut wire {
                 let held_us = now.0.saturating_sub(origin.received.0) / 1000;
@@ -189,4 +196,10 @@ impl RaftService {
         }
         connections.respond(origin, &wire);
     }
+}
+
+/// Whether the log that asks for a repair may have another history. One without an id may.
+fn may_differ(own: &Stamp, asking: &Stamp) -> bool {
+    let is_unnamed = !asking.is_older && !asking.history.is_known();
+    own.contradicts(asking) || is_unnamed && own.history.is_known()
 }

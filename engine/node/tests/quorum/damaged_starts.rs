@@ -2,7 +2,7 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{TestResult, s, stop_and_compare, voters, wait_for};
+use crate::common::{TestResult, s, stop_and_compare, voters, wait_for, wait_for_log};
 use crate::damaged_snapshots::{compacted_quorum, expect_all_keys_at, files, flip, put};
 use quorate_testbed::Voters;
 use std::fs;
@@ -76,5 +76,25 @@ fn snapshot_with_a_damaged_header_and_a_missing_one_are_loaded_again() -> TestRe
         .try_for_each(fs::remove_file)?;
     start_repaired(&mut voters, 1)?;
     expect_all_keys_at(&voters, 1);
+    Ok(())
+}
+
+#[test]
+fn log_without_a_history_id_takes_no_copy_of_a_voter_with_one() -> TestResult {
+    let mut voters = compacted_quorum()?;
+    for (id, extension) in [(2, "checkpoint"), (3, "log")] {
+        voters.stop(id)?;
+        fs::remove_file(voters.log_dir(id).join("quorate-history"))?;
+        for file in files(&voters, id, extension) {
+            match extension {
+                "checkpoint" => flip(&file, 30),
+                _ => fs::write(&file, &fs::read(&file)?[..100])?,
+            }
+        }
+        voters.start(id)?;
+        wait_for_log(&voters, id, &["the log has no history id"]);
+        assert!(!voters.log(id).contains("repaired the log"));
+        voters.kill(id)?;
+    }
     Ok(())
 }
