@@ -140,14 +140,15 @@ impl Guard {
     /// The same from a DescribeCluster. An older release sends only its checksum. If that differs,
     /// it may have any file.
     pub(crate) fn on_checksum_reported(&self, now: Instant, node: NodeId, said: (i8, i64)) {
-        let bits = match said {
-            (0, checksum) if checksum == 0 || checksum == self.checksum() => {
-                FileSet::default().to_wire()
-            }
-            (0, _) => FileSet::BOTH.to_wire(),
-            (bits, _) => bits,
+        let guessed = match said {
+            (0, checksum) if checksum == 0 || checksum == self.checksum() => FileSet::default(),
+            (0, _) => FileSet::BOTH,
+            (bits, _) => return self.on_files_reported(now, node, bits),
         };
-        self.on_files_reported(now, node, bits);
+        // A guess says nothing of an authorizer.
+        let mut seen = self.seen();
+        seen.missing.on_report(now, node, guessed);
+        self.review(&mut seen);
     }
 
     /// Call it a few times a second, and when the leader changes. `leader`: the one that this node
