@@ -385,8 +385,8 @@ impl Raft {
     }
 
     /// A log that began under an older release may lack the disks of the other voters. Its quorum
-    /// is not new, so a voter with an empty log was most likely emptied. Of two voters, this one
-    /// has all committed records.
+    /// is not new, so a voter with an empty log was most likely emptied. A quorum of two is safe,
+    /// because each voter has all committed records.
     fn is_vote_of_empty_log_unsafe(&self) -> bool {
         self.history.incoming.is_some_and(|stamp| stamp.is_empty())
             && self.began_under_older_release()

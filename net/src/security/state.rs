@@ -10,7 +10,7 @@ use super::names::NameRules;
 use super::principal::{ANONYMOUS, Principal, parse_principal};
 use super::rules::{Operation, Resource, Rules, parse_rules};
 use super::settings::{ListenerSettings, NodeSettings, Protocol};
-use super::stores::{Ends, Identity, Stores};
+use super::stores::{CertificateFacts, Identity, Stores};
 use super::users::Users;
 use super::{SecurityError, tls};
 use crate::apis::ListenerKind;
@@ -246,17 +246,24 @@ impl State {
 impl Doors {
     fn load(settings: &NodeSettings, files: &Files) -> Result<Self, SecurityError> {
         let (mut gates, mut expiries) = (Vec::new(), Vec::new());
-        let mut authorities = BTreeMap::new();
+        let (mut authorities, mut signing_fault) = (BTreeMap::new(), None);
         for listener in &settings.listeners {
-            let (gate, ends) = load_gate(settings, listener, files)
+            let (gate, facts) = load_gate(settings, listener, files)
                 .map_err(|error| error.at(format!("listener {}", listener.name)))?;
-            expiries.extend(ends.own_s.map(|at| (listener.name.clone(), at)));
-            authorities.extend(ends.authorities);
+            expiries.extend(facts.ends_s.map(|at| (listener.name.clone(), at)));
+            authorities.extend(facts.authorities);
+            signing_fault = signing_fault.or(facts.unable_to_sign.map(|subject| {
+                SecurityError::new(format!(
+                    "listener {}: Java's clients refuse the certificate of {subject}. Make it \
+                     again with keyUsage=digitalSignature",
+                    listener.name
+                ))
+            }));
             gates.push(gate);
         }
         let (peers, own_principal) = load_peers(settings, files, &gates)?;
         Ok(Self {
-            doubt: try_own_listener(settings, files, &gates)?.or(check_signing(settings, files)),
+            doubt: try_own_listener(settings, files, &gates)?.or(signing_fault),
             gates,
             peers,
             own_principal,
@@ -334,22 +341,6 @@ fn check_super_users(settings: &NodeSettings) -> Result<(), SecurityError> {
     }
 }
 
-/// The first certificate whose key may not sign. A node still starts with it.
-fn check_signing(settings: &NodeSettings, files: &Files) -> Option<SecurityError> {
-    let mut encrypted = (settings.listeners.iter()).filter(|one| one.protocol.is_encrypted());
-    encrypted.find_map(|listener| {
-        let get = |key: &str| settings.value(&listener.name, key);
-        let own = Stores::read(&get, files).ok()?.identity?.details;
-        (!own.may_sign).then(|| {
-            SecurityError::new(format!(
-                "listener {}: Java's clients refuse the certificate of {}. Make it again with \
-                 keyUsage=digitalSignature",
-                listener.name, own.subject
-            ))
-        })
-    })
-}
-
 /// Shakes hands with the listener of the voters, as they will. Returns a fault that they need not
 /// share.
 fn try_own_listener(
@@ -382,7 +373,7 @@ fn load_gate(
     settings: &NodeSettings,
     listener: &ListenerSettings,
     files: &Files,
-) -> Result<(GateState, Ends), SecurityError> {
+) -> Result<(GateState, CertificateFacts), SecurityError> {
     let get = |key: &str| match key {
         // As in Kafka: clients that log in need a certificate only if their listener says so.
         "ssl.client.auth" if listener.protocol.has_login() => {
@@ -398,10 +389,10 @@ fn load_gate(
             "quorate.plaintext.peers leads to SSL or SASL_SSL, not to SASL_PLAINTEXT. Remove it",
         ));
     }
-    let (mut tls, mut ends) = (None, Ends::default());
+    let (mut tls, mut facts) = (None, CertificateFacts::default());
     if listener.protocol.is_encrypted() {
         let stores = Stores::read(&get, files)?;
-        ends = stores.ends();
+        facts = stores.facts();
         tls = Some(tls::for_listener(stores)?);
     }
     let mechanisms = match listener.protocol.has_login() {
@@ -418,7 +409,7 @@ fn load_gate(
             SecurityError::new("connections.max.reauth.ms must be a whole number of ms")
         })?,
     };
-    Ok((gate, ends))
+    Ok((gate, facts))
 }
 
 /// How this node reaches other voters, and what they call it.

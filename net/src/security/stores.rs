@@ -59,19 +59,22 @@ pub(super) struct Stores {
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
 }
 
-/// When the certificates of a listener end, in seconds since 1970.
+/// The facts that a node watches in the certificate of a listener.
 #[derive(Default)]
-pub(super) struct Ends {
-    pub(super) own_s: Option<i64>,
-    /// The authorities above its own certificate, by subject.
+pub(super) struct CertificateFacts {
+    /// Its end, in seconds since 1970.
+    pub(super) ends_s: Option<i64>,
+    /// The ends of the authorities above it, by subject.
     pub(super) authorities: Vec<(String, i64)>,
+    /// Its subject, if its key may not sign.
+    pub(super) unable_to_sign: Option<String>,
 }
 
 impl Stores {
-    /// Of several certificates of one authority, the one that ends last counts.
-    pub(super) fn ends(&self) -> Ends {
+    /// An authority with several certificates ends with the last one.
+    pub(super) fn facts(&self) -> CertificateFacts {
         let Some(own) = &self.identity else {
-            return Ends::default();
+            return CertificateFacts::default();
         };
         let known = own.chain.iter().skip(1).chain(&self.trusted);
         let mut known: Vec<Details> = known.filter_map(|der| Details::read(der).ok()).collect();
@@ -84,9 +87,10 @@ impl Stores {
             known.retain(|one| one.subject != subject);
             authorities.push((subject, ends_s));
         }
-        Ends {
-            own_s: Some(own.details.not_after_s),
+        CertificateFacts {
+            ends_s: Some(own.details.not_after_s),
             authorities,
+            unable_to_sign: (!own.details.may_sign).then(|| own.details.subject.clone()),
         }
     }
 

@@ -70,15 +70,13 @@ fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<String> {
         }
     }
     let asks = values.entry(&keys::SSL_CLIENT_AUTH);
-    let ignores = |one: &&ListenerSettings| {
-        let own = format!("listener.name.{}.ssl.client.auth", one.name.to_lowercase());
-        one.protocol == Protocol::SaslSsl && !values.of_listeners.contains_key(&own)
-    };
+    let with_logins = all.iter().filter(|one| one.protocol == Protocol::SaslSsl);
+    let mut own_keys =
+        with_logins.map(|one| format!("listener.name.{}.ssl.client.auth", one.name.to_lowercase()));
     if let Some(entry) = asks.filter(|entry| entry.value != "none")
         && all.iter().any(|one| one.protocol == Protocol::Ssl)
-        && let Some(one) = all.iter().find(ignores)
+        && let Some(own) = own_keys.find(|own| !values.of_listeners.contains_key(own))
     {
-        let own = format!("listener.name.{}.ssl.client.auth", one.name.to_lowercase());
         warn(entry, &format!("a listener with logins needs {own}"));
     }
     if settings.rules_file.is_none() {
