@@ -386,13 +386,10 @@ fn the_table_names_the_versions_that_are_tested() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/clients.md");
     let page = std::fs::read_to_string(page).expect("docs/clients.md");
     for (client, version) in toolchain::pinned_versions() {
-        let row = page
-            .lines()
-            .find(|line| line.starts_with(&format!("| {client} ")));
-        let row = row.unwrap_or_else(|| panic!("docs/clients.md has no row for {client}"));
+        let row = format!("| {client} | {version} ");
         assert!(
-            row.contains(&format!("| {version} ")),
-            "docs/clients.md does not say that {client} {version} is tested: {row}"
+            page.lines().any(|line| line.starts_with(&row)),
+            "docs/clients.md does not say that {client} {version} is tested"
         );
     }
 }
