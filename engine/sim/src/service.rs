@@ -34,7 +34,9 @@ pub(crate) const CONSUMERS: Lane = Lane::Loop(0);
 pub(crate) const OPERATOR: Lane = Lane::Controllers;
 
 /// Requests name the topic by its id in it.
-const VERSION: i16 = 13;
+const PRODUCE_VERSION: i16 = 13;
+/// The first one whose refusal names the leader.
+const FETCH_VERSION: i16 = 16;
 /// How long a producer lets a node wait for the commit.
 const PRODUCE_TIMEOUT_MS: i32 = 600;
 /// How long a consumer lets it wait for records.
@@ -135,7 +137,7 @@ impl World {
         commit_group_offset(&mut member.replica, now, op);
         let end = member.replica.raft().log_end_offset();
         let waiting = member.service.waiting_appends();
-        let origin = origin(op.0, ApiKey::Produce, VERSION, now);
+        let origin = origin(op.0, ApiKey::Produce, PRODUCE_VERSION, now);
         member.on_client_request(now, PRODUCERS, origin, produce_request(batch));
         if member.service.waiting_appends() > waiting {
             return self.acknowledge_too_early(node, running, op, end);
@@ -189,7 +191,7 @@ impl World {
         };
         running.reads.insert(question, reading);
         let now = self.nodes[node].clocks(self.now);
-        let origin = origin(question, ApiKey::Fetch, VERSION, now);
+        let origin = origin(question, ApiKey::Fetch, FETCH_VERSION, now);
         let bytes = self.hurried_bytes(reader).unwrap_or(FETCH_BYTES);
         running
             .member

@@ -1,8 +1,8 @@
 //! A client of a few lines, over a plain socket: each answer of a node is seen as it came, with no
 //! retry and no metadata in between. For measuring, and for what librdkafka would hide.
 //!
-//! Requests are written out by hand from Kafka's protocol tables (Produce 3, Fetch 4,
-//! OffsetForLeaderEpoch 2: versions before tagged fields), so that a fault in the program's own
+//! Requests are written out by hand from Kafka's protocol tables (Produce 3, Fetch 4 and 12,
+//! OffsetForLeaderEpoch 2: most without tagged fields), so that a fault in the program's own
 //! codecs can't cancel itself out.
 
 use super::TOPIC;
@@ -227,6 +227,33 @@ impl RawClient {
             error: answer.i16()?,
             high_watermark: answer.i64()?,
         })
+    }
+
+    /// Sends a Fetch of version 12 to a node that refuses it. Returns the error code, and the count
+    /// of the partition's tagged fields.
+    ///
+    /// # Errors
+    /// As the socket has them.
+    pub fn refused_fetch_12(&mut self) -> io::Result<(i16, u8)> {
+        let mut body = vec![0]; // tagged fields of the header
+        put_i32(&mut body, -1); // replica id: a consumer
+        body.extend_from_slice(&[0; 17]); // wait, limits, isolation, session id
+        put_i32(&mut body, -1); // session epoch: no session
+        body.extend_from_slice(&[2, self.topic.len() as u8 + 1]);
+        body.extend_from_slice(self.topic.as_bytes());
+        body.extend_from_slice(&[2, 0, 0, 0, 0]); // partition 0
+        put_i32(&mut body, -1); // leader epoch
+        body.extend_from_slice(&[0; 8]); // offset
+        body.extend_from_slice(&[0xff; 12]); // last fetched epoch, log start
+        put_i32(&mut body, 1); // most bytes
+        body.extend_from_slice(&[0, 0, 1, 1, 0]); // no tagged fields, forgotten topics or rack
+        self.send(FETCH, 12, &body)?;
+        let frame = self.receive()?;
+        let partition = &frame[18 + self.topic.len()..];
+        Ok((
+            i16::from_be_bytes([partition[0], partition[1]]),
+            partition[32],
+        ))
     }
 
     /// Asks where `epoch` ended, as one who takes `current` for the leader's epoch.

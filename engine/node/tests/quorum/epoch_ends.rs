@@ -64,5 +64,8 @@ fn a_new_leader_tells_where_the_epoch_of_the_old_one_ended() -> TestResult {
     let follower = 6 - old.leader_id - new.leader_id;
     let answer = RawClient::connect(&voters.address(follower))?.epoch_end(-1, before)?;
     assert_eq!(answer.error, NOT_LEADER);
+    // kafka-python would stall on a leader's id that comes without its address.
+    let refusal = RawClient::connect(&voters.address(follower))?.refused_fetch_12()?;
+    assert_eq!(refusal, (NOT_LEADER, 0));
     Ok(())
 }

@@ -15,7 +15,7 @@ use quorate_net::wire::fetch::{
     FetchTopicResponse,
 };
 use quorate_net::{ApiKey, ApiResponse};
-use quorate_raft::{Epoch, ErrorCode, Instant, LeaderInfo, Offset};
+use quorate_raft::{Epoch, ErrorCode, Instant, Offset};
 
 /// Records in one response, at most. It is Kafka's default of `fetch.max.bytes`.
 const FETCH_BYTES_MAX: usize = 55 << 20;
@@ -68,7 +68,7 @@ impl ClientService {
         let is_done = faulty || request.min_bytes <= 0;
         let wait_ms = if is_done { 0 } else { wait_ms };
         let Some((topic, partition, asked)) = found else {
-            self.name_leader_in_fetch(&replica.raft().leader_info(), &mut response);
+            self.name_leader_in_fetch(replica, asker.origin.version, &mut response);
             answers.push(asker.answer(ApiResponse::Fetch(response)));
             return;
         };
@@ -245,11 +245,17 @@ impl ClientService {
         reader.partition_mut().error_code =
             known_error(ApiKey::Fetch, reader.asker.origin.version, error);
         self.fill_offsets(replica, &mut reader);
-        self.name_leader_in_fetch(&replica.raft().leader_info(), &mut reader.response);
+        self.name_leader_in_fetch(replica, reader.asker.origin.version, &mut reader.response);
         reader.asker.answer(ApiResponse::Fetch(reader.response))
     }
 
-    fn name_leader_in_fetch(&self, leader: &LeaderInfo, response: &mut FetchResponse) {
+    /// Versions before 16 cannot carry the leader's address, so they do not name it, as in Kafka.
+    /// kafka-python stalls on the id of a node that it does not know.
+    fn name_leader_in_fetch(&self, replica: &Replica, version: i16, response: &mut FetchResponse) {
+        if version < 16 {
+            return;
+        }
+        let leader = &replica.raft().leader_info();
         let mut named = false;
         for partition in response
             .responses
