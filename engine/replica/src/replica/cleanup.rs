@@ -9,6 +9,9 @@
 //! Followers report their clocks and their compaction in each Fetch. The leader's response says
 //! what it has removed. A leader of an older release or of Kafka says only where its log begins.
 //! Its followers then keep all tombstones.
+//!
+//! What all voters once hid stays hidden under each later policy, because its tombstones may be
+//! gone. A node that was away compacts that far before it serves those offsets.
 
 use super::cleanup_mutant::CleanupMutant;
 use super::clock_check::{ClockCheck, ClockWarning};
@@ -62,6 +65,8 @@ pub(super) struct Cleaner {
     next_compacted_end: Option<(Offset, Instant)>,
     /// A leader has said that all voters hide the replaced records before this offset.
     told_compacted_end: Offset,
+    /// The value of [`Self::hidden_by_voters`] that was last given to the disk.
+    stored_hidden_end: Offset,
     /// Retention has left no data record before this offset.
     empty_until: Offset,
     /// Since when compaction has had something to do.
@@ -75,6 +80,7 @@ pub(super) struct Cleaner {
 impl Cleaner {
     pub(super) fn new(now: Now, ages: Ages) -> Self {
         Self {
+            stored_hidden_end: ages.compacted.newest(),
             ages,
             ticked_at: now.instant,
             awake_since: now.instant,
@@ -88,7 +94,7 @@ impl Cleaner {
     }
 
     /// All voters have hidden the replaced records before this offset, at some time.
-    fn hidden_by_voters(&self) -> Offset {
+    pub(super) fn hidden_by_voters(&self) -> Offset {
         self.ages.compacted.newest().max(self.told_compacted_end)
     }
 
@@ -165,9 +171,12 @@ impl Replica {
     /// whose tombstones the other voters are about to remove.
     pub(super) fn awaits_compaction(&self, from: Offset) -> bool {
         let everywhere = self.cleaner.hidden_by_voters();
-        from < everywhere
-            && self.compacted_end() < everywhere
-            && self.cleanup_policy().cleanup == Cleanup::Compact
+        from < everywhere && self.compacted_end() < everywhere
+    }
+
+    /// Whether records may have to be removed or hidden.
+    pub(super) fn has_cleanup(&self) -> bool {
+        self.cleanup_policy().cleanup != Cleanup::Keep || self.awaits_compaction(Offset(0))
     }
 
     /// The earliest offset for ListOffsets. It equals `end` if retention has left no data record.
@@ -197,8 +206,7 @@ impl Replica {
     // ---- time ----------------------------------------------------------------------------------
 
     pub(super) fn cleanup_deadline(&self) -> Option<Instant> {
-        let has_policy = self.cleanup_policy().cleanup != Cleanup::Keep;
-        has_policy.then(|| self.cleaner.ticked_at.plus_ms(TICK_MS))
+        (self.has_cleanup()).then(|| self.cleaner.ticked_at.plus_ms(TICK_MS))
     }
 
     /// Lets the records age, and stops the work for a policy that was replaced.
@@ -216,7 +224,7 @@ impl Replica {
         let gap_ms = now.instant.ms_since(cleaner.ticked_at);
         // Followers take a leader that says nothing for an older release.
         let is_silent = self.raft.role() == Role::Leader
-            && policy.cleanup != Cleanup::Keep
+            && (policy.cleanup != Cleanup::Keep || cleaner.hidden_by_voters() > Offset(0))
             && (cleaner.decided).is_none_or(|(epoch, _)| epoch != self.raft.epoch());
         if gap_ms < TICK_MS && !is_silent {
             return;
@@ -232,19 +240,20 @@ impl Replica {
         } else {
             self.cleaner.warning = ClockWarning::default();
         }
-        let (Some(committed), Some(age_ms)) = (self.raft.high_watermark(), age_limit_ms(&policy))
-        else {
+        let Some(committed) = self.raft.high_watermark() else {
             return;
         };
-        if self.is_emptied() {
+        let age_ms = age_limit_ms(&policy);
+        if age_ms.is_some() && self.is_emptied() {
             self.cleaner.empty_until = self.visible_end().unwrap_or_default();
         }
         let everywhere = self.cleanup_progress().map(|told| told.compacted_end);
         let ages = &mut self.cleaner.ages;
-        if policy.cleanup == Cleanup::Delete {
+        if let Some(end) = everywhere {
+            (ages.compacted).note(end.min(committed), ages.running_ms, age_ms.unwrap_or(0));
+        }
+        if let Some(age_ms) = age_ms.filter(|_| policy.cleanup == Cleanup::Delete) {
             ages.committed.note(committed, ages.running_ms, age_ms);
-        } else if let Some(end) = everywhere {
-            (ages.compacted).note(end.min(committed), ages.running_ms, age_ms);
         }
     }
 
@@ -283,7 +292,10 @@ impl Replica {
         self.cleaner
             .warning
             .update(now.instant, age_ms.map(|_| clock));
-        let compacted_end = self.compacted_everywhere();
+        let compacted_end = match policy.cleanup {
+            Cleanup::Compact => self.compacted_everywhere(),
+            Cleanup::Keep | Cleanup::Delete => self.cleaner.hidden_by_voters(),
+        };
         let ages = &self.cleaner.ages;
         let may_expire = policy.cleanup == Cleanup::Compact
             && !matches!(clock, ClockCheck::Differs(_))
@@ -293,7 +305,8 @@ impl Replica {
         let old = old.map(|age_ms| ages.compacted.older_than(ages.running_ms, age_ms));
         let deletions_end = old.unwrap_or_default().min(compacted_end);
         let progress = CleanupProgress::new(self.earliest_offset(), compacted_end, deletions_end);
-        let has_news = policy.cleanup != Cleanup::Keep || progress.earliest > Offset(0);
+        let has_news =
+            policy.cleanup != Cleanup::Keep || progress.earliest.max(compacted_end) > Offset(0);
         self.cleaner.decided = has_news.then_some((self.raft.epoch(), progress));
     }
 
@@ -323,17 +336,17 @@ impl Replica {
         if self.are_ages_due(now, &policy) {
             let keep = CleanupPolicy::default();
             let plan = self.new_plan(keep, committed, now.wall_ms);
+            self.cleaner.stored_hidden_end = self.cleaner.ages.compacted.newest();
             return Some(plan.storing(self.cleaner.ages.clone()));
         }
         let decides = self.raft.role() == Role::Leader
             || self.cleaner.is_mutant(CleanupMutant::FollowerExpires);
         let following = (!decides).then(|| self.plan_to_follow(now, policy, committed));
         let plan = following.flatten().or_else(|| match policy.cleanup {
-            Cleanup::Keep => self.plan_for_repair(now, policy, committed),
             Cleanup::Compact => self.plan_compaction(now, policy, committed),
             Cleanup::Delete if decides => (self.plan_retention(now, policy, committed))
-                .or_else(|| self.plan_for_repair(now, policy, committed)),
-            Cleanup::Delete => None,
+                .or_else(|| self.plan_catch_up(now, policy, committed)),
+            Cleanup::Keep | Cleanup::Delete => self.plan_catch_up(now, policy, committed),
         })?;
         self.cleaner.planned = Some((policy, plan.stop_switch()));
         Some(plan)
@@ -353,7 +366,8 @@ impl Replica {
         )
     }
 
-    /// Ages are stored while records wait for them, so that restarts do not stop retention.
+    /// Ages are stored while records wait for them, so that restarts do not stop retention. After
+    /// `compact`, they are stored once more: nothing else says how far all voters had compacted.
     fn are_ages_due(&mut self, now: Now, policy: &CleanupPolicy) -> bool {
         let ages = &self.cleaner.ages;
         let waits = match policy.cleanup {
@@ -362,6 +376,10 @@ impl Replica {
         };
         // Storing them would count as a snapshot that has succeeded.
         let is_failing = self.is_disk_full() || self.snapshot_failures().reason.is_some();
+        let is_unstored = ages.compacted.newest() > self.cleaner.stored_hidden_end;
+        if is_unstored && policy.cleanup != Cleanup::Compact && !is_failing {
+            return true;
+        }
         let Some(age_ms) = age_limit_ms(policy).filter(|_| waits && !is_failing) else {
             self.cleaner.store_at = None;
             return false;
@@ -378,9 +396,9 @@ impl Replica {
             .is_some_and(|info| info.first_deletion() < end)
     }
 
-    /// A log that is not compacted any more compacts only to replace another replica's damaged
-    /// snapshot.
-    fn plan_for_repair(
+    /// A log that is not compacted any more compacts only as far as other replicas have: all
+    /// voters, or one that needs a copy of its damaged snapshot.
+    fn plan_catch_up(
         &self,
         now: Now,
         policy: CleanupPolicy,

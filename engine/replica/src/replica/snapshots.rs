@@ -254,8 +254,7 @@ impl Replica {
     }
 
     pub(super) fn snapshots_deadline(&self) -> Option<Instant> {
-        let has_policy = self.cleanup_policy().cleanup != Cleanup::Keep;
-        (has_policy || self.has_longer_log()).then_some(self.snapshots.look_at)
+        (self.has_cleanup() || self.has_longer_log()).then_some(self.snapshots.look_at)
     }
 
     /// Whether the leader has shortened its log, and this observer could follow it. Its own policy

@@ -253,10 +253,10 @@ impl Replica {
             self.snapshot_start(),
             committed.min(self.index.flushed_end()),
         );
-        let wanted = self.raft.wanted_snapshot();
-        let wanted = wanted.filter(|wanted| start < *wanted && *wanted <= end);
+        let is_possible = |wanted: &Offset| start < *wanted && *wanted <= end;
+        let wanted = self.raft.wanted_snapshot().filter(is_possible);
         match policy.cleanup {
-            // The replica that asks has compacted that far already.
+            // The replica that asks, or each voter, has compacted that far already.
             Cleanup::Keep | Cleanup::Delete => {
                 let compact = CleanupPolicy {
                     cleanup: Cleanup::Compact,
@@ -264,7 +264,8 @@ impl Replica {
                     ..policy
                 };
                 let wanted = wanted.filter(|_| self.snapshots.may_have_lost_records());
-                wanted.map(|wanted| (wanted, compact))
+                let hidden = Some(self.cleaner.hidden_by_voters()).filter(is_possible);
+                wanted.max(hidden).map(|wanted| (wanted, compact))
             }
             Cleanup::Compact if space.found_no_room && start < end => {
                 let part = (end.0 - start.0) >> (space.failed_in_a_row % 4);

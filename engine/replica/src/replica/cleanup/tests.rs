@@ -90,6 +90,45 @@ fn quiet_log_compacts_and_keeps_tombstones_for_their_time_and_the_last_for_good(
     }
 }
 
+/// The slow node stands for an observer that was away: the others do not wait for it.
+#[test]
+fn value_whose_tombstone_is_gone_stays_hidden_under_a_later_policy() {
+    for policy in [&["cleanup.policy=keep"], &["cleanup.policy=delete"]] {
+        let mut quorum = Quorum::new(COMPACT);
+        let (leader, slow) = (quorum.leader(), quorum.follower());
+        quorum.nodes[slow].holds_snapshots = true;
+        quorum.nodes[slow].claims_compaction = true;
+        quorum.put("user", 10);
+        quorum.put("user", 0);
+        for _ in 0..3 {
+            fill(&mut quorum);
+            quorum.pass(25_000);
+        }
+        assert!(of_key(&quorum.read(None), "user").is_empty());
+        quorum.kill(slow);
+        quorum.set(policy);
+        quorum.put("kept", 10);
+        quorum.put("kept", 10);
+        quorum.pass(2_000);
+        for node in [leader, 3 - leader - slow] {
+            quorum.kill(node);
+            quorum.start(node);
+        }
+        quorum.start(slow);
+        quorum.leader();
+        quorum.pass(2_000);
+        quorum.elect(slow);
+        quorum.pass(1_000);
+        let read = quorum.replica(slow).read_committed(Offset(0), 4096);
+        assert!(matches!(read, CommittedRead::NotAvailable), "{read:?}");
+        quorum.nodes[slow].holds_snapshots = false;
+        quorum.pass(5_000);
+        let seen = quorum.read(None);
+        assert!(!of_key(&seen, "user").contains(&true), "{policy:?}");
+        assert_eq!(of_key(&seen, "kept"), [true, true]);
+    }
+}
+
 #[test]
 fn tombstones_stay_beside_a_voter_of_an_older_release() {
     let mut quorum = Quorum::new(COMPACT);

@@ -35,6 +35,8 @@ pub struct Node {
     pub is_slow: bool,
     /// It does not get to its snapshots.
     pub holds_snapshots: bool,
+    /// It reports that it has compacted all, so it holds no tombstone back.
+    pub claims_compaction: bool,
     held: Vec<Effect>,
 }
 
@@ -340,6 +342,11 @@ impl Quorum {
         };
         if let Request::Fetch(fetch) = &mut request {
             fetch.session = None;
+            if let Some(report) = &mut fetch.cleanup
+                && self.nodes[from].claims_compaction
+            {
+                report.compacted_end = fetch.fetch_offset;
+            }
             fetch.cleanup.take_if(|_| self.nodes[from].is_old);
             if self.nodes[from].is_slow {
                 fetch.max_bytes = 1;
