@@ -228,7 +228,8 @@ impl World {
             Loss::Disk if !is_voter || self.are_in_sync(|other| other != node) => {
                 self.replace_disk(node)?;
             }
-            Loss::Refilling if self.are_in_sync(|_| true) => {
+            // The others vote for the new directory only when they have stored it.
+            Loss::Refilling if self.are_in_sync(|_| true) && self.is_met_by_voters(node) => {
                 self.nodes[node].loss = Loss::Nothing;
                 return Ok(());
             }
