@@ -8,14 +8,18 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
 };
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const CA_FILE: &str = "ca.pem";
 const CA_KEY_FILE: &str = "ca-key.pem";
+const CA_NAME: &str = "Quorate CA";
 const CA_DAYS: u64 = 3650;
 const DAY_S: u64 = 86_400;
 
@@ -30,6 +34,20 @@ pub struct Authority {
 fn failed(path: &Path) -> impl Fn(rcgen::Error) -> DevError {
     let path = path.to_owned();
     move |error| DevError::io("make a certificate in", &path)(io::Error::other(error))
+}
+
+fn refused(path: &Path, why: &str) -> DevError {
+    DevError::io("make a certificate in", path)(io::Error::other(why))
+}
+
+/// Whether a certificate of the text has the authority's name and this key. Trust stores get a
+/// second one while the authority changes.
+fn is_authority_of(pem: &str, key: &KeyPair) -> bool {
+    let mut certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).flatten();
+    certificates.any(|der| {
+        let has = |part: &[u8]| der.windows(part.len()).any(|window| window == part);
+        has(CA_NAME.as_bytes()) && has(key.public_key_raw())
+    })
 }
 
 /// The parameters of a certificate that counts from yesterday on: clocks differ.
@@ -49,14 +67,24 @@ impl Authority {
     /// # Errors
     /// Its files cannot be read or written.
     pub fn open(dir: &Path, now_s: u64) -> Result<Self, DevError> {
-        let mut authority = parameters("Quorate CA", now_s, CA_DAYS);
+        let mut authority = parameters(CA_NAME, now_s, CA_DAYS);
         authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let (path, key_path) = (dir.join(CA_FILE), dir.join(CA_KEY_FILE));
         let (pem, key) = if key_path.exists() {
             let read = |path: &Path| fs::read_to_string(path).map_err(DevError::io("read", path));
             let key = KeyPair::from_pem(&read(&key_path)?).map_err(failed(dir))?;
-            (read(&path)?, key)
+            let pem = read(&path)?;
+            if !is_authority_of(&pem, &key) {
+                let why = "ca.pem and ca-key.pem are not the pair that `quorate certs` made. Put \
+                           that pair there, or use an empty directory for a new authority";
+                return Err(refused(dir, why));
+            }
+            (pem, key)
+        } else if path.exists() {
+            let why = "ca.pem is there without ca-key.pem. Run the command where the authority \
+                       was made, or use an empty directory for a new one";
+            return Err(refused(dir, why));
         } else {
             fs::create_dir_all(dir).map_err(DevError::io("create the directory", dir))?;
             let key = KeyPair::generate().map_err(failed(dir))?;
@@ -85,6 +113,11 @@ impl Authority {
     /// The file is there, or cannot be written, or a host is none.
     pub fn issue(&self, name: &str, hosts: &[String], days: u64) -> Result<PathBuf, DevError> {
         let path = self.dir.join(format!("{name}.pem"));
+        let has_port = |host: &&String| host.contains(':') && host.parse::<IpAddr>().is_err();
+        if let Some(host) = hosts.iter().find(has_port) {
+            let why = format!("{host:?} is no host. Name it without a port");
+            return Err(refused(&self.dir, &why));
+        }
         let mut certificate = parameters(name, self.now_s, days);
         let names = CertificateParams::new(hosts).map_err(failed(&path))?;
         certificate.subject_alt_names = names.subject_alt_names;
@@ -137,5 +170,18 @@ mod tests {
         again.issue("node-2", &["::1".to_owned()], 10).unwrap();
         let fault = again.issue("node-1", &[], 10).unwrap_err().to_string();
         assert!(fault.contains("node-1.pem"), "{fault}");
+        assert!(again.issue("node-3", &["a:9093".to_owned()], 10).is_err());
+    }
+
+    #[test]
+    fn certificate_without_its_own_key_signs_nothing() {
+        let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let fault = || Authority::open(second.path(), 0).err().unwrap().to_string();
+        let foreign = Authority::open(first.path(), 0).unwrap().path();
+        let own = Authority::open(second.path(), 0).unwrap().path();
+        fs::copy(foreign, own).unwrap();
+        assert!(fault().contains("not the pair"), "{}", fault());
+        fs::remove_file(second.path().join(CA_KEY_FILE)).unwrap();
+        assert!(fault().contains("without ca-key.pem"), "{}", fault());
     }
 }
