@@ -255,6 +255,8 @@ impl ConnectionSet {
         user: u64,
         kind: CompletionKind,
     ) {
+        // The last tick was before the wait. A login may have expired since.
+        self.now = now;
         let index = (user & INDEX_MASK & !self.tag) as u32;
         match kind {
             CompletionKind::Accepted { socket } => self.on_accepted(now, index as usize, socket),

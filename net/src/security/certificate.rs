@@ -20,6 +20,11 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.1", "UID"),
 ];
 
+/// Whether a subject can have an attribute of this name.
+pub(super) fn is_keyword(name: &str) -> bool {
+    KEYWORDS.iter().any(|(_, keyword)| *keyword == name)
+}
+
 /// What a certificate says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Details {

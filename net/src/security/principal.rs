@@ -1,5 +1,7 @@
 //! The name by which rules know a user, and how people write it in a rule.
 
+use super::certificate::is_keyword;
+
 /// Who has neither a certificate nor a login.
 pub(super) const ANONYMOUS: &str = "User:ANONYMOUS";
 
@@ -84,6 +86,20 @@ fn has_wrong_case(name: &str) -> bool {
     is_anonymous || name.split(',').any(|part| part.starts_with("cn="))
 }
 
+/// Whether a name is meant as a subject, and has a part that no subject here has.
+fn is_foreign_subject(name: &str) -> bool {
+    let name = name.replace("\\\\", "_");
+    let name = name.replace("\\,", "_").replace("\\+", "_");
+    let is_attribute = |part: &str| {
+        part.split_once('=').is_some_and(|(key, value)| {
+            let is_number =
+                key.contains('.') && key.chars().all(|c| c == '.' || c.is_ascii_digit());
+            (is_number || is_keyword(key)) && !value.starts_with('"')
+        })
+    };
+    name.contains("CN=") && !name.split([',', '+']).all(is_attribute)
+}
+
 /// Why a name without quotes is most likely not the name of anybody. A wrong name in a rule that
 /// denies leaves the node open, so less doubt is enough there.
 fn slip(name: &str, is_denied: bool) -> Option<&'static str> {
@@ -126,6 +142,9 @@ fn slip(name: &str, is_denied: bool) -> Option<&'static str> {
         "has a quote without its partner"
     } else if is_denied && has_wrong_case(name) {
         "has the wrong case. Write CN=a,O=b, or ANONYMOUS"
+    } else if is_denied && is_foreign_subject(name) {
+        "is not a subject as Java writes it. Leave out subject=, and write a comma in a value as \
+         \\, and emailAddress as 1.2.840.113549.1.9.1=#HEX. The log names each denied user"
     } else {
         return None;
     })
@@ -194,6 +213,7 @@ mod tests {
         for name in [
             r"CN=a\#b,O=Ex\, Inc",
             "1.2.3=#0c0161",
+            r"1.2.3=#0c0161,CN=a\+b+UID=c\\,O=d",
             "o'brien",
             "John Smith",
             "CN=*.example,O=b",
@@ -222,6 +242,10 @@ mod tests {
             "eve;",
             "CN = eve",
             "CN=eve, O=x",
+            "emailAddress=e@x.org,CN=eve",
+            "subject=CN=eve",
+            "CN=eve,O=Acme, Inc",
+            "CN=eve,O=\"Acme\",C=DE",
             "e\u{200b}ve",
             "\"eve",
         ] {

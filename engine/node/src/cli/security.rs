@@ -8,20 +8,22 @@ use super::connect::{connect, options, run as run_on_quorum, security};
 use super::node::unix_s;
 use super::output::Output;
 use quorate_config::ServerConfig;
+use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_dev::certs::Authority;
 use quorate_net::client::access::{
     Listed, ask, change_node, exactly, fetch_files, list_rules, list_users, listed, listed_user,
 };
 use quorate_net::security::{
-    Change, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, UserChange, Users,
-    change_file, install_file, parse_rules, random, security_of_node,
+    Change, ClientSecurity, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, UserChange,
+    Users, change_file, install_file, parse_rules, random, security_of_node,
 };
 use quorate_net::wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramDeletion, ScramUpsertion,
 };
 use quorate_net::wire::create_acls::CreateAclsRequest;
 use quorate_net::wire::delete_acls::DeleteAclsRequest;
-use quorate_net::{ApiRequest, ListenerKind};
+use quorate_net::wire::describe_cluster::DescribeClusterRequest;
+use quorate_net::{ApiRequest, ApiResponse, ListenerKind};
 use quorate_raft::NodeId;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::collections::BTreeMap;
@@ -274,10 +276,11 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
 
 /// `quorate security copy`
 pub(super) fn copy(args: &CopyArgs) -> Result<(), CliError> {
-    let settings = ServerConfig::from_file(&args.config)?.security;
+    let config = ServerConfig::from_file(&args.config)?;
+    let settings = &config.security;
     let own = match args.access.command_config {
         Some(_) => security(),
-        None => security_of_node(&settings).map_err(|error| error.at(args.config.display()))?,
+        None => security_of_node(settings).map_err(|error| error.at(args.config.display()))?,
     };
     let own = own.only_encrypted().ok_or_else(|| {
         SecurityError::new(
@@ -291,6 +294,7 @@ pub(super) fn copy(args: &CopyArgs) -> Result<(), CliError> {
     };
     let (node, address) = (from.to_string(), (from.host.to_string(), from.port));
     let texts = fetch_files(&address, &own).map_err(|error| error.at(&node))?;
+    check_cluster(&config, &address, &own).map_err(|error| error.at(&node))?;
     let users = Some(&settings.users_file).filter(|_| settings.has_login());
     let needed = [users, settings.rules_file.as_ref()].into_iter().zip(texts);
     let mut has_any = false;
@@ -309,5 +313,31 @@ pub(super) fn copy(args: &CopyArgs) -> Result<(), CliError> {
             let text = "it has no file that this node's configuration needs. Choose another node";
             Err(SecurityError::new(text).at(node).into())
         }
+    }
+}
+
+/// Refuses a node whose cluster id is not that of the data directory, if both have one.
+fn check_cluster(
+    config: &ServerConfig,
+    address: &(String, u16),
+    security: &ClientSecurity,
+) -> Result<(), SecurityError> {
+    let meta =
+        Meta::read(&config.log_dir).map_err(|error| SecurityError::new(error.to_string()))?;
+    let Some(own) = meta.map(|meta| meta.cluster_id) else {
+        return Ok(());
+    };
+    let is_id = |id: &str| !id.is_empty() && id != FROM_QUORUM;
+    match ask(address, &DescribeClusterRequest::default().into(), security)? {
+        ApiResponse::DescribeCluster(other)
+            if is_id(&own) && is_id(&other.cluster_id) && other.cluster_id != own =>
+        {
+            Err(SecurityError::new(format!(
+                "it belongs to another cluster: {}, not {own}. Name a node of this quorum with \
+                 --from",
+                other.cluster_id
+            )))
+        }
+        _ => Ok(()),
     }
 }

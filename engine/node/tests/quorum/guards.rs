@@ -6,6 +6,7 @@ use crate::common::{
     QUORATE, Secured, TestResult, Way, assert_refused, get, quorate, run, s, scrape, scratch_dir,
     voters, wait_for, wait_for_log,
 };
+use quorate_config::meta_properties::Meta;
 use quorate_net::client::blocking_client::BlockingClient;
 use quorate_net::security::ClientSecurity;
 use quorate_net::wire::describe_cluster::DescribeClusterRequest;
@@ -148,6 +149,11 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
         !copy(&secured.voters.address(1)).status.success(),
         "it has no TLS"
     );
+    let (meta, mut stranger) = (Meta::read(&dir)?, Meta::read(&dir)?.expect("a directory"));
+    stranger.cluster_id = "AAAAAAAAAAAAAAAAAAAABw".to_owned();
+    stranger.write(&dir, 0)?;
+    assert_refused(&copy(&secured.voters.peer_address(1)), &["another cluster"]);
+    meta.expect("a directory").write(&dir, 0)?;
     copy(&secured.voters.peer_address(1)).expect_success();
     for name in ["users.txt", "acls.txt"] {
         let original = secured.voters.data_dir(1).join(name);
@@ -350,5 +356,21 @@ fn user_changes_its_own_password() -> TestResult {
         run(add, "another\n", s(40)).expect_success(),
         "changed node 1\n"
     );
+    Ok(())
+}
+
+#[test]
+fn quiet_node_serves_no_request_after_the_login_has_expired() -> TestResult {
+    let mut secured = Secured::start(1)?;
+    secured.voters.set(1, "connections.max.reauth.ms=300")?;
+    secured.voters.stop(1)?;
+    secured.voters.start(1)?;
+    wait_until_ready(&secured, 1, 200);
+    for _ in 0..4 {
+        let mut client = connect(&secured, 1, &secured.security(PLAIN)?)?;
+        thread::sleep(Duration::from_millis(320));
+        let response = client.ask(&DescribeClusterRequest::default().into());
+        assert!(response.is_err(), "{response:?}");
+    }
     Ok(())
 }
