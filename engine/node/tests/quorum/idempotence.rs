@@ -207,3 +207,32 @@ fn a_producer_that_was_silent_until_it_was_forgotten_goes_on() -> TestResult {
     assert_eq!(produce(&mut client, 3), first + 3);
     Ok(())
 }
+
+#[test]
+fn no_batch_overtakes_the_first_of_a_new_producer_where_others_were_forgotten() -> TestResult {
+    let voters = voters(3).setting("producer.ids.max=16").start()?;
+    for _ in 0..17 {
+        let (voters, id) = (&voters, init(&voters, 1, None).id);
+        assert_eq!(Producer { voters, id }.send(0, 0).0, 0);
+    }
+    let (id, next) = (
+        init(&voters, 1, None).id,
+        voters.leader()?.leader_id % 3 + 1,
+    );
+    let mut client = RawClient::connect(&voters.address(next))?;
+    let mut send = |sequence| {
+        let batch = numbered_batch(b"value", id, 0, sequence);
+        client.produce(&batch).expect("a response").error
+    };
+    assert_eq!(send(0), 6, "a follower");
+    common::run(voters.transfer(next), "", s(30)).expect_success();
+    let mut settled = |sequence| {
+        let is_final = |error: &i16| !matches!(error, 6 | 7 | 19);
+        wait_for("a result", s(20), || Some(send(sequence)).filter(is_final))
+    };
+    assert_eq!(
+        [1, 0, 1].map(&mut settled),
+        [OUT_OF_ORDER_SEQUENCE_NUMBER, 0, 0]
+    );
+    Ok(())
+}

@@ -183,3 +183,12 @@ fn dead_voter_that_was_removed_delays_no_policy() -> TestResult {
     }
     Ok(())
 }
+
+#[test]
+fn misspelt_setting_is_named_with_the_right_ones() -> TestResult {
+    let voters = voters(1).start()?;
+    let set = voters.client(&["quorum", "policy", "--set", "retention.m=5"]);
+    let words = ["retention.m cannot be set", "retention.ms"];
+    crate::common::assert_refused(&run(set, "", s(30)), &words);
+    Ok(())
+}

@@ -306,16 +306,24 @@ fn described(policy: CleanupPolicy) -> impl Iterator<Item = DescribedConfig> {
 /// There are no other keys to set. To delete one that is not set is fine.
 fn without_policy(resource: &AlteredResource) -> AlteredResourceResponse {
     let mut configs = resource.configs.iter();
-    let only_deletes = configs.all(|config| config.config_operation == DELETE);
-    let message = "the only dynamic configuration of a quorum says how much of its log is kept \
-                   (cleanup.policy and its settings, of the log's topic). Its replication cannot \
-                   be throttled: leave --throttle out";
+    let set = configs.find(|config| config.config_operation != DELETE);
+    let message = set.map(|config| match config.name.contains("throttle") {
+        true => "the only dynamic configuration of a quorum says how much of its log is kept \
+                 (cleanup.policy and its settings, of the log's topic). Its replication cannot be \
+                 throttled: leave --throttle out"
+            .to_owned(),
+        false => format!(
+            "{:.100} cannot be set here. A quorum has only these settings, of the log's topic: {}",
+            config.name,
+            POLICY_SETTINGS.join(", ")
+        ),
+    });
     AlteredResourceResponse {
-        error_code: match only_deletes {
-            true => ErrorCode::NONE,
-            false => ErrorCode::INVALID_CONFIG,
+        error_code: match message {
+            None => ErrorCode::NONE,
+            Some(_) => ErrorCode::INVALID_CONFIG,
         },
-        error_message: (!only_deletes).then(|| message.to_owned()),
+        error_message: message,
         resource_type: resource.resource_type,
         resource_name: resource.resource_name.clone(),
     }

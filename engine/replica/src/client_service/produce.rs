@@ -251,6 +251,17 @@ impl ClientService {
                 let malformed = checked.err().filter(|_| is_malformed);
                 return malformed.map_or(Ok(taken(found)), Err);
             }
+            // The log takes any numbers of a producer that it may have forgotten. This one is new.
+            Ok(None)
+                if self.open.is_behind_first(now.instant, asker.line(), &batch)
+                    && !replica.knows_producer(batch.numbers.producer_id) =>
+            {
+                Some(SequenceError::OutOfOrder {
+                    producer_id: batch.numbers.producer_id,
+                    expected: 0,
+                    found: batch.numbers.first_sequence,
+                })
+            }
             Ok(None) => None,
             Err(ProduceError::Sequence(error @ SequenceError::OutOfOrder { .. })) => Some(error),
             Err(error) => return Err(Refusal::of_replica(asker, error)),

@@ -15,8 +15,12 @@ const OPEN_MAX: usize = 8;
 /// before it proves that the open batch has ended, for example at another leader.
 const HELD_BACK_MS: u64 = 2_000;
 
+/// A batch that was sent behind an open one arrives within this time, a client's usual timeout.
+const BEHIND_MS: u64 = 30_000;
+
 struct Open {
     first_sequence: i32,
+    arrived: Instant,
     /// The arrival at which its final error was first held back.
     held_since: Option<Instant>,
 }
@@ -27,6 +31,21 @@ struct Open {
 pub(in crate::client_service) struct OpenBatches(Recent<(LineId, i64, i16), Vec<Open>>);
 
 impl OpenBatches {
+    /// Whether `batch` was sent behind the first batch of its producer, and that one is open.
+    pub(in crate::client_service) fn is_behind_first(
+        &mut self,
+        now: Instant,
+        line: LineId,
+        batch: &Numbered,
+    ) -> bool {
+        let numbers = batch.numbers;
+        let key = (line, numbers.producer_id, numbers.producer_epoch);
+        let is_first =
+            |one: &Open| one.first_sequence == 0 && now.ms_since(one.arrived) < BEHIND_MS;
+        let open = self.0.get_mut(&key).filter(|_| numbers.first_sequence != 0);
+        open.is_some_and(|open| open.iter().any(is_first))
+    }
+
     /// Notes the result of a batch that `arrived` on a connection. True if `error` is final, and
     /// the batch must get a retriable error instead.
     pub(in crate::client_service) fn holds_back(
@@ -41,6 +60,7 @@ impl OpenBatches {
         let own = numbers.first_sequence;
         let noted = |held_since| Open {
             first_sequence: own,
+            arrived,
             held_since,
         };
         let Some(open) = self.0.get_mut(&key) else {
