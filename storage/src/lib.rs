@@ -62,6 +62,7 @@ pub use recovery::found::Torn;
 pub use recovery::mend::{Mended, OtherCopies, mend_log, voters_of_damaged_log};
 pub use recovery::open::open_log;
 pub use recovery::repair::{OpenedLog, RecoveryReport};
+pub use recovery::strays::{is_log_folder, refuse_stray_snapshots};
 pub use segment::BLOCK_BYTES;
 pub use snapshot::download::{Download, DownloadError};
 pub use snapshot::info::{SnapshotInfo, open_snapshot};

@@ -10,5 +10,6 @@ pub(crate) mod proven;
 pub(crate) mod read_ahead;
 pub(crate) mod repair;
 pub(crate) mod snapshot;
+pub(crate) mod strays;
 pub(crate) mod trust;
 pub(crate) mod walk;

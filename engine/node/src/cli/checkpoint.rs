@@ -9,8 +9,9 @@ use quorate_net::ListenerKind;
 use quorate_net::client::{Client, OffsetSpec, Search};
 use quorate_observe::progress::Meter;
 use quorate_raft::Offset;
-use quorate_storage::CheckpointWriter;
 use quorate_storage::format::{BatchHeader, batches};
+use quorate_storage::{CheckpointWriter, is_log_folder};
+use std::io;
 
 /// How long the leader may hold an answer: never, as only committed records are asked for.
 const WAIT_MS: i32 = 0;
@@ -19,6 +20,12 @@ const BYTES_MAX: i32 = 1 << 20;
 
 /// Writes the file and prints its path.
 pub(super) fn run(args: CheckpointArgs) -> Result<(), CliError> {
+    if is_log_folder(&args.to) {
+        let why = "a node keeps its log there, and would take the file for its own snapshot. Name \
+                   another folder with --to";
+        let (dir, source) = (args.to, io::Error::other(why));
+        return Err(CliError::Checkpoint { dir, source });
+    }
     run_on_quorum(async |search| write(&args, search).await)
 }
 

@@ -2,10 +2,15 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{TestResult, s, stop_and_compare, voters, wait_for, wait_for_log};
+use crate::common::{
+    TestResult, assert_refused, run, s, scratch_dir, server, stop_and_compare, voters, wait_for,
+    wait_for_log,
+};
 use crate::damaged_snapshots::{compacted_quorum, expect_all_keys_at, files, flip, put};
+use quorate_storage::{NewVoters, restore_backup};
 use quorate_testbed::Voters;
 use std::fs;
+use std::path::{Path, PathBuf};
 
 fn start_repaired(voters: &mut Voters, id: i32) -> TestResult {
     let count = |voters: &Voters| voters.log(id).matches("repaired the log with").count();
@@ -96,5 +101,43 @@ fn log_without_a_history_id_takes_no_copy_of_a_voter_with_one() -> TestResult {
         assert!(!voters.log(id).contains("repaired the log"));
         voters.kill(id)?;
     }
+    Ok(())
+}
+
+#[test]
+fn export_or_snapshot_of_another_cluster_in_the_folder_of_a_log_stops_the_start() -> TestResult {
+    let (mut own, other) = (voters(1).start()?, scratch_dir());
+    put(&own, 0..200);
+    let export = |voters: &Voters, to: &Path| {
+        let mut command = voters.client(&["checkpoint"]);
+        command.arg("--to").arg(to);
+        run(command, "", s(30))
+    };
+    assert_refused(&export(&own, &own.log_dir(1)), &["keeps its log there"]);
+    let exported = PathBuf::from(export(&own, other.path()).expect_success().trim());
+    let name = exported.file_name().expect("a name");
+    let (backup, restored) = (other.path().join("backup"), other.path().join("restored"));
+    let mut save = own.client(&["snapshot", "save"]);
+    save.arg(&backup);
+    run(save, "", s(30)).expect_success();
+    fs::create_dir(&restored)?;
+    let first = NewVoters::Configured(&[1]);
+    let foreign = restore_backup(&backup, &restored, Some("other"), first, &mut |_| ())?;
+    let foreign = foreign.path(&restored);
+    own.stop(1)?;
+    for (file, name, words) in [
+        (&exported, name, "is an export"),
+        (
+            &foreign,
+            foreign.file_name().expect("a name"),
+            "of cluster other",
+        ),
+    ] {
+        fs::copy(file, own.log_dir(1).join(name))?;
+        assert_refused(&server(own.config(1)), &[words, "Move the file"]);
+        fs::remove_file(own.log_dir(1).join(name))?;
+    }
+    own.start(1)?;
+    expect_all_keys_at(&own, 1);
     Ok(())
 }
