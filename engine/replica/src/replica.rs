@@ -444,7 +444,7 @@ impl Replica {
         let records = match result {
             Ok(records) if is_current => Ok(records),
             // The log begins later by now.
-            Err(ReadError::Gone { offset, .. }) if offset < self.raft.log_start_offset() => {
+            Err(ReadError::Gone { offset, .. }) if offset < self.next_log_start() => {
                 Err(ErrorCode::KAFKA_STORAGE_ERROR)
             }
             Err(error) if is_current => {

@@ -14,6 +14,7 @@ use crate::log::scan::Scanner;
 use crate::segment::{TEMPORARY_SUFFIX, block_floor};
 use bytes::Bytes;
 use quorate_raft::Offset;
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// The repair of one segment. See the module.
@@ -93,13 +94,19 @@ impl SegmentRepair {
         path: &Path,
         fetch: FetchRecords<'_>,
     ) -> Result<Repaired, StorageError> {
-        let old = disk.open(path, OpenMode::Read);
-        let old = old.during(Operation::Open, path)?;
         let mut part = path.to_path_buf().into_os_string();
         part.push(TEMPORARY_SUFFIX);
         let part = PathBuf::from(part);
         let new = disk.open(&part, OpenMode::Create);
         let new = new.during(Operation::Open, &part)?;
+        let old = match disk.open(path, OpenMode::Read) {
+            // The new file never has the next batch, so all of them come from elsewhere.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                disk.open(&part, OpenMode::Read)
+            }
+            old => old,
+        };
+        let old = old.during(Operation::Open, path)?;
         let done = self.walk(&old, path, fetch, &mut |batch, position, _| {
             write_all(&new, batch, position).during(Operation::Write, &part)
         });

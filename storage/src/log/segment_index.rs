@@ -324,13 +324,15 @@ impl SegmentIndex {
     }
 
     /// The records that a failed read could not give: from the batch at fault to where the index
-    /// knows the next batch. `None` if the disk did not fail, or nobody knows where.
+    /// knows the next batch. `None` if the disk did not fail, or nobody knows where. A segment
+    /// that is gone counts too, so the caller must rule out a trim or truncation since the read.
     #[must_use]
     pub fn unreadable(&self, error: &ReadError) -> Option<OffsetRange> {
         let first = match error {
             ReadError::Corrupt {
                 segment, offset, ..
-            } => {
+            }
+            | ReadError::Gone { segment, offset } => {
                 // A snapshot is repaired in another way.
                 parse_segment_name(segment.file_name()?.to_str()?)?;
                 *offset
@@ -343,7 +345,7 @@ impl SegmentIndex {
                 let entry = segment.entries.iter().take_while(before).last();
                 entry.map_or(base, |(offset, _)| *offset)
             }
-            ReadError::Storage(_) | ReadError::Gone { .. } => return None,
+            ReadError::Storage(_) => return None,
         };
         let after = self.segments.partition_point(|one| one.base <= first);
         let entries = &self.segments.get(after.checked_sub(1)?)?.entries;

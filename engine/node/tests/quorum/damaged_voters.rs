@@ -5,6 +5,7 @@
 use crate::common::{
     RawClient, TestResult, batch, get, run, s, stop_and_compare, voters, wait_for,
 };
+use crate::damaged_snapshots::{expect_all_keys_at, files, put};
 use quorate_testbed::Voters;
 use std::fs;
 
@@ -73,4 +74,31 @@ fn records_that_rotted_on_two_voters_of_three_come_back_from_the_third() -> Test
         assert_eq!(client.fetch(offset, 0)?.error, 0, "voter {id}");
     }
     stop_and_compare(&mut voters)
+}
+
+#[test]
+fn segment_that_is_removed_or_emptied_under_a_running_leader_comes_back() -> TestResult {
+    let mut voters = voters(3)
+        .setting("internal.metadata.log.segment.bytes=131072")
+        .start()?;
+    put(&voters, 0..200);
+    // Now no record is in memory.
+    voters.kill_all(&[1, 2, 3])?;
+    voters.start_all()?;
+    let id = voters.leader()?.leader_id;
+    let segments = files(&voters, id, "log");
+    fs::remove_file(&segments[1])?;
+    fs::write(&segments[2], "")?;
+    wait_for("both repairs", s(60), || {
+        run(voters.transfer(id), "", s(30));
+        let mut client = RawClient::connect(&voters.address(id)).ok()?;
+        for segment in &segments[1..3] {
+            client
+                .fetch(segment.file_stem()?.to_str()?.parse().ok()?, 0)
+                .ok()?;
+        }
+        (voters.log(id).matches("repaired the log").count() >= 2).then_some(())
+    });
+    expect_all_keys_at(&voters, id);
+    Ok(())
 }

@@ -65,6 +65,8 @@ pub(super) struct Cleaner {
     next_compacted_end: Option<(Offset, Instant)>,
     /// A leader has said that all voters hide the replaced records before this offset.
     told_compacted_end: Offset,
+    /// A leader has said that it has removed all records before this offset.
+    told_earliest: Offset,
     /// The value of [`Self::hidden_by_voters`] that was last given to the disk.
     stored_hidden_end: Offset,
     /// Retention has left no data record before this offset.
@@ -176,7 +178,9 @@ impl Replica {
 
     /// Whether records may have to be removed or hidden.
     pub(super) fn has_cleanup(&self) -> bool {
-        self.cleanup_policy().cleanup != Cleanup::Keep || self.awaits_compaction(Offset(0))
+        self.cleanup_policy().cleanup != Cleanup::Keep
+            || self.awaits_compaction(Offset(0))
+            || self.cleaner.told_earliest > self.snapshot_start()
     }
 
     /// The earliest offset for ListOffsets. It equals `end` if retention has left no data record.
@@ -216,6 +220,7 @@ impl Replica {
         // In each turn: an observer can be a voter and lead before the next tick.
         if let Some(told) = self.raft.leader_cleanup() {
             cleaner.told_compacted_end = cleaner.told_compacted_end.max(told.compacted_end);
+            cleaner.told_earliest = cleaner.told_earliest.max(told.earliest);
         }
         if let Some((_, stop)) = cleaner.planned.take_if(|(planned, _)| *planned != policy) {
             stop.store(true, Ordering::Relaxed);
@@ -341,8 +346,8 @@ impl Replica {
         }
         let decides = self.raft.role() == Role::Leader
             || self.cleaner.is_mutant(CleanupMutant::FollowerExpires);
-        let following = (!decides).then(|| self.plan_to_follow(now, policy, committed));
-        let plan = following.flatten().or_else(|| match policy.cleanup {
+        let following = self.plan_to_follow(now, policy, committed);
+        let plan = following.or_else(|| match policy.cleanup {
             Cleanup::Compact => self.plan_compaction(now, policy, committed),
             Cleanup::Delete if decides => (self.plan_retention(now, policy, committed))
                 .or_else(|| self.plan_catch_up(now, policy, committed)),
@@ -500,6 +505,7 @@ impl Replica {
     }
 
     /// A follower removes exactly what its leader has removed, also after the policy has changed.
+    /// It finishes that if it leads by then.
     fn plan_to_follow(
         &self,
         now: Now,
@@ -508,6 +514,8 @@ impl Replica {
     ) -> Option<SnapshotPlan> {
         let leaders_start = self.raft.leader_log_start();
         let end = match self.cleanup_progress() {
+            _ if self.raft.role() == Role::Leader => self.cleaner.told_earliest,
+            _ if self.cleaner.is_mutant(CleanupMutant::FollowerExpires) => return None,
             Some(told) => told.earliest,
             None if policy.cleanup != Cleanup::Delete => return None,
             // Before the present policy, the leader's log may begin later through compaction.

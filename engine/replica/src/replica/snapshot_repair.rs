@@ -144,7 +144,7 @@ impl Replica {
         let older = self.snapshots.stored.iter().rev().nth(1);
         let older = older.map(|older| older.id);
         let covered = older.map_or(Offset(0), |older| older.offset);
-        if !self.snapshots.is_trimming && covered >= self.index.log_start() {
+        if covered >= self.next_log_start() {
             return self.on_other_snapshot(now, older);
         }
         if let Some(range) = self.records_of_damaged_snapshot()
@@ -205,7 +205,7 @@ impl Replica {
 
     /// The file of the snapshot `id` has just come from the leader.
     pub(super) fn before_loaded_snapshot(&mut self, now: Now, id: OffsetAndEpoch) {
-        let replaces = self.is_snapshot_damaged() && id.offset >= self.index.log_start();
+        let replaces = self.is_snapshot_damaged() && id.offset >= self.next_log_start();
         if replaces || self.snapshot_check.id == Some(id) {
             self.on_other_snapshot(now, Some(id));
         }

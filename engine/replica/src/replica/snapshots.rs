@@ -10,7 +10,9 @@ use super::{Effect, RepairState, Replica};
 use crate::now::Now;
 use quorate_raft::{Epoch, Instant, Offset, OffsetAndEpoch, Role, StoredSnapshot};
 use quorate_storage::format::{Cleanup, CleanupPolicy};
-use quorate_storage::{Download, LoggedSet, ProducerLimits, SnapshotError, SnapshotInfo};
+use quorate_storage::{
+    Download, LoggedSet, ProducerLimits, ReadError, SnapshotError, SnapshotInfo,
+};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -67,7 +69,8 @@ pub(super) struct Snapshots {
     ask_leader_at: Instant,
     /// Bytes that were read for the snapshot that is being made, and about how many there are.
     pub(super) making: Option<(Arc<AtomicU64>, u64)>,
-    pub(super) is_trimming: bool,
+    /// Where the log will begin once the trim under way is done.
+    pub(super) trimming_to: Option<Offset>,
     /// The segment in which it was last noted what need not be read.
     proven: Offset,
     /// The newest snapshot that was sent, and until when it and the log behind it stay.
@@ -89,7 +92,7 @@ impl Default for Snapshots {
             look_at: Instant(0),
             ask_leader_at: Instant(0),
             making: None,
-            is_trimming: false,
+            trimming_to: None,
             proven: Offset(0),
             served: None,
             download: None,
@@ -347,6 +350,8 @@ impl Replica {
                 self.adopt_snapshot(*whole);
                 self.snapshots.look_at = now.instant;
             }
+            Err(SnapshotError::Read(ReadError::Gone { offset, .. }))
+                if offset < self.raft.log_start_offset() => {}
             Err(SnapshotError::Read(error)) if self.index.unreadable(&error).is_some() => {
                 self.unreadable = self.unreadable.or(self.index.unreadable(&error));
                 self.effects.push(Effect::ReadFault(error));
@@ -382,7 +387,7 @@ impl Replica {
         };
         // What was there before the policy says to keep everything stays.
         let keeps = self.cleanup_policy().cleanup == Cleanup::Keep;
-        if self.snapshots.is_trimming || keeps && newest.readable_from.is_some() {
+        if self.snapshots.trimming_to.is_some() || keeps && newest.readable_from.is_some() {
             return;
         }
         if self.is_snapshot_damaged() {
@@ -406,7 +411,7 @@ impl Replica {
             return;
         };
         let epoch = self.index.epoch_before(base).unwrap_or(Epoch(0));
-        self.snapshots.is_trimming = true;
+        self.snapshots.trimming_to = Some(base);
         self.effects.push(Effect::Trim {
             start: OffsetAndEpoch {
                 offset: base,
@@ -429,9 +434,15 @@ impl Replica {
         reads.min().unwrap_or(Offset(i64::MAX))
     }
 
+    /// Where the log begins once a trim under way is done. A snapshot must reach that far.
+    pub(super) fn next_log_start(&self) -> Offset {
+        let trimming_to = self.snapshots.trimming_to.unwrap_or_default();
+        trimming_to.max(self.index.log_start())
+    }
+
     /// The log begins later.
     pub(super) fn on_trimmed(&mut self, now: Now, start: OffsetAndEpoch) {
-        self.snapshots.is_trimming = false;
+        self.snapshots.trimming_to = None;
         self.raft.on_log_trimmed(start);
         self.remove_old_snapshots(now);
     }

@@ -174,7 +174,7 @@ impl Replica {
         }
         let (space, snapshots) = (&self.space, &self.snapshots);
         // Each of them holds room for a moment.
-        let is_busy = space.pending > 0 || space.has_download || snapshots.is_trimming;
+        let is_busy = space.pending > 0 || space.has_download || snapshots.trimming_to.is_some();
         if is_busy || snapshots.making.is_some() || space.ask_at > now.instant {
             return;
         }

@@ -130,6 +130,28 @@ fn value_whose_tombstone_is_gone_stays_hidden_under_a_later_policy() {
 }
 
 #[test]
+fn snapshot_that_ends_before_a_trim_under_way_replaces_no_damaged_one() {
+    let mut quorum = Quorum::new(COMPACT);
+    let (leader, damaged) = (quorum.leader(), quorum.follower());
+    fill(&mut quorum);
+    quorum.pass(25_000);
+    quorum.nodes[leader].holds_snapshots = true;
+    quorum.nodes[damaged].holds_trims = true;
+    fill(&mut quorum);
+    quorum.put("between", 10);
+    fill(&mut quorum);
+    quorum.pass(25_000);
+    quorum.damage_snapshot(damaged);
+    quorum.pass(30_000);
+    quorum.nodes[damaged].holds_trims = false;
+    quorum.pass(1_000);
+    quorum.nodes[leader].holds_snapshots = false;
+    quorum.pass(25_000);
+    quorum.elect(damaged);
+    assert_eq!(of_key(&quorum.read(None), "between"), [true]);
+}
+
+#[test]
 fn tombstones_stay_beside_a_voter_of_an_older_release() {
     let mut quorum = Quorum::new(COMPACT);
     let old = quorum.follower();
@@ -294,6 +316,22 @@ fn records_that_the_leader_has_removed_go_everywhere_after_a_change_of_the_polic
         quorum.elect(late);
         assert_eq!(quorum.read(None), [(kept, "kept".into(), true)]);
     }
+}
+
+#[test]
+fn new_leader_removes_what_the_last_one_had_removed() {
+    let mut quorum = Quorum::new(DELETE);
+    let (leader, late) = (quorum.leader(), quorum.follower());
+    quorum.nodes[late].holds_snapshots = true;
+    fill(&mut quorum);
+    quorum.pass(70_000);
+    assert!(earliest(&mut quorum, leader) > 0);
+    quorum.set(&["cleanup.policy=keep"]);
+    quorum.put("new", 10);
+    quorum.elect(late);
+    quorum.nodes[late].holds_snapshots = false;
+    quorum.pass(3_000);
+    assert_eq!(quorum.read(None).len(), 1);
 }
 
 #[test]

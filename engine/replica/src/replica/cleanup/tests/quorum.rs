@@ -35,8 +35,11 @@ pub struct Node {
     pub is_slow: bool,
     /// It does not get to its snapshots.
     pub holds_snapshots: bool,
+    /// Its disk does not get to its trims.
+    pub holds_trims: bool,
     /// It reports that it has compacted all, so it holds no tombstone back.
     pub claims_compaction: bool,
+    is_damaged: bool,
     held: Vec<Effect>,
 }
 
@@ -125,6 +128,14 @@ impl Quorum {
         self.nodes[node].running = None;
         self.nodes[node].held.clear();
         self.waiting.retain(|_, (from, _)| *from != node);
+    }
+
+    /// Changes a byte of the newest snapshot.
+    pub fn damage_snapshot(&mut self, node: usize) {
+        let info = self.replica(node).snapshot().unwrap().clone();
+        let own = &mut self.nodes[node];
+        own.is_damaged = true;
+        (own.disk).flip(&info.path("/log-0".as_ref()), info.bytes as usize / 2, 1);
     }
 
     pub fn now(&self, node: usize) -> Now {
@@ -300,6 +311,7 @@ impl Quorum {
             Effect::Snapshot(SnapshotTask::Make { .. }) if own.holds_snapshots => {
                 own.held.push(effect)
             }
+            Effect::Trim { .. } if own.holds_trims => own.held.push(effect),
             Effect::Send { to, id, request } => self.send(node, to.id, id, request),
             Effect::Respond {
                 token,
@@ -328,7 +340,7 @@ impl Quorum {
                 replica.on_snapshot_done(now, task.run(&own.disk, &mut |_| true));
             }
             Effect::ConsumerRead { records, .. } => self.consumed = records.unwrap(),
-            Effect::ReadFault(error) => panic!("{error}"),
+            Effect::ReadFault(error) if !own.is_damaged => panic!("{error}"),
             _ => {}
         }
     }
