@@ -88,7 +88,8 @@ impl World {
                     if self.stats.acknowledged > acknowledged
                         && self.is_established()
                         && self.are_voters_settled()
-                        && !self.has_damaged_snapshot() =>
+                        && !self.has_damaged_snapshot()
+                        && !self.own_nodes().iter().any(waits_for_room) =>
                 {
                     self.trace.note(self.now, Who::World, "all is well", 0, 0);
                     self.phase = Phase::Calm {
@@ -324,6 +325,12 @@ impl World {
 /// Whether a node runs and is not about to stop, or waits for the operator.
 fn is_back(node: &Node) -> bool {
     node.is_up() || node.loss == Loss::Disk
+}
+
+/// Whether a node has not noticed yet that its disk has room again.
+fn waits_for_room(node: &Node) -> bool {
+    let running = node.running.as_ref();
+    running.is_some_and(|running| running.writer.waits_for_room())
 }
 
 fn epoch_of(node: &Node) -> Option<Epoch> {
