@@ -363,7 +363,8 @@ impl Client {
         }
     }
 
-    /// Asks one node after the other, each once.
+    /// Asks one node after the other, each once. A wrong certificate or a refused login ends the
+    /// search only if no other node responds.
     async fn find_leader(&mut self, limit: Duration) -> Result<Session, ClientError> {
         let mut candidates = self.bootstrap.clone();
         candidates.extend(
@@ -372,20 +373,25 @@ impl Client {
                 .filter(|node| !self.bootstrap.contains(node))
                 .cloned(),
         );
-        let mut last = ClientError::NoBootstrap;
+        let (mut last, mut refusal, mut has_response) = (ClientError::NoBootstrap, None, false);
         for _ in 0..candidates.len() {
             let candidate = &candidates[self.next_candidate % candidates.len()];
             match self.find_leader_from(candidate, limit).await {
                 Ok(session) => return Ok(session),
                 Err(error) if error.is_retriable() => {
                     self.search.on_failure(&error);
+                    has_response |= matches!(
+                        error,
+                        ClientError::NoLeader { .. } | ClientError::Server { .. }
+                    ) || error.address() != Some(candidate);
                     last = error;
                 }
+                Err(error @ ClientError::Connect { .. }) => refusal = refusal.or(Some(error)),
                 Err(error) => return Err(error),
             }
             self.next_candidate = self.next_candidate.wrapping_add(1);
         }
-        Err(last)
+        Err(refusal.filter(|_| !has_response).unwrap_or(last))
     }
 
     async fn find_leader_from(

@@ -42,7 +42,7 @@ pub enum UnsupportedVersion {
     /// No version in common.
     #[error(
         "the server offers {api} in no version known here. Client listeners and controller \
-         listeners serve different requests: check the port"
+         listeners serve different requests: check the port. If it is right, upgrade the server"
     )]
     Api {
         /// The API.

@@ -650,6 +650,8 @@ impl Peers {
                     .guard
                     .as_ref()
                     .map_or(0, |guard| guard.reported_files()),
+                authorizer_checksum: (self.guard.as_ref())
+                    .map_or(0, |guard| guard.authorizer_checksum),
                 ..Default::default()
             });
             if link.outbound.enqueue(&wire, correlation).is_ok() {

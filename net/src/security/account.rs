@@ -3,7 +3,7 @@
 use super::SecurityError;
 use super::hashing;
 use super::login::Mechanism;
-use super::scram::{ClientExchange, Salting};
+use super::scram::{ClientExchange, Credential, Hash, Salting};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -59,6 +59,10 @@ impl Account {
             user: user.to_owned(),
             password: password.to_owned(),
         }
+    }
+
+    pub(super) fn has_password_of(&self, hash: Hash, credential: &Credential) -> bool {
+        credential.fits(hash, &self.password)
     }
 
     /// Reads Kafka's `sasl.jaas.config`.

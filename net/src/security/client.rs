@@ -95,6 +95,10 @@ impl ClientSecurity {
         self.tls.is_some().then(|| self.or_plain(false))
     }
 
+    pub(super) fn account(&self) -> Option<&Account> {
+        self.account.as_deref()
+    }
+
     /// The user that logs in.
     #[must_use]
     pub fn user(&self) -> Option<&str> {

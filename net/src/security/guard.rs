@@ -14,7 +14,9 @@ use super::login::Login;
 use super::missing::{FileSet, LOADED_NAME, Missing, Standing};
 use super::principal::Principal;
 use super::settings::{ListenerSettings, NodeSettings};
-use super::state::{KnownVoter, State};
+use super::state::{KnownVoter, State, authorizer_checksum};
+use super::stores::now_s;
+use super::users::UserChange;
 use super::{SecurityError, hashing};
 use crate::apis::ListenerKind;
 use crate::problems::{Problem, ProblemKind, Problems};
@@ -43,6 +45,8 @@ struct Seen {
     differs_since: BTreeMap<NodeId, Instant>,
     missing: Missing,
     standing: Standing,
+    /// Why the last load has left a file out.
+    load_fault: Option<String>,
 }
 
 /// A change, and where the result goes when it is written and counts.
@@ -51,6 +55,7 @@ pub(super) type Order = (Change, SyncSender<Result<(), SecurityError>>);
 /// The security of a node.
 pub struct Guard {
     pub(super) settings: NodeSettings,
+    pub(crate) authorizer_checksum: i64,
     state: RwLock<Arc<State>>,
     /// Rises with each new state, and when the node is locked or opened.
     generation: AtomicU64,
@@ -84,6 +89,7 @@ impl Guard {
     ) -> Result<Arc<Self>, SecurityError> {
         let guard = Self {
             state: RwLock::new(Arc::new(State::load(&settings)?)),
+            authorizer_checksum: authorizer_checksum(&settings),
             settings,
             generation: AtomicU64::new(1),
             seen: Mutex::default(),
@@ -149,9 +155,31 @@ impl Guard {
     pub(super) fn reload(&self) -> Vec<SecurityError> {
         let (state, faults) = self.state().again(&self.settings, &self.known_voters());
         *self.state.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(state);
+        self.seen().load_fault = faults.first().map(ToString::to_string);
         self.note_files();
         self.generation.fetch_add(1, Ordering::AcqRel);
         faults
+    }
+
+    /// Why the node still uses an earlier state of a file, if it does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn load_fault(&self) -> Option<String> {
+        let fault = self.seen().load_fault.clone()?;
+        Some(format!(
+            "a changed file is not in use, so the previous one still counts: {fault}"
+        ))
+    }
+
+    /// Why no client accepts a listener of this node any more, if its certificate has ended.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expiry_fault(&self) -> Option<String> {
+        let mut listeners = self.days_left(now_s() * 1000).into_iter();
+        let (listener, _) = listeners.find(|(_, days)| *days < 0)?;
+        Some(format!(
+            "the certificate of listener {listener} has expired. Replace the file"
+        ))
     }
 
     /// Whether a file of rules may have this text.
@@ -160,9 +188,9 @@ impl Guard {
         state.check_rules(&self.settings, text, &self.known_voters())
     }
 
-    /// Whether this user may be removed.
-    pub(super) fn check_removal(&self, user: &str) -> Result<(), SecurityError> {
-        (self.state()).check_removal(&self.settings, user, &self.known_voters())
+    /// Whether the nodes can still log in after this change.
+    pub(super) fn check_user_change(&self, change: &UserChange) -> Result<(), SecurityError> {
+        (self.state()).check_user_change(&self.settings, change, &self.known_voters())
     }
 
     fn seen(&self) -> MutexGuard<'_, Seen> {
@@ -254,7 +282,12 @@ impl Guard {
         response: &DescribeClusterResponse,
     ) {
         let (address, checksum) = (peer.endpoint.to_string(), response.security_checksum);
-        self.compare(now, peer.id, &address, checksum);
+        self.compare_both(
+            now,
+            peer.id,
+            &address,
+            (checksum, response.authorizer_checksum),
+        );
         if response.error_code.is_none() {
             self.on_checksum_reported(now, peer.id, (response.security_files, checksum));
         }
@@ -275,10 +308,21 @@ impl Guard {
 
     /// Another node told its checksum. A difference that lasts becomes a problem.
     pub fn compare(&self, now: Instant, node: NodeId, address: &str, checksum: i64) {
-        let own = self.checksum();
-        let differs = own != 0 && checksum != 0 && own != checksum;
+        self.compare_both(now, node, address, (checksum, 0));
+    }
+
+    /// The same with the checksum of its authorizer's settings.
+    pub(super) fn compare_both(
+        &self,
+        now: Instant,
+        node: NodeId,
+        address: &str,
+        (files, authorizer): (i64, i64),
+    ) {
+        let differs = |own: i64, other: i64| own != 0 && other != 0 && own != other;
+        let has_other_files = differs(self.checksum(), files);
         let mut seen = self.seen();
-        if !differs {
+        if !has_other_files && !differs(self.authorizer_checksum, authorizer) {
             if seen.differs_since.remove(&node).is_some() {
                 self.problems.resolve(ProblemKind::DifferentRights, node);
             }
@@ -286,8 +330,17 @@ impl Guard {
         }
         let since = *seen.differs_since.entry(node).or_insert(now);
         if now.ms_since(since) >= DIFFERENCE_MS {
-            let text = "its users or access rules differ from those of this node. Compare `quorate \
-                        user list` and `quorate acl list` of both, and authorizer.class.name";
+            let text = match has_other_files {
+                true => {
+                    "its users or access rules differ from those of this node. Compare `quorate \
+                     user list --file` and `quorate acl list --file` of both, and \
+                     authorizer.class.name"
+                }
+                false => {
+                    "its super.users or allow.everyone.if.no.acl.found differs from that of this \
+                     node. Give all nodes the same values"
+                }
+            };
             self.problems.report(
                 now,
                 Problem {

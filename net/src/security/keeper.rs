@@ -8,7 +8,6 @@ use super::guard::{Guard, Order};
 use super::rewrite::{changed, rewrite};
 use super::state::State;
 use super::stores::now_s;
-use super::users::UserChange;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -132,10 +131,7 @@ impl Keeper {
         let must_exist = change.is_in(self.guard.loaded_files());
         match (change, &settings.rules_file) {
             (Change::Users(changes), _) => rewrite(&settings.users_file, must_exist, |text| {
-                changes.iter().try_for_each(|change| match change {
-                    UserChange::Remove(user, _) => self.guard.check_removal(user),
-                    UserChange::Set(..) => Ok(()),
-                })?;
+                (changes.iter()).try_for_each(|change| self.guard.check_user_change(change))?;
                 changed(text, change)
             }),
             (Change::Rules(..), Some(path)) => rewrite(path, must_exist, |text| {

@@ -11,7 +11,7 @@ use super::principal::{ANONYMOUS, Principal, parse_principal};
 use super::rules::{Operation, Resource, Rules, parse_rules};
 use super::settings::{ListenerSettings, NodeSettings, Protocol};
 use super::stores::{CertificateFacts, Identity, Stores};
-use super::users::Users;
+use super::users::{UserChange, Users};
 use super::{SecurityError, tls};
 use crate::apis::ListenerKind;
 use aws_lc_rs::digest;
@@ -224,22 +224,33 @@ impl State {
         check_voters(settings, Some(&rules), &self.doors, voters)
     }
 
-    /// Refuses to remove a user as which this node or a voter logs in.
-    pub(super) fn check_removal(
+    /// Refuses to remove a user as which this node or a voter logs in. A new password is refused
+    /// if it would lock several nodes out.
+    pub(super) fn check_user_change(
         &self,
         settings: &NodeSettings,
-        user: &str,
+        change: &UserChange,
         voters: &[KnownVoter],
     ) -> Result<(), SecurityError> {
-        let logs_in = (settings.raft_listener()).is_some_and(|own| own.protocol.has_login());
-        let others = voters.iter().map(|(node, principal, _)| (*node, principal));
-        let mut nodes = others.chain([(settings.node_id, &self.doors.own_principal)]);
-        match nodes.find(|(_, principal)| logs_in && **principal == Principal::user(user)) {
-            Some((node, _)) => Err(SecurityError::new(format!(
+        let Some(account) = self.doors.peers.account() else {
+            return Ok(());
+        };
+        let (UserChange::Set(user, ..) | UserChange::Remove(user, _)) = change;
+        let others = voters.iter().filter(|(node, ..)| *node != settings.node_id);
+        let mut others = others.filter(|(_, principal, _)| *principal == Principal::user(user));
+        let other = others.next().map(|(node, ..)| *node);
+        let own = (account.user == *user).then_some(settings.node_id);
+        let node = match change {
+            UserChange::Remove(..) => other.or(own),
+            UserChange::Set(_, hash, credential) => {
+                own.filter(|_| other.is_some() && !account.has_password_of(*hash, credential))
+            }
+        };
+        node.map_or(Ok(()), |node| {
+            Err(SecurityError::new(format!(
                 "node {node} logs in as {user:?}. Give it another user first"
-            ))),
-            None => Ok(()),
-        }
+            )))
+        })
     }
 }
 
@@ -514,6 +525,19 @@ fn checksum(users: &Users, rules: Option<&Rules>) -> i64 {
     rules.sort();
     rules.dedup();
     lines.extend(rules.into_iter().map(ToString::to_string));
+    checksum_of(&lines)
+}
+
+/// Of the settings that give rights without a rule; 0 without an authorizer.
+pub(super) fn authorizer_checksum(settings: &NodeSettings) -> i64 {
+    let mut lines = settings.super_users.clone();
+    lines.sort();
+    lines.dedup();
+    lines.push(settings.allows_without_rule.to_string());
+    (settings.rules_file.as_ref()).map_or(0, |_| checksum_of(&lines))
+}
+
+fn checksum_of(lines: &[String]) -> i64 {
     let digest = digest::digest(&digest::SHA256, lines.join("\n").as_bytes());
     let first = digest.as_ref().first_chunk().expect("it has 32 bytes");
     i64::from_be_bytes(*first) | 1

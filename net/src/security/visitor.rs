@@ -196,7 +196,8 @@ impl Known {
             }
             ApiRequest::DescribeCluster(request) => {
                 if let Some(node) = self.node.filter(|_| request.security_checksum != 0) {
-                    guard.compare(now, node, &self.host.to_string(), request.security_checksum);
+                    let said = (request.security_checksum, request.authorizer_checksum);
+                    guard.compare_both(now, node, &self.host.to_string(), said);
                 }
                 if let Some(node) = self.node {
                     let said = (request.security_files, request.security_checksum);
@@ -352,6 +353,7 @@ impl Known {
                     unreachable!("it was one")
                 };
                 cluster.security_checksum = guard.checksum();
+                cluster.authorizer_checksum = guard.authorizer_checksum;
                 cluster.security_files = guard.reported_files();
                 for node in &mut cluster.brokers {
                     node.listeners = guard.listeners_of(node.broker_id);

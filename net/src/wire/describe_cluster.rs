@@ -29,6 +29,8 @@ message! {
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
         /// In which of those two files it has entries; 0 if it does not say it.
         security_files: i8 [0 +] [tag 10001] [ignorable];
+        /// A checksum of the settings of its authorizer; 0 if it does not say it.
+        authorizer_checksum: i64 [0 +] [tag 10002] [ignorable];
     }
 
     /// The nodes of the cluster.
@@ -54,6 +56,8 @@ message! {
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
         /// In which of those two files it has entries; 0 if it does not say it.
         security_files: i8 [0 +] [tag 10001] [ignorable];
+        /// A checksum of the settings of its authorizer; 0 if it does not say it.
+        authorizer_checksum: i64 [0 +] [tag 10002] [ignorable];
     }
 
     /// A node.

@@ -245,7 +245,8 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
     };
     let mut nowhere = removed.clone();
     let mut change_one = |address: Option<(String, u16)>| -> Result<bool, SecurityError> {
-        let address = address.ok_or_else(|| SecurityError::new("the leader does not hear it"))?;
+        let unknown = "the leader does not hear it, or it has no listener for this command";
+        let address = address.ok_or_else(|| SecurityError::new(unknown))?;
         if !removed.is_empty() {
             let known = listed(ask(&address, &list, &security())?)?;
             nowhere.retain(|entry| !known.contains(entry));
@@ -269,7 +270,10 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
         return Err(CliError::NotOnAllNodes { nodes });
     }
     nowhere.first().map_or(Ok(()), |entry| {
-        let text = format!("no node has the {what} {entry:?}. Check its spelling");
+        let text = format!(
+            "no node has the {what} {entry:?}. Check its spelling. A file that a node refuses to \
+             load needs --file"
+        );
         Err(SecurityError::new(text).into())
     })
 }
@@ -316,28 +320,38 @@ pub(super) fn copy(args: &CopyArgs) -> Result<(), CliError> {
     }
 }
 
-/// Refuses a node whose cluster id is not that of the data directory, if both have one.
+/// Refuses a node of another cluster. A directory without a cluster id will get that of the voters
+/// or bootstrap servers in its configuration.
 fn check_cluster(
     config: &ServerConfig,
     address: &(String, u16),
     security: &ClientSecurity,
 ) -> Result<(), SecurityError> {
+    let is_id = |id: &String| !id.is_empty() && id != FROM_QUORUM;
+    let id_at = |address: &(String, u16)| {
+        let request = DescribeClusterRequest::default().into();
+        match ask(address, &request, security) {
+            Ok(ApiResponse::DescribeCluster(cluster)) => Some(cluster.cluster_id).filter(is_id),
+            _ => None,
+        }
+    };
+    let voters = config.voters.voters().iter().map(|voter| &voter.endpoint);
+    let peers = voters.chain(&config.bootstrap_servers);
+    let peers: Vec<_> = (peers.map(|peer| (peer.host.to_string(), peer.port))).collect();
     let meta =
         Meta::read(&config.log_dir).map_err(|error| SecurityError::new(error.to_string()))?;
-    let Some(own) = meta.map(|meta| meta.cluster_id) else {
+    let own = meta.map(|meta| meta.cluster_id).filter(is_id);
+    if own.is_none() && peers.contains(address) {
         return Ok(());
-    };
-    let is_id = |id: &str| !id.is_empty() && id != FROM_QUORUM;
-    match ask(address, &DescribeClusterRequest::default().into(), security)? {
-        ApiResponse::DescribeCluster(other)
-            if is_id(&own) && is_id(&other.cluster_id) && other.cluster_id != own =>
-        {
-            Err(SecurityError::new(format!(
-                "it belongs to another cluster: {}, not {own}. Name a node of this quorum with \
-                 --from",
-                other.cluster_id
-            )))
-        }
-        _ => Ok(()),
     }
+    let text = match (own.or_else(|| peers.iter().find_map(id_at)), id_at(address)) {
+        (Some(own), Some(other)) if own == other => return Ok(()),
+        (Some(own), Some(other)) => format!("it belongs to another cluster: {other}, not {own}"),
+        (Some(_), None) if peers.contains(address) => return Ok(()),
+        (Some(_), None) => "it names no cluster id. That needs DESCRIBE on the cluster".to_owned(),
+        (None, _) => "no voter or bootstrap server of this node names its cluster id".to_owned(),
+    };
+    Err(SecurityError::new(format!(
+        "{text}. Name a node of this quorum with --from, or copy the files by hand"
+    )))
 }

@@ -6,7 +6,7 @@ use crate::common::{
     QUORATE, Secured, TestResult, Way, assert_refused, get, quorate, run, s, scrape, scratch_dir,
     voters, wait_for, wait_for_log,
 };
-use quorate_config::meta_properties::Meta;
+use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_net::client::blocking_client::BlockingClient;
 use quorate_net::security::ClientSecurity;
 use quorate_net::wire::describe_cluster::DescribeClusterRequest;
@@ -153,6 +153,13 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
     stranger.cluster_id = "AAAAAAAAAAAAAAAAAAAABw".to_owned();
     stranger.write(&dir, 0)?;
     assert_refused(&copy(&secured.voters.peer_address(1)), &["another cluster"]);
+    FROM_QUORUM.clone_into(&mut stranger.cluster_id);
+    stranger.write(&dir, 0)?;
+    let unlisted = secured
+        .voters
+        .peer_address(1)
+        .replace("127.0.0.1", "localhost");
+    copy(&unlisted).expect_success();
     meta.expect("a directory").write(&dir, 0)?;
     copy(&secured.voters.peer_address(1)).expect_success();
     for name in ["users.txt", "acls.txt"] {

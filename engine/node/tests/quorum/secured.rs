@@ -399,3 +399,22 @@ fn controller_listeners_become_encrypted_node_by_node() -> TestResult {
     );
     Ok(())
 }
+
+#[test]
+fn failed_handshake_with_one_bootstrap_server_ends_no_command() -> TestResult {
+    let secured = Secured::start(1)?;
+    let broken = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let servers = format!("{},{}", broken.local_addr()?, secured.bootstrap(SCRAM));
+    let server = thread::spawn(move || {
+        let (mut stream, _) = broken.accept()?;
+        stream.write_all(b"this is no certificate")?;
+        stream.read_to_end(&mut Vec::new())
+    });
+    fs::write(secured.file("alice"), secured.settings(SCRAM))?;
+    let mut tail = Command::new(QUORATE);
+    tail.args(["tail", "--bootstrap-server", &servers, "--command-config"]);
+    tail.arg(secured.file("alice"));
+    run(tail, "", s(30)).expect_success();
+    let _ = server.join().expect("it was asked");
+    Ok(())
+}

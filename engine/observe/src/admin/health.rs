@@ -108,9 +108,14 @@ pub(super) fn snapshots(failures: &SnapshotFailures) -> Option<Check> {
     Some(Check::new("snapshots", false, says))
 }
 
-/// Says nothing unless a file of users or rules is missing.
+/// Says nothing unless a file is missing or wrong, or a certificate has ended. A node that keeps
+/// an earlier file is of use.
 pub(super) fn security(guard: Option<&Guard>) -> Option<Check> {
-    Some(Check::new("security", false, guard?.lock_reason()?))
+    let guard = guard?;
+    match guard.lock_reason().or_else(|| guard.expiry_fault()) {
+        Some(says) => Some(Check::new("security", false, says)),
+        None => Some(Check::new("security", true, guard.load_fault()?)),
+    }
 }
 
 /// Says nothing as long as there is nothing wrong.

@@ -166,7 +166,11 @@ impl Guard {
             let says = "authorizer.class.name is missing, and most voters may have it";
             is_less_guarded.then(|| format!("{says}. So this node does not lead. {SET_HINT}"))
         };
-        let Some(text) = self.lock_reason().or_else(less_guarded) else {
+        let Some(text) = self
+            .lock_reason()
+            .or_else(less_guarded)
+            .or_else(|| self.load_fault())
+        else {
             return self.problems.resolve(kind, id);
         };
         let own = self.settings.raft_listener();

@@ -1,6 +1,7 @@
 //! Files that change while a node runs, and what administrators may do to them.
 
 use super::*;
+use crate::security::principal::Principal;
 use crate::security::rules::{Operation, Resource};
 use crate::wire::alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramUpsertion};
 use crate::wire::create_acls::AclCreation;
@@ -208,12 +209,57 @@ fn metadata_tells_no_name_that_was_not_asked_for() {
 }
 
 #[test]
-fn user_as_which_a_node_logs_in_cannot_be_removed() {
+fn no_change_of_a_user_locks_the_nodes_out() {
     let (_dir, settings) = with_files(Protocol::SaslPlaintext, "");
     let guard = Guard::open(settings, Problems::default()).unwrap();
-    let refused = guard.check_removal("alice").unwrap_err().to_string();
-    assert!(refused.contains("node 1 logs in as"), "{refused}");
-    assert_eq!(guard.check_removal("bob"), Ok(()));
+    let remove = |user: &str| UserChange::Remove(user.to_owned(), Hash::Sha256);
+    let refused = guard.check_user_change(&remove("alice"));
+    says(
+        &refused.map_err(|error| error.to_string()),
+        "node 1 logs in as",
+    );
+    assert_eq!(guard.check_user_change(&remove("bob")), Ok(()));
+
+    let set = |password| {
+        let credential = Credential::of_password(Hash::Sha256, password);
+        guard.check_user_change(&UserChange::Set("alice".into(), Hash::Sha256, credential))
+    };
+    assert_eq!(set("other"), Ok(()), "only this node needs it");
+    guard.know_voters([1, 2].into_iter());
+    guard.note_node(2, &Principal::user("alice"), HERE);
+    assert!(set("other").is_err());
+    assert_eq!(set("secret"), Ok(()));
+}
+
+#[test]
+fn refused_file_is_a_problem_until_it_is_corrected() {
+    let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
+    let (problems, now) = (Problems::default(), Instant(1));
+    let guard = Guard::open(settings, problems.clone()).unwrap();
+    for (text, count) in [("deny WRITE topic:other * User:bob", 1), ("", 0)] {
+        fs::write(dir.path().join("acls.txt"), text).unwrap();
+        guard.reload();
+        guard.on_tick(now, Some(1));
+        assert_eq!(problems.current(now).len(), count);
+        assert_eq!(guard.load_fault().iter().len(), count);
+    }
+}
+
+#[test]
+fn other_settings_of_the_authorizer_become_a_problem() {
+    let (_dir, own) = with_files(Protocol::SaslPlaintext, "");
+    let (mut open, mut with_eve) = (own.clone(), own.clone());
+    open.allows_without_rule = true;
+    with_eve.super_users.push("User:eve".to_owned());
+    for (other, count) in [(own.clone(), 0), (open, 1), (with_eve, 1)] {
+        let (problems, later) = (Problems::default(), Instant(1).plus_ms(60_000));
+        let guard = Guard::open(own.clone(), problems.clone()).unwrap();
+        let other = Guard::open(other, Problems::default()).unwrap();
+        for now in [Instant(1), later] {
+            guard.compare_both(now, 2, "h:1", (other.checksum(), other.authorizer_checksum));
+        }
+        assert_eq!(problems.current(later).len(), count);
+    }
 }
 
 #[test]
