@@ -468,7 +468,8 @@ impl Node {
             }
             Some(version) => {
                 raft.act_as_older_release(version);
-                process = claim.introduction(seed);
+                // One id in 65,536 names a disk by chance: docs/operations.md has that limit.
+                process = claim.introduction(seed | 1 << 63);
                 (process.kraft_version, process.loads_snapshots) = (version.into(), version > 0);
             }
         }
