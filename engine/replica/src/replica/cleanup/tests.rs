@@ -141,10 +141,12 @@ fn snapshot_that_ends_before_a_trim_under_way_replaces_no_damaged_one() {
     quorum.put("between", 10);
     fill(&mut quorum);
     quorum.pass(25_000);
+    quorum.nodes[damaged].holds_snapshots = true;
     quorum.damage_snapshot(damaged);
     quorum.pass(30_000);
     quorum.nodes[damaged].holds_trims = false;
     quorum.pass(1_000);
+    quorum.nodes[damaged].holds_snapshots = false;
     quorum.nodes[leader].holds_snapshots = false;
     quorum.pass(25_000);
     quorum.elect(damaged);
