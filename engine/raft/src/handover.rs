@@ -333,8 +333,8 @@ impl Raft {
     pub(crate) fn first_review(&self, now: Instant) -> Option<Instant> {
         let hand_over = &self.config.hand_over;
         let own = hand_over.priority(self.local_id());
-        let mut others = self.other_voters();
-        let may_find = others.any(|id| hand_over.priority(id) > own);
+        // Also one that becomes a voter only later.
+        let may_find = (hand_over.priorities.iter()).any(|(_, priority)| *priority > own);
         may_find.then(|| now.plus_ms(hand_over.term_min_ms))
     }
 

@@ -498,3 +498,24 @@ fn mistakes_with_voters_are_found() {
         assert!(is_found, "{mutant:?} is not found");
     }
 }
+
+#[test]
+fn preferred_voter_that_is_added_later_takes_over() {
+    let mut cluster = start_with(&[1], 32);
+    cluster.crash(1, 9, 9);
+    let hand_over = &mut cluster
+        .nodes
+        .get_mut(&1)
+        .expect("a replica")
+        .config
+        .hand_over;
+    (hand_over.priorities, hand_over.term_min_ms) = (vec![(4, 5)], 0);
+    cluster.start(1);
+    settle(&mut cluster, "4 lags", |cluster| {
+        leader(cluster) == Some(1) && has_caught_up(cluster, 1, 4)
+    });
+    insist(&mut cluster, |cluster| reassign(cluster, &[1, 4]));
+    settle(&mut cluster, "1 stays", |cluster| {
+        leader(cluster) == Some(4)
+    });
+}
