@@ -186,3 +186,18 @@ fn leader_host(address: &str) -> Option<String> {
     let leader = nodes.find(|node| node.node_id == answer.controller_id)?;
     Some(leader.host)
 }
+
+#[test]
+fn voter_that_starts_alone_gives_clients_no_list_with_only_itself() -> TestResult {
+    let mut voters = voters(3).start()?;
+    voters.leader()?;
+    voters.kill_all(&[1, 2, 3])?;
+    voters.start(1)?;
+    let response = wait_for("a response", s(30), || {
+        let mut client = Stranger::try_connect(&voters.address(1)).ok()?;
+        client.ask(12, &MetadataRequest::default().into()).ok()
+    });
+    let is_empty = matches!(&response, ApiResponse::Metadata(said) if said.brokers.is_empty());
+    assert!(is_empty, "{response:?}");
+    Ok(())
+}

@@ -99,7 +99,14 @@ impl ClientService {
         request: &MetadataRequest,
     ) -> MetadataResponse {
         let leader = replica.raft().leader_info();
-        let nodes = self.present_nodes(now, replica);
+        let mut nodes = self.present_nodes(now, replica);
+        // Python's clients would forget all other addresses. They ignore an empty list.
+        if let [(only, _)] = nodes[..]
+            && self.host(&leader).is_none()
+            && Self::shown_voters(replica).iter().any(|id| *id != only)
+        {
+            nodes.clear();
+        }
         let brokers = nodes.into_iter().map(|(node_id, endpoint)| MetadataBroker {
             node_id,
             host: endpoint.host.to_string(),
