@@ -225,7 +225,9 @@ impl Raft {
 
     /// All records before this offset are committed. It outlasts a restart, unlike the high
     /// watermark.
-    pub(crate) fn known_committed(&self) -> Offset {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn known_committed(&self) -> Offset {
         let noted = self.history.current.committed;
         let is_forgotten = self.is_mutant(Mutant::HistoryIgnored);
         let noted = if is_forgotten { Offset(0) } else { noted };

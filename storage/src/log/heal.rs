@@ -3,8 +3,8 @@
 //!
 //! Every replica has the same bytes, so each batch says where the next one begins. A sealed segment
 //! is written anew beside the old one, and takes its name when it is whole and durable. In the
-//! active segment the damaged batches are overwritten where they stand. A crash leaves them damaged
-//! then, as they were.
+//! active segment, and in one with uncommitted records, the damaged batches are overwritten where
+//! they stand. A crash leaves them damaged then, as they were.
 
 use crate::disk::{Disk, DiskFile, OpenMode, write_all};
 use crate::error::{Context, Operation, StorageError};
@@ -14,6 +14,7 @@ use crate::log::scan::Scanner;
 use crate::segment::{TEMPORARY_SUFFIX, block_floor};
 use bytes::Bytes;
 use quorate_raft::Offset;
+use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -22,8 +23,10 @@ use std::path::{Path, PathBuf};
 pub struct SegmentRepair {
     /// Reads the segment.
     pub(crate) plan: ReadPlan,
-    /// Where the segment ends (exclusive).
+    /// Where the repair ends (exclusive).
     pub(crate) end: Offset,
+    /// The segment goes on after `end`, with records that may be truncated meanwhile.
+    pub(crate) is_part: bool,
 }
 
 /// What came of a repair.
@@ -66,7 +69,7 @@ impl SegmentRepair {
         &self.plan.dir
     }
 
-    /// Where the segment ends (exclusive).
+    /// Where the repair ends (exclusive): with the segment, or with its committed records.
     #[must_use]
     pub fn end(&self) -> Offset {
         self.end
@@ -82,7 +85,7 @@ impl SegmentRepair {
         fetch: FetchRecords<'_>,
     ) -> Result<Repaired, StorageError> {
         let path = self.plan.segment();
-        match self.plan.is_last {
+        match self.plan.is_last || self.is_part {
             true => self.repair_active(disk, &path, fetch),
             false => self.replace(disk, &path, fetch),
         }
@@ -121,7 +124,7 @@ impl SegmentRepair {
         done
     }
 
-    /// The writer goes on with the last block, so nothing is written there.
+    /// The writer goes on with the last block, also after a truncation. So that one stays.
     fn repair_active<D: Disk>(
         &self,
         disk: &D,
@@ -130,19 +133,26 @@ impl SegmentRepair {
     ) -> Result<Repaired, StorageError> {
         let file = disk.open(path, OpenMode::Update);
         let file = file.during(Operation::Open, path)?;
-        let limit = block_floor(self.plan.end_position);
-        let mut is_too_late = false;
+        // Each waits until the block with its end is surely not the last one of the repair.
+        let mut waiting: VecDeque<(u64, Vec<u8>)> = VecDeque::new();
         let done = self.walk(&file, path, fetch, &mut |batch, position, is_new| {
-            is_too_late |= is_new && position + batch.len() as u64 > limit;
-            match is_new && !is_too_late {
-                true => write_all(&file, batch, position).during(Operation::Write, path),
-                false => Ok(()),
+            if is_new {
+                waiting.push_back((position, batch.to_vec()));
             }
+            let limit = block_floor(match self.is_part {
+                true => position + batch.len() as u64,
+                false => self.plan.end_position,
+            });
+            let is_early = |(at, batch): &mut (u64, Vec<u8>)| *at + batch.len() as u64 <= limit;
+            while let Some((at, batch)) = waiting.pop_front_if(is_early) {
+                write_all(&file, &batch, at).during(Operation::Write, path)?;
+            }
+            Ok(())
         })?;
         file.sync_data().during(Operation::Flush, path)?;
-        match is_too_late {
-            true => Ok(Repaired::Lacking(self.end)),
-            false => Ok(done),
+        match waiting.is_empty() {
+            true => Ok(done),
+            false => Ok(Repaired::Lacking(self.end)),
         }
     }
 
@@ -156,7 +166,8 @@ impl SegmentRepair {
     ) -> Result<Repaired, StorageError> {
         let walked = self.walk_batches(file, path, fetch, emit)?;
         let batches = walked.fetched;
-        match walked.next == self.end && walked.position == self.plan.end_position {
+        let is_at_end = self.is_part || walked.position == self.plan.end_position;
+        match walked.next == self.end && is_at_end {
             true => Ok(Repaired::Whole { batches }),
             false => Ok(Repaired::Lacking(walked.next)),
         }

@@ -320,7 +320,21 @@ impl SegmentIndex {
         let next = self.segments.get(after).map(|next| next.base);
         let end = next.unwrap_or(self.flushed_end);
         let plan = self.plan(base, usize::MAX / 2, end)?;
-        (end <= committed).then_some(SegmentRepair { plan, end })
+        let is_part = false;
+        (end <= committed).then_some(SegmentRepair { plan, end, is_part })
+    }
+
+    /// The repair of only the records before `committed`, in a segment that goes on after them.
+    /// `None`: `offset` is not among them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn repair_in_place(&self, offset: Offset, committed: Offset) -> Option<SegmentRepair> {
+        let whole = self.repair(offset, Offset(i64::MAX))?;
+        (offset < committed && committed < whole.end).then_some(SegmentRepair {
+            end: committed,
+            is_part: true,
+            ..whole
+        })
     }
 
     /// The records that a failed read could not give: from the batch at fault to where the index

@@ -28,7 +28,8 @@ const CONNECT_WAIT: Duration = Duration::from_secs(1);
 const PROVEN: &str = "no committed record is missing: these directories are a majority of the \
                       voters. This holds only if none of them is an older copy";
 
-const AFTER_DAMAGE: &str = "Restore the damaged file from a copy. Otherwise give only the other \
+const AFTER_DAMAGE: &str = "Start the surviving voters together, so that they repair each other. \
+                            Or restore the damaged file from a copy. Otherwise give only the other \
                             directories, or restore a backup: both may lose records";
 
 /// A data directory that is given.

@@ -102,3 +102,30 @@ fn segment_that_is_removed_or_emptied_under_a_running_leader_comes_back() -> Tes
     expect_all_keys_at(&voters, id);
     Ok(())
 }
+
+#[test]
+fn new_leader_repairs_the_batch_behind_which_its_only_follower_continues() -> TestResult {
+    let mut voters = voters(3).start()?;
+    let append = |voters: &Voters, number: u8| {
+        wait_for("an append", s(60), || {
+            let leader = voters.try_leader()?.leader_id;
+            let mut client = RawClient::connect(&voters.address(leader)).ok()?;
+            (client.produce(&batch(&[number; 10_000])).ok()?.error == 0).then_some(())
+        });
+    };
+    append(&voters, DAMAGED);
+    voters.wait_until_caught_up(2)?;
+    voters.stop(2)?;
+    (1..=3).for_each(|number| append(&voters, number));
+    voters.wait_until_caught_up(1)?;
+    voters.stop(3)?;
+    voters.stop(1)?;
+    rot(&voters, 1);
+    voters.start(1)?;
+    voters.start(2)?;
+    append(&voters, 4);
+    wait_for("the repair", s(60), || {
+        voters.log(1).contains("repaired the log").then_some(())
+    });
+    Ok(())
+}

@@ -150,12 +150,14 @@ impl Replica {
         }
         self.look_on(now);
         let is_due = !self.damage.is_repairing && self.damage.tries.next_at <= now.instant;
-        let Some((&base, _)) = self.damage.known.first_key_value().filter(|_| is_due) else {
+        let Some((&base, &range)) = self.damage.known.first_key_value().filter(|_| is_due) else {
             return;
         };
         self.damage.tries.begin(now.instant);
-        let committed = self.raft.high_watermark().unwrap_or_default();
-        if let Some(repair) = self.index.repair(base, committed) {
+        // Not the high watermark: a new leader may need this repair to get one.
+        let committed = self.raft.known_committed();
+        let in_part = || self.index.repair_in_place(range.first, committed);
+        if let Some(repair) = self.index.repair(base, committed).or_else(in_part) {
             let own = self.raft.node_id();
             let others = self.raft.voters().voters().iter();
             let others = others.filter(|voter| voter.key.id != own);
