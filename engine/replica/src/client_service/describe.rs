@@ -100,9 +100,12 @@ impl ClientService {
     ) -> MetadataResponse {
         let leader = replica.raft().leader_info();
         let mut nodes = self.present_nodes(now, replica);
+        // After a start, the stored leader may be long gone.
+        let raft = replica.raft();
+        let has_met_leader = raft.role() == Role::Leader || raft.high_watermark().is_some();
         // Python's clients would forget all other addresses. They ignore an empty list.
         if let [(only, _)] = nodes[..]
-            && self.host(&leader).is_none()
+            && (!has_met_leader || self.host(&leader).is_none())
             && Self::shown_voters(replica).iter().any(|id| *id != only)
         {
             nodes.clear();
