@@ -477,15 +477,27 @@ fn leader_begins_a_newer_epoch_for_a_removed_voter_that_is_ahead() {
 #[cfg(feature = "mutants")]
 #[test]
 fn mistakes_with_voters_are_found() {
+    use std::io::{BufRead, BufReader};
+    use std::process::{Command, Stdio};
+
     if std::env::var("MUTANT").is_ok() {
         return;
     }
     let program = std::env::current_exe().expect("this program");
     for mutant in Mutant::OF_MEMBERSHIP {
         let fails = |filter: &str| {
-            let mut run = std::process::Command::new(&program);
+            let mut run = Command::new(&program);
             run.env("MUTANT", format!("{mutant:?}")).arg(filter);
-            !run.output().expect("it runs").status.success()
+            let run = run.env("RUST_BACKTRACE", "0").stdout(Stdio::piped());
+            let mut child = run.spawn().expect("it runs");
+            let output = BufReader::new(child.stdout.take().expect("a pipe"));
+            // The first failure is enough.
+            let has_failed =
+                (output.lines().map_while(Result::ok)).any(|line| line.ends_with("FAILED"));
+            if has_failed {
+                child.kill().expect("an own process");
+            }
+            !child.wait().expect("its end").success()
         };
         let is_found = [
             "situations::",
