@@ -113,6 +113,10 @@ impl Authority {
     /// The file is there, or cannot be written, or a host is none.
     pub fn issue(&self, name: &str, hosts: &[String], days: u64) -> Result<PathBuf, DevError> {
         let path = self.dir.join(format!("{name}.pem"));
+        if name.contains('/') {
+            let why = format!("{name:?} also names the file, so it must not contain a slash");
+            return Err(refused(&self.dir, &why));
+        }
         let has_port = |host: &&String| host.contains(':') && host.parse::<IpAddr>().is_err();
         if let Some(host) = hosts.iter().find(has_port) {
             let why = format!("{host:?} is no host. Name it without a port");
@@ -171,6 +175,7 @@ mod tests {
         let fault = again.issue("node-1", &[], 10).unwrap_err().to_string();
         assert!(fault.contains("node-1.pem"), "{fault}");
         assert!(again.issue("node-3", &["a:9093".to_owned()], 10).is_err());
+        assert!(again.issue("./node-4", &[], 10).is_err());
     }
 
     #[test]

@@ -13,6 +13,7 @@ use crate::wire::describe_user_scram_credentials::{
 };
 use crate::{ApiRequest, ApiResponse};
 use quorate_raft::ErrorCode;
+use std::io;
 use std::thread;
 use std::time::Duration;
 
@@ -195,8 +196,14 @@ fn open(
     BlockingClient::open_secured(host, *port, "quorate", PATIENCE, security).map_err(no_response)
 }
 
-fn no_response(error: impl ToString) -> SecurityError {
-    SecurityError::new(error.to_string())
+fn no_response(error: io::Error) -> SecurityError {
+    SecurityError::new(match error.kind() {
+        io::ErrorKind::WouldBlock => format!("it does not respond in {} s", PATIENCE.as_secs()),
+        io::ErrorKind::UnexpectedEof => {
+            format!("{error}. The node may be locked, or this port needs other settings")
+        }
+        _ => error.to_string(),
+    })
 }
 
 /// The texts of a node's users and rules. A file that the node does not have is `None`.
@@ -253,4 +260,19 @@ pub fn change_node(
     Err(SecurityError::new(
         "it did not write the change. Its log says why",
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silent_node_and_closed_connection_are_explained() {
+        let said = |kind: io::ErrorKind| no_response(kind.into()).to_string();
+        assert_eq!(
+            said(io::ErrorKind::WouldBlock),
+            "it does not respond in 15 s"
+        );
+        assert!(said(io::ErrorKind::UnexpectedEof).contains("may be locked"));
+    }
 }

@@ -136,10 +136,14 @@ pub(super) fn check(
     if error.is_none() {
         return Ok(());
     }
+    // Metadata hides the id of the topic from such a user.
+    let is_hidden = error == ErrorCode::UNKNOWN_TOPIC_ID;
+    let hint =
+        || is_hidden.then(|| "a rule may deny DESCRIBE on the topic to this user".to_owned());
     Err(ClientError::Server {
         address: address.clone(),
         api,
         error,
-        message,
+        message: message.or_else(hint),
     })
 }

@@ -51,7 +51,8 @@ impl Reach {
     pub(super) fn on_response(&mut self, now: Instant, peer: &Peer, response: &ApiResponse) {
         if is_denial(response) && !is_probe(peer.id) {
             let text = "its access rules deny CLUSTER_ACTION to this node. Compare `quorate acl \
-                        list` of both";
+                        list --file` of both. If its log names User:ANONYMOUS, set \
+                        ssl.client.auth=required for its controller listener";
             self.problems.report(
                 now,
                 Problem {

@@ -179,8 +179,8 @@ fn address_of(place: &Place) -> (&Addresses, ListenerKind) {
     }
 }
 
-/// All nodes of the quorum.
-fn nodes(place: &Place) -> Result<Vec<Node>, CliError> {
+/// All nodes of the quorum, and the id of its leader.
+fn nodes(place: &Place) -> Result<(Vec<Node>, NodeId), CliError> {
     let (Addresses(addresses), kind) = address_of(place);
     run_on_quorum(async |search| {
         let mut client = connect(addresses, kind, options(&place.topic), search).await?;
@@ -195,14 +195,16 @@ fn nodes(place: &Place) -> Result<Vec<Node>, CliError> {
             let port = u16::try_from(node.port).unwrap_or_default();
             nodes.insert(node.broker_id, Some((node.host, port)));
         }
-        Ok(nodes.into_iter().collect())
+        Ok((nodes.into_iter().collect(), cluster.controller_id))
     })
 }
 
-/// The answer of the first node that responds.
+/// The response of the leader, or else of the first node that gives one.
 fn ask_any(place: &Place, request: &ApiRequest) -> Result<Listed, CliError> {
     let mut fault = SecurityError::new("no node responds");
-    for (_, address) in nodes(place)? {
+    let (mut nodes, leader) = nodes(place)?;
+    nodes.sort_by_key(|(id, _)| *id != leader);
+    for (_, address) in nodes {
         match address.map(|address| ask(&address, request, &security()).and_then(listed)) {
             Some(Ok(found)) => return Ok(found),
             Some(Err(error)) => fault = error,
@@ -257,7 +259,7 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
         change_node(&address, &security(), request, &list, is_done).map(|()| true)
     };
     let (mut lines, mut faults) = (Vec::new(), Vec::new());
-    for (id, address) in nodes(place)? {
+    for (id, address) in nodes(place)?.0 {
         match change_one(address) {
             Ok(true) => lines.push(format!("changed node {id}")),
             Ok(false) => lines.push(format!("node {id} has no such {what}")),
@@ -299,6 +301,10 @@ pub(super) fn copy(args: &CopyArgs) -> Result<(), CliError> {
     let (node, address) = (from.to_string(), (from.host.to_string(), from.port));
     let texts = fetch_files(&address, &own).map_err(|error| error.at(&node))?;
     check_cluster(&config, &address, &own).map_err(|error| error.at(&node))?;
+    if !config.log_dir.is_dir() {
+        let text = "the data directory is not there. Run `quorate format` first";
+        return Err(SecurityError::new(text).at(config.log_dir.display()).into());
+    }
     let users = Some(&settings.users_file).filter(|_| settings.has_login());
     let needed = [users, settings.rules_file.as_ref()].into_iter().zip(texts);
     let mut has_any = false;

@@ -381,3 +381,25 @@ fn quiet_node_serves_no_request_after_the_login_has_expired() -> TestResult {
     }
     Ok(())
 }
+
+#[test]
+fn list_shows_the_rules_of_the_leader() -> TestResult {
+    let mut secured = Secured::start(3)?;
+    if secured.voters.leader()?.leader_id == 1 {
+        secured.voters.stop(1)?;
+        secured.voters.start(1)?;
+    }
+    let leader = wait_for("another leader than 1", s(30), || {
+        Some(secured.voters.try_leader()?.leader_id).filter(|id| *id != 1)
+    });
+    let file = secured.voters.data_dir(leader).join("acls.txt");
+    let rule = "deny DESCRIBE topic * User:alice";
+    set_rules(
+        &secured,
+        leader,
+        &format!("{}\n{rule}\n", fs::read_to_string(file)?.trim()),
+    )?;
+    let listed = run(secured.voters.client(&["acl", "list"]), "", s(30)).expect_success();
+    assert!(listed.contains(rule), "{listed}");
+    Ok(())
+}
