@@ -528,7 +528,7 @@ fn checksum(users: &Users, rules: Option<&Rules>) -> i64 {
     checksum_of(&lines)
 }
 
-/// Of the settings that give rights without a rule; 0 without an authorizer.
+/// A checksum of the settings that give rights without a rule. It is 0 without an authorizer.
 pub(super) fn authorizer_checksum(settings: &NodeSettings) -> i64 {
     let mut lines = settings.super_users.clone();
     lines.sort();

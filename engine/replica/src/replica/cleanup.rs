@@ -10,7 +10,7 @@
 //! what it has removed. A leader of an older release or of Kafka says only where its log begins.
 //! Its followers then keep all tombstones.
 //!
-//! What all voters once hid stays hidden under each later policy, because its tombstones may be
+//! Records that all voters have hidden stay hidden under each later policy. Their tombstones may be
 //! gone. A node that was away compacts that far before it serves those offsets.
 
 use super::cleanup_mutant::CleanupMutant;
