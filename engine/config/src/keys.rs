@@ -504,50 +504,21 @@ pub fn nearest(name: &str) -> &'static str {
     let name: String = name.chars().take(100).collect();
     ALL.iter()
         .flat_map(|key| std::iter::once(key.name).chain(key.aliases.iter().copied()))
-        .min_by_key(|known| edit_distance(&name.to_lowercase(), known))
+        .min_by_key(|known| strsim::levenshtein(&name.to_lowercase(), known))
         .expect("the table is not empty")
 }
 
 /// The nearest name, if `name` differs from it in at most three letters, or only lacks its start.
 pub(crate) fn misspelt(name: &str) -> Option<&'static str> {
     let (near, name) = (nearest(name), name.to_lowercase());
-    let is_slip = edit_distance(&name.replace(['_', '-'], "."), near) <= 3;
+    let is_slip = strsim::levenshtein(&name.replace(['_', '-'], "."), near) <= 3;
     (is_slip || near.ends_with(&format!(".{name}"))).then_some(near)
-}
-
-/// Insertions, deletions and substitutions that turn `a` into `b` (Levenshtein).
-fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in b.iter().enumerate() {
-            let substituted = diagonal + usize::from(from != *to);
-            diagonal = row[j + 1];
-            row[j + 1] = substituted.min(diagonal + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
-
-    #[test]
-    fn edit_distance_counts_single_letter_changes() {
-        for (a, b, distance) in [
-            ("", "abc", 3),
-            ("abc", "", 3),
-            ("kitten", "sitting", 3),
-            ("same", "same", 0),
-            ("ab", "ba", 2),
-        ] {
-            assert_eq!(edit_distance(a, b), distance, "{a} {b}");
-        }
-    }
 
     #[test]
     fn a_misspelt_key_finds_its_neighbour() {

@@ -5,11 +5,38 @@ use super::channel::Channel;
 use super::files::Files;
 use super::properties;
 use super::settings::{Protocol, mechanism};
-use super::stores::{Lookup, Stores};
+use super::stores::{Lookup, STORE_KEYS, Stores};
 use super::{SecurityError, tls};
 use rustls::ClientConfig;
 use std::path::Path;
 use std::sync::Arc;
+
+/// The keys that a client reads beside [`STORE_KEYS`].
+const LOGIN_KEYS: [&str; 3] = ["security.protocol", "sasl.mechanism", "sasl.jaas.config"];
+
+/// Keys of librdkafka, with the keys that have their job here.
+const LIBRDKAFKA_KEYS: [(&str, &str); 2] = [
+    ("ssl.ca.location", "ssl.truststore.location"),
+    ("ssl.certificate.location", "ssl.keystore.location"),
+];
+
+/// A key that differs from a known one in at most so many letters is a typo.
+const TYPO_LETTERS_MAX: usize = 3;
+
+/// The known key that `key` was probably meant to be. Kafka's tools share the file, so all other
+/// keys are left to them.
+fn meant_by(key: &str) -> Option<&'static str> {
+    let key = key.to_lowercase().replace(['_', '-'], ".");
+    if let Some((_, own)) = LIBRDKAFKA_KEYS.iter().find(|(theirs, _)| *theirs == key) {
+        return Some(own);
+    }
+    let known = LOGIN_KEYS.iter().chain(STORE_KEYS);
+    let similar = known.filter(|known| known.len().abs_diff(key.len()) <= TYPO_LETTERS_MAX);
+    let (letters, nearest) = similar
+        .map(|known| (strsim::levenshtein(&key, known), *known))
+        .min()?;
+    (letters <= TYPO_LETTERS_MAX).then_some(nearest)
+}
 
 /// What a client shows and whom it trusts. By default nothing is encrypted, and nobody logs in.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +52,7 @@ impl ClientSecurity {
     /// one that Kafka's tools take with `--command-config`.
     ///
     /// # Errors
-    /// The file cannot be read, or a setting is wrong.
+    /// The file cannot be read, a setting is wrong, or a key is misspelt.
     pub fn from_file(path: &Path) -> Result<Self, SecurityError> {
         let files = Files::default();
         let entries = properties::parse(&files.text(path)?);
@@ -36,6 +63,14 @@ impl ClientSecurity {
             let found = entries.iter().find(|entry| entry.key == key);
             found.map(|entry| entry.value.trim().to_owned())
         };
+        for entry in &entries {
+            if let Some(meant) = meant_by(&entry.key).filter(|meant| get(meant).is_none()) {
+                return Err(SecurityError::new(format!(
+                    "{place}:{}: the key {:?} has no effect. Write {meant:?}, or remove the line",
+                    entry.line, entry.key
+                )));
+            }
+        }
         Self::from_settings(&get, &files).map_err(|error| error.at(place))
     }
 
@@ -122,5 +157,39 @@ impl ClientSecurity {
         self.account
             .as_ref()
             .map(|account| ClientLogin::new(Arc::clone(account)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str) -> Result<ClientSecurity, SecurityError> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), text).unwrap();
+        ClientSecurity::from_file(file.path())
+    }
+
+    #[test]
+    fn a_misspelt_key_is_refused_with_the_right_one() {
+        for (wrong, right) in [
+            ("security.protocl", "security.protocol"),
+            ("SECURITY_PROTOCOL", "security.protocol"),
+            ("ssl.truststore.locaton", "ssl.truststore.location"),
+            ("ssl.ca.location", "ssl.truststore.location"),
+            ("sasl.mechanisms", "sasl.mechanism"),
+        ] {
+            let error = read(&format!("acks=all\n{wrong}=SSL\n")).unwrap_err();
+            let expected = format!(":2: the key {wrong:?} has no effect. Write {right:?}");
+            assert!(error.to_string().contains(&expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn other_keys_of_kafka_are_left_to_its_tools() {
+        let text = "security.protocol=PLAINTEXT\nsecurity.providers=a\nssl.protocol=TLSv1.3\n\
+            ssl.provider=b\nssl.keystore.type=PEM\nsasl.login.class=c\nrequest.timeout.ms=1\n\
+            sasl.enabled.mechanisms=PLAIN\nssl.keymanager.algorithm=SunX509\n";
+        assert!(read(text).unwrap().user().is_none());
     }
 }
