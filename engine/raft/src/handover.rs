@@ -114,14 +114,16 @@ impl Leader {
         self.transfer.as_ref().map(|transfer| transfer.deadline)
     }
 
-    /// A voter has fetched. A locked one would not stand, so the leader stays.
-    pub(crate) fn tell_transfer(&mut self, voter: NodeId, end: Offset) {
-        let high_watermark = self.high_watermark;
+    /// A voter has fetched. The leader stays if the voter is locked, since it would not stand. It
+    /// also refuses an order for a voter whose disk has more trouble than its `own`.
+    pub(crate) fn tell_transfer(&mut self, voter: NodeId, end: Offset, own: Severity) {
         if let Some(transfer) = &mut self.transfer
             && transfer.successor == voter
-            && !self.voters.get(&voter).is_some_and(Progress::is_locked)
+            && let Some(voter) = self.voters.get(&voter)
+            && !voter.is_locked()
+            && (transfer.cause != Cause::Order || voter.trouble.severity() <= own)
         {
-            transfer.on_fetch(end, high_watermark);
+            transfer.on_fetch(end, self.high_watermark);
         }
     }
 

@@ -437,6 +437,7 @@ impl Raft {
         let is_voter = self.voters().contains(request.replica)
             || hears_old_key && self.voters().get(request.replica.id).is_some();
         let keeps_sent = self.is_mutant(Mutant::SentOffsetKept);
+        let severity = self.disk_trouble().severity();
         let State::Leader(leader) = &mut self.state else {
             return;
         };
@@ -462,7 +463,7 @@ impl Raft {
             progress.on_fetch(now, request.fetch_offset, visible_end);
         }
         if is_voter {
-            leader.tell_transfer(request.replica.id, request.fetch_offset);
+            leader.tell_transfer(request.replica.id, request.fetch_offset, severity);
             self.on_voter_contact(now, request.replica.id);
             self.maybe_advance_high_watermark(now, out);
         }

@@ -443,10 +443,7 @@ impl Replica {
         let mut damaged = None;
         let records = match result {
             Ok(records) if is_current => Ok(records),
-            // The log begins later by now.
-            Err(ReadError::Gone { offset, .. }) if offset < self.next_log_start() => {
-                Err(ErrorCode::KAFKA_STORAGE_ERROR)
-            }
+            Err(error) if self.was_removed(&error) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
             Err(error) if is_current => {
                 let unreadable = self.index.unreadable(&error);
                 // A sound voter is about to lead: whoever asked looks for it and asks again.

@@ -6,7 +6,7 @@
 //! active segment, and in one with uncommitted records, the damaged batches are overwritten where
 //! they stand. A crash leaves them damaged then, as they were.
 
-use crate::disk::{Disk, DiskFile, OpenMode, write_all};
+use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
 use crate::error::{Context, Operation, StorageError};
 use crate::format::{BatchHeader, batches};
 use crate::log::read::ReadPlan;
@@ -15,10 +15,9 @@ use crate::segment::{TEMPORARY_SUFFIX, block_floor};
 use bytes::Bytes;
 use quorate_raft::Offset;
 use std::collections::VecDeque;
-use std::io;
 use std::path::{Path, PathBuf};
 
-/// The repair of one segment. See the module.
+/// The repair of one segment.
 #[derive(Clone, Debug)]
 pub struct SegmentRepair {
     /// Reads the segment.
@@ -100,17 +99,12 @@ impl SegmentRepair {
         let mut part = path.to_path_buf().into_os_string();
         part.push(TEMPORARY_SUFFIX);
         let part = PathBuf::from(part);
+        let old = found(disk.open(path, OpenMode::Read)).during(Operation::Open, path)?;
         let new = disk.open(&part, OpenMode::Create);
         let new = new.during(Operation::Open, &part)?;
-        let old = match disk.open(path, OpenMode::Read) {
-            // The new file never has the next batch, so all of them come from elsewhere.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                disk.open(&part, OpenMode::Read)
-            }
-            old => old,
-        };
-        let old = old.during(Operation::Open, path)?;
-        let done = self.walk(&old, path, fetch, &mut |batch, position, _| {
+        // The new file never has the next batch, so all of them come from elsewhere then.
+        let old = old.as_ref().unwrap_or(&new);
+        let done = self.walk(old, path, fetch, &mut |batch, position, _| {
             write_all(&new, batch, position).during(Operation::Write, &part)
         });
         if !matches!(done, Ok(Repaired::Whole { batches: 1.. })) {

@@ -2,7 +2,7 @@
 //! the log's own, and remove the records before their end.
 
 use crate::disk::Disk;
-use crate::error::{Operation, RecoveryError, StorageError};
+use crate::error::{Operation, StorageError};
 use crate::log::history_file::read_history;
 use crate::log::state_file::{PARTITION_METADATA_NAME, QUORUM_STATE_NAME};
 use crate::segment::{is_first_snapshot, parse_segment_name, parse_snapshot_id};
@@ -31,7 +31,7 @@ pub fn refuse_stray_snapshots<D: Disk>(
     disk: &D,
     dir: &Path,
     cluster_id: Option<&str>,
-) -> Result<(), RecoveryError> {
+) -> Result<(), StorageError> {
     let Ok(names) = disk.list(dir) else {
         return Ok(());
     };
@@ -60,7 +60,7 @@ pub fn refuse_stray_snapshots<D: Disk>(
             }
         };
         let source = io::Error::other(format!("{why}. Move the file out of this folder"));
-        return Err(StorageError::new(Operation::Open, &path, 0, source).into());
+        return Err(StorageError::new(Operation::Open, &path, 0, source));
     }
     Ok(())
 }

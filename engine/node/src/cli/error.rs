@@ -72,8 +72,8 @@ pub enum CliError {
     },
     /// A hand-over to a voter that has not got everything.
     #[error(
-        "voter {id} does not respond or does not catch up in time, or it is locked, so the leader \
-         stays. Check that voter, then try again"
+        "voter {id} does not respond or does not catch up in time, is locked, or has a damaged \
+         log or a full disk. So the leader stays. Check that voter's /readyz, then try again"
     )]
     NotCaughtUp {
         /// Its id.

@@ -3,9 +3,11 @@
 use super::CliError;
 use super::args::{DumpArgs, VerifyArgs};
 use super::output::Output;
+use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_observe::progress::Meter;
 use quorate_storage::{
-    BatchDump, Listed, RecordDump, VerifyFault, VerifyReport, dump as dump_log, verify_dir,
+    BatchDump, FileDisk, Listed, RecordDump, VerifyFault, VerifyReport, dump as dump_log,
+    refuse_stray_snapshots, verify_dir,
 };
 use serde::Serialize;
 use std::fs;
@@ -47,11 +49,23 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), CliError> {
     let bytes_total = bytes_in(&args.dir);
     let mut meter = Meter::new("checked", args.progress);
     let mut progress = |_: &Path, bytes: u64| meter.tell(bytes, bytes_total);
-    let result = verify_dir(&args.dir, &mut progress);
+    let result = refuse_strays(&args.dir).and_then(|()| verify_dir(&args.dir, &mut progress));
     let told = tell(args, &result);
     // A fault is one whether somebody reads of it or not.
     result.map_err(Box::new)?;
     Ok(told?)
+}
+
+/// Refuses the snapshots that a start refuses. A copy of a log may lack its `meta.properties`.
+fn refuse_strays(dir: &Path) -> Result<(), VerifyFault> {
+    let meta = Meta::read(&dir.join("..")).ok().flatten();
+    let cluster_id = meta.as_ref().map(|meta| &*meta.cluster_id);
+    let cluster_id = cluster_id.filter(|id| *id != FROM_QUORUM);
+    refuse_stray_snapshots(&FileDisk, dir, cluster_id).map_err(|error| VerifyFault {
+        segment: error.path.clone(),
+        position: 0,
+        fault: error.into(),
+    })
 }
 
 fn tell(args: &VerifyArgs, result: &Result<VerifyReport, VerifyFault>) -> io::Result<()> {

@@ -222,7 +222,8 @@ impl Node {
         let own = DirectoryId(self.meta.directory_id);
         let (config, voters) = (&self.config, self.voter_ids());
         let cluster_id = Some(&*self.meta.cluster_id).filter(|id| *id != FROM_QUORUM);
-        quorate_storage::refuse_stray_snapshots(&FileDisk, &config.topic_dir(), cluster_id)?;
+        quorate_storage::refuse_stray_snapshots(&FileDisk, &config.topic_dir(), cluster_id)
+            .map_err(RecoveryError::from)?;
         let open = || Opened::read(log_config(config), config.node_id, own, &voters);
         let opened = open_and_mend(config, &self.identity(), &self.guard.peers(), open)?;
         self.controller_listeners.listen("controller")?;

@@ -3,8 +3,8 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    TestResult, assert_refused, run, s, scratch_dir, server, stop_and_compare, voters, wait_for,
-    wait_for_log,
+    TestResult, assert_refused, quorate, run, s, scratch_dir, server, stop_and_compare, voters,
+    wait_for, wait_for_log,
 };
 use crate::damaged_snapshots::{compacted_quorum, expect_all_keys_at, files, flip, put};
 use quorate_storage::{NewVoters, restore_backup};
@@ -135,6 +135,8 @@ fn export_or_snapshot_of_another_cluster_in_the_folder_of_a_log_stops_the_start(
     ] {
         fs::copy(file, own.log_dir(1).join(name))?;
         assert_refused(&server(own.config(1)), &[words, "Move the file"]);
+        let verify = [Path::new("log"), Path::new("verify"), &own.log_dir(1)];
+        assert_refused(&quorate(&verify, "", s(30)), &[words, "Move the file"]);
         fs::remove_file(own.log_dir(1).join(name))?;
     }
     own.start(1)?;

@@ -350,8 +350,7 @@ impl Replica {
                 self.adopt_snapshot(*whole);
                 self.snapshots.look_at = now.instant;
             }
-            Err(SnapshotError::Read(ReadError::Gone { offset, .. }))
-                if offset < self.raft.log_start_offset() => {}
+            Err(SnapshotError::Read(error)) if self.was_removed(&error) => {}
             Err(SnapshotError::Read(error)) if self.index.unreadable(&error).is_some() => {
                 self.unreadable = self.unreadable.or(self.index.unreadable(&error));
                 self.effects.push(Effect::ReadFault(error));
@@ -438,6 +437,12 @@ impl Replica {
     pub(super) fn next_log_start(&self) -> Offset {
         let trimming_to = self.snapshots.trimming_to.unwrap_or_default();
         trimming_to.max(self.index.log_start())
+    }
+
+    /// Whether a read has failed because a trim or a snapshot of the leader removed its segment.
+    pub(super) fn was_removed(&self, error: &ReadError) -> bool {
+        let start = self.next_log_start().max(self.raft.log_start_offset());
+        matches!(error, ReadError::Gone { offset, .. } if *offset < start)
     }
 
     /// The log begins later.

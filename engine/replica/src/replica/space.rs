@@ -11,7 +11,7 @@ use super::{Effect, Replica};
 use crate::now::Now;
 use quorate_raft::{Instant, Offset};
 use quorate_storage::format::{Cleanup, CleanupPolicy};
-use quorate_storage::{ReadError, SnapshotError, is_no_room};
+use quorate_storage::{SnapshotError, is_no_room};
 use std::sync::{Arc, OnceLock};
 
 /// Room for the header and the index of a snapshot to grow.
@@ -295,9 +295,7 @@ impl Replica {
             Ok(false) if is_compacted => space.failed_in_a_row += u32::from(space.found_no_room),
             Ok(_) => space.forget_failures(),
             Err(SnapshotError::Stopped) => {}
-            // A snapshot of the leader has replaced the log meanwhile.
-            Err(SnapshotError::Read(ReadError::Gone { offset, .. }))
-                if *offset < self.raft.log_start_offset() => {}
+            Err(SnapshotError::Read(error)) if self.was_removed(error) => {}
             Err(error) => self.on_snapshot_failed(now, error),
         }
         self.tell_core_of_room(now);
