@@ -14,7 +14,7 @@
 //! gone. A node that was away compacts that far before it serves those offsets.
 
 use super::cleanup_mutant::CleanupMutant;
-use super::clock_check::{ClockCheck, ClockWarning};
+use super::clock_check::{ClockCheck, ClockWarning, SteadyClock};
 use super::{Effect, Replica};
 use crate::now::Now;
 use quorate_raft::{
@@ -57,6 +57,7 @@ pub(super) struct Cleaner {
     /// When the ages are stored next. `None`: no record waits for its age.
     store_at: Option<Instant>,
     warning: ClockWarning,
+    clock: SteadyClock,
     /// What this replica has decided as the leader of an epoch.
     decided: Option<(Epoch, CleanupProgress)>,
     /// Consumers read the records before this offset from the snapshot.
@@ -86,6 +87,7 @@ impl Cleaner {
             ages,
             ticked_at: now.instant,
             awake_since: now.instant,
+            clock: SteadyClock::new(now),
             ..Self::default()
         }
     }
@@ -217,6 +219,7 @@ impl Replica {
     pub(super) fn tick_cleanup(&mut self, now: Now) {
         let policy = self.cleanup_policy();
         let cleaner = &mut self.cleaner;
+        cleaner.clock.update(now);
         // In each turn: an observer can be a voter and lead before the next tick.
         if let Some(told) = self.raft.leader_cleanup() {
             cleaner.told_compacted_end = cleaner.told_compacted_end.max(told.compacted_end);
@@ -277,7 +280,7 @@ impl Replica {
     fn check_clock(&self, now: Now) -> ClockCheck {
         match self.cleaner.is_mutant(CleanupMutant::ClockUnchecked) {
             true => ClockCheck::Agreed(now.wall_ms),
-            false => ClockCheck::of(now, &self.raft),
+            false => (self.cleaner.clock).limit(now, ClockCheck::of(now, &self.raft)),
         }
     }
 

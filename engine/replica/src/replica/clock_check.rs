@@ -52,6 +52,47 @@ impl ClockCheck {
     }
 }
 
+/// The own time of day without its recent jumps forward.
+///
+/// A report may be older than such a jump, and its sender's clock may have been corrected since.
+/// The two clocks then seem to agree, although they never did at the same time.
+#[derive(Debug, Default)]
+pub(super) struct SteadyClock {
+    /// The least lead of the time of day over the running time, in the last period and this one.
+    least_leads_ms: [i64; 2],
+    period_end: Instant,
+}
+
+impl SteadyClock {
+    pub(super) fn new(now: Now) -> Self {
+        Self {
+            least_leads_ms: [now.wall_ms_of(Instant(0)); 2],
+            period_end: now.instant.plus_ms(FRESH_MS),
+        }
+    }
+
+    pub(super) fn update(&mut self, now: Now) {
+        let (lead_ms, [_, least_ms]) = (now.wall_ms_of(Instant(0)), self.least_leads_ms);
+        if now.instant >= self.period_end {
+            self.least_leads_ms = [least_ms, lead_ms];
+            self.period_end = now.instant.plus_ms(FRESH_MS);
+        } else {
+            self.least_leads_ms[1] = least_ms.min(lead_ms);
+        }
+    }
+
+    /// Makes an agreed time no later than this clock.
+    pub(super) fn limit(&self, now: Now, check: ClockCheck) -> ClockCheck {
+        let [before_ms, least_ms] = self.least_leads_ms;
+        let steady_ms =
+            (before_ms.min(least_ms)).saturating_add_unsigned(now.instant.ms_since(Instant(0)));
+        match check {
+            ClockCheck::Agreed(ms) => ClockCheck::Agreed(ms.min(steady_ms)),
+            other => other,
+        }
+    }
+}
+
 /// Tells the operator of a clock that stops retention.
 #[derive(Debug, Default)]
 pub(super) struct ClockWarning {

@@ -245,6 +245,19 @@ fn clock_that_is_ahead_removes_nothing() {
 }
 
 #[test]
+fn report_from_before_a_jump_of_the_leaders_clock_confirms_nothing() {
+    let mut quorum = Quorum::new(DELETE);
+    fill(&mut quorum);
+    let (leader, follower) = (quorum.leader(), quorum.follower());
+    quorum.nodes[follower].clock_ahead_ms = HOUR_MS;
+    quorum.pass(2_000);
+    quorum.kill(follower);
+    quorum.nodes[leader].clock_ahead_ms = HOUR_MS;
+    quorum.pass(15_000);
+    assert_eq!(earliest(&mut quorum, leader), 0);
+}
+
+#[test]
 fn leader_with_a_wrong_clock_removes_nothing_by_age_until_it_is_set() {
     let mut quorum = Quorum::new(DELETE);
     let leader = quorum.leader();
