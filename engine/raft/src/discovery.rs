@@ -1,8 +1,8 @@
 //! Discovery: a replica asks all addresses that it knows who is there, and who leads (KIP-595).
 //!
 //! Every replica that does not lead has this timer, whatever its role. A round begins when no
-//! leader was heard for a fetch timeout, or while a voter has no address. Rounds also check what
-//! processes claim of their addresses (see `addresses`).
+//! leader was heard at its own address for a fetch timeout, or while a voter has no address. Rounds
+//! also check what processes claim of their addresses (see `addresses`).
 //!
 //! A probe is a Fetch of epoch 0. That epoch has no leader, so every node refuses it and names its
 //! leader, and no node counts it. Each address has a peer id of its own, so a probe neither waits

@@ -185,7 +185,12 @@ impl Raft {
             self.on_fetch_refused(now, from, answer.error, out);
             return;
         }
+        let heard_at = self.discovery.leader_heard_at;
         self.on_leader_contact(now);
+        if self.leader_id() != Some(from) {
+            // The leader responds only as a bootstrap server, and snapshots need its own address.
+            self.discovery.leader_heard_at = heard_at;
+        }
         self.on_vouched(now);
         self.on_leader_stamp(answer);
         self.was_sent_back = false;

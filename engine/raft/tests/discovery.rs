@@ -114,6 +114,36 @@ fn replica_that_misses_its_leader_asks_all_addresses_and_follows_the_next_one() 
 }
 
 #[test]
+fn leader_that_responds_only_as_a_bootstrap_server_is_asked_for_its_address() {
+    let mut observer = start(4, Some(1), &[7]);
+    let leader = LeaderInfo {
+        epoch: Epoch(1),
+        leader_id: Some(1),
+        endpoint: Some(endpoint(7)),
+    };
+    for _ in 0..FETCH_TIMEOUT_MS / 50 {
+        observer.elapse(100);
+        for output in std::mem::take(&mut observer.done) {
+            let Output::Send { to, id, .. } = output else {
+                continue;
+            };
+            if to.endpoint != endpoint(7) {
+                observer.act(|raft, now, out| {
+                    raft.on_request_failed(now, to.id, id, RequestFailure::Refused, out);
+                });
+            } else if is_probe(to.id) {
+                respond(&mut observer, &(to, id), &process(1, 2, 7), leader.clone());
+            } else {
+                let response = Response::Fetch(fetched(1, 1, Some(3)));
+                observer
+                    .act(|raft, now, out| raft.on_response(now, to.id, id, &response, &[], out));
+            }
+        }
+    }
+    assert_eq!(observer.raft.leader_info(), leader);
+}
+
+#[test]
 fn voter_that_was_restarted_elsewhere_is_found_through_a_bootstrap_server() {
     let mut replica = start(1, None, &[7]);
     // 7 is a load balancer: the address that counts is the advertised one.
