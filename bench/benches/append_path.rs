@@ -1,18 +1,19 @@
 //! What an append costs in computing on its way in: the connection that makes a request of its
-//! bytes and bytes of its answer, and the log writer that makes a group of batches. Under `cargo
+//! bytes and bytes of its response, and the log writer that makes a group of batches. Under `cargo
 //! test` each runs once and checks its result; `cargo bench` measures.
 
 #![allow(missing_docs)] // criterion's macros make functions without
 
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use quorate_net::frame::write_frame;
-use quorate_net::wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
-use quorate_net::{ApiRequest, Connection, Limits, ListenerKind, RequestHeader, Writer};
+use quorate_format::{BatchBuilder, NewRecord};
+use quorate_net::{Connection, Limits};
 use quorate_raft::{Epoch, Offset};
-use quorate_storage::format::{BatchBuilder, NewRecord};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Io, LogConfig, LogEvent, LogWriter, StampedBatch, open_log};
+use quorate_wire::frame::write_frame;
+use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
+use quorate_wire::{ApiRequest, ListenerKind, RequestHeader, Writer};
 
 const RECORD: [u8; 256] = [7; 256];
 
@@ -57,7 +58,7 @@ fn produce_frame() -> Vec<u8> {
     out.into_bytes()
 }
 
-/// From the request's bytes to those of its answer; how many these are.
+/// From the request's bytes to those of its response; how many these are.
 fn serve(connection: &mut Connection, frame: &[u8]) -> usize {
     connection.received(frame);
     let inbound = connection.next_request().expect("a good frame");

@@ -5,7 +5,7 @@
 #![allow(missing_docs)] // criterion's macros make functions without
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use quorate_storage::format::{
+use quorate_format::{
     BATCH_HEADER_BYTES, BatchBuilder, Decompressor, NewRecord, check_produced, crc32c,
 };
 use std::hint::black_box;

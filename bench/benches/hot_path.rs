@@ -5,12 +5,12 @@
 #![allow(missing_docs)] // criterion's macros make functions without
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
+use quorate_format::{BatchBuilder, NewRecord, batches, check_produced, crc32c, stamp};
 use quorate_raft::{
     Config, DirectoryId, ElectionState, Endpoint, Epoch, ErrorCode, FetchRequest, Instant,
     LeaderInfo, LogState, NodeId, Offset, Output, Outputs, Raft, ReplicaKey, Request, RequestToken,
     Response, Role, VoteResponse, Voter, VoterSet,
 };
-use quorate_storage::format::{BatchBuilder, NewRecord, batches, check_produced, crc32c, stamp};
 use std::hint::black_box;
 
 const RECORD: [u8; 256] = [7; 256];

@@ -1,8 +1,8 @@
 //! The load generator: how long a commit takes, and how many a second there are.
 //!
-//! A client is one outstanding Produce with acks=all: it sends the next when the last was answered.
-//! Clients share a few connections, as threads of a program share a producer. Every answer is
-//! checked: no error, and offsets that rise on each connection and are given out once.
+//! A client is one outstanding Produce with acks=all: it sends the next when the last got a
+//! response. Clients share a few connections, as threads of a program share a producer. Every
+//! response is checked: no error, and offsets that rise on each connection and are given out once.
 //!
 //! `leader` finds out where to send, `load` drives the connections of `session` through one ring.
 
@@ -72,7 +72,8 @@ pub(crate) struct Plan {
     pub(crate) key: Option<&'static [u8]>,
     /// Most commits under way at once.
     pub(crate) clients: usize,
-    /// Commits to begin each second. None: each client begins the next when the last was answered.
+    /// Commits to begin each second. None: each client begins the next when the last got a
+    /// response.
     pub(crate) rate: Option<f64>,
     pub(crate) record_size: usize,
     pub(crate) warm_up: Duration,

@@ -1,11 +1,11 @@
 //! A consumer that only follows the headers of batches, so that it leaves the CPUs to the voters.
 
 use crate::quorum::TOPIC;
-use quorate_net::frame::write_frame;
-use quorate_net::wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use quorate_net::{ApiKey, RequestHeader, Writer};
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader};
 use quorate_raft::Offset;
-use quorate_storage::format::{BATCH_HEADER_BYTES, BatchHeader};
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quorate_wire::frame::write_frame;
+use quorate_wire::{ApiKey, RequestHeader, Writer};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::os::fd::{AsFd, BorrowedFd};

@@ -7,7 +7,7 @@ mod server;
 
 use crate::commit::session::Topic;
 use crate::commit::{self, Plan, leader::Leader};
-use quorate_net::wire::Uuid;
+use quorate_wire::Uuid;
 use std::error::Error;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -57,7 +57,7 @@ impl Echo {
         self.child.id()
     }
 
-    /// It answers for any topic.
+    /// It responds for any topic.
     pub(crate) fn leader(&self) -> Leader {
         let topic = Topic {
             name: "echo".to_owned(),

@@ -3,7 +3,7 @@
 //!
 //! Three voters with default timeouts, and a client at each of them that commits record after
 //! record, or is refused as long as its voter does not lead. Election, LeaderChange record, the
-//! client's own record and its answer are all in the time. After each round the quorum is made
+//! client's own record and its response are all in the time. After each round the quorum is made
 //! whole again.
 
 pub(crate) mod writers;

@@ -3,7 +3,7 @@
 //! This file tries the ways and reports; `way` lists them, `client` measures one, `member_ring` and
 //! `member_blocking` are the leader and the followers, `quorum` counts flushes, `disk` prepares the
 //! file they write, `bound` says what is too slow to be a floor. A frame is [`FRAME_BYTES`] long
-//! and carries a rising number; an answer is that number.
+//! and carries a rising number; a response is that number.
 
 mod bound;
 mod client;
@@ -26,7 +26,7 @@ use way::{Engine, Way};
 /// Length of what the client sends and the leader forwards, in bytes.
 const FRAME_BYTES: usize = 256;
 
-/// Length of an answer, in bytes: the frame's number.
+/// Length of a response, in bytes: the frame's number.
 const ANSWER_BYTES: usize = 8;
 
 #[derive(clap::Args)]

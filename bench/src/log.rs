@@ -14,8 +14,8 @@ mod shape;
 
 use overlap::Overlap;
 use pairs::Comparison;
-use quorate::disk_io::FlushMethod;
 use quorate_ring::{Engine, pin_to_cpu};
+use quorate_storage::disk_io::FlushMethod;
 pub(crate) use raw::zeroed;
 use rolls::Rolls;
 use serde::Serialize;

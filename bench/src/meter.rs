@@ -1,14 +1,12 @@
 //! What a run costs beside time: CPU of the servers and of the client, and what the disk is given.
 
-use quorate::flush_probe::device_of;
+use quorate_engine::start::flush_probe::device_of;
 use serde::Serialize;
 use std::error::Error;
-use std::fs;
-use std::io;
 use std::ops::{AddAssign, Mul, Sub};
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, io, thread};
 
 /// Bytes of a sector in the kernel's statistics, whatever the disk's own are.
 const SECTOR_BYTES: f64 = 512.0;

@@ -7,11 +7,11 @@
 
 use crate::latency::median;
 use crate::told;
-use quorate::disk_io::FlushMethod;
-use quorate::lone_log::LoneLog;
+use quorate_engine::loops::lone_log::LoneLog;
+use quorate_format::{BatchBuilder, NewRecord};
 use quorate_raft::{Epoch, Offset};
 use quorate_ring::{AlignedBuf, Engine};
-use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{Disk, DiskFile, FileDisk, LogConfig, OpenMode};
 use serde::Serialize;
 use std::error::Error;

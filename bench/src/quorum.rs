@@ -2,24 +2,22 @@
 
 use crate::commit::leader::{self, Leader};
 use crate::meter::bytes_written;
-use quorate::dev::certs::Authority;
-use quorate::flush_probe::{MEASURED, probe};
-use quorate_net::security::ClientSecurity;
-use quorate_net::wire::describe_quorum::DescribeQuorumPartitionResponse;
+use quorate_dev::certs::Authority;
+use quorate_engine::start::flush_probe::{MEASURED, probe};
 use quorate_ring::Engine;
+use quorate_security::ClientSecurity;
 use quorate_testbed::{Network, Voters, Way};
+use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use rustix::process::{Pid, Signal};
-use std::env;
 use std::error::Error;
-use std::fs;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::{env, fs, thread};
 
 pub(crate) use quorate_testbed::TOPIC;
 
@@ -167,7 +165,7 @@ impl Quorum {
         if let Some(process) = process.and_then(Pid::from_raw)
             && !self.is_unpinned
         {
-            quorate::dev::keep_to_one_cpu(Some(process), id);
+            quorate_dev::keep_to_one_cpu(Some(process), id);
         }
         Ok(())
     }
@@ -219,9 +217,9 @@ impl Quorum {
         let mut stream = TcpStream::connect(("127.0.0.1", port))?;
         stream
             .write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok(answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        Ok(response)
     }
 
     /// The process of a node.
@@ -294,10 +292,10 @@ impl Quorum {
 
     /// Whether a voter has nearly all that the leader has.
     pub(crate) fn has_caught_up(&self, id: i32) -> bool {
-        let Some(answer) = self.newest_answer() else {
+        let Some(response) = self.newest_answer() else {
             return false;
         };
-        let ends = answer.current_voters.iter();
+        let ends = response.current_voters.iter();
         let end = ends.clone().map(|voter| voter.log_end_offset.0).max();
         let own = ends.clone().find(|voter| voter.replica_id == id);
         own.zip(end)
@@ -306,8 +304,8 @@ impl Quorum {
 
     fn newest_answer(&self) -> Option<DescribeQuorumPartitionResponse> {
         let voters = self.voters();
-        let answers = voters.ids().filter_map(|id| voters.describe(id));
-        answers.max_by_key(|answer| answer.leader_epoch)
+        let responses = voters.ids().filter_map(|id| voters.describe(id));
+        responses.max_by_key(|response| response.leader_epoch)
     }
 
     fn leader_of_all(&self) -> Option<i32> {

@@ -6,11 +6,12 @@ use crate::disturbed::reader;
 use crate::latency::median;
 use crate::quorum::{Home, Quorum, Setup, TOPIC};
 use crate::told;
-use quorate_net::ListenerKind;
-use quorate_net::client::{self, Client, ClientError, ClientOptions, Search};
-use quorate_net::security::ClientSecurity;
+use quorate_client as client;
+use quorate_client::{Client, ClientError, ClientOptions};
+use quorate_format::batches;
 use quorate_raft::Offset;
-use quorate_storage::format::batches;
+use quorate_security::ClientSecurity;
+use quorate_wire::ListenerKind;
 use serde::Serialize;
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -96,7 +97,10 @@ async fn read(
 ) -> Result<f64, ClientError> {
     let servers = std::slice::from_ref(server);
     let (kind, options) = (ListenerKind::Client, ClientOptions::default());
-    let client = Client::connect_secured(servers, kind, options, Search::default(), security);
+    let client = Client::builder(servers, kind)
+        .options(options)
+        .security(security)
+        .connect();
     let mut client = client.await?;
     let start = Instant::now();
     let (mut next, mut bytes) = (Offset(0), 0);

@@ -4,11 +4,11 @@
 
 use crate::latency::median;
 use crate::told;
-use quorate::disk_io::FlushMethod;
-use quorate::lone_log::LoneLog;
+use quorate_engine::loops::lone_log::LoneLog;
+use quorate_format::{BatchBuilder, Cleanup, CleanupPolicy, NewRecord};
 use quorate_raft::{Epoch, Offset};
 use quorate_ring::Engine;
-use quorate_storage::format::{BatchBuilder, Cleanup, CleanupPolicy, NewRecord};
+use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{FileDisk, LogConfig, ProducerLimits, SnapshotPlan, open_log};
 use serde::Serialize;
 use std::error::Error;

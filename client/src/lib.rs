@@ -19,18 +19,43 @@
 //! committed twice. Every call may be cancelled. A cancelled append may still be committed.
 #![forbid(unsafe_code)]
 
+#[cfg(feature = "access")]
+#[doc(hidden)]
+pub mod access;
+#[doc(hidden)]
+pub mod blocking_client;
+mod client;
+#[doc(hidden)]
+pub mod describe_client;
+mod error;
+mod leader;
+mod lookup;
+#[doc(hidden)]
+pub mod outbound;
+mod outcomes;
+mod quorum_info;
 mod records;
+mod released;
+mod run;
+mod search;
+mod session;
+mod stream;
+mod transport;
+mod tries;
 
 pub use bytes::Bytes;
-pub use quorate_net::client::{
-    Address, Client, ClientError, ClientOptions, FetchResult, OffsetSpec, ProduceAck, QuorumInfo,
-    ReplicaInfo, Search, TargetInfo, TargetWait, run,
-};
-pub use quorate_net::wire::{ApiKey, describe_cluster, describe_quorum};
-pub use quorate_net::{ListenerKind, OutboundError, UnsupportedVersion};
+pub use client::{Client, ClientBuilder, ClientOptions};
+pub use error::{Address, ClientError};
+pub use outbound::{OutboundError, UnsupportedVersion};
+pub use outcomes::{FetchResult, OffsetSpec, ProduceAck};
+pub use quorate_format::{BatchBuilder, BatchError, Header, NewRecord, Record};
 pub use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
-pub use quorate_storage::format::{BatchBuilder, BatchError, Header, NewRecord, Record};
+pub use quorate_security::{ClientSecurity, SecurityError};
+pub use quorate_wire::{ApiKey, ListenerKind, describe_cluster, describe_quorum};
+pub use quorum_info::{QuorumInfo, ReplicaInfo, TargetInfo, TargetWait};
 pub use records::{batch, read_records};
+pub use run::run;
+pub use search::Search;
 
 /// The Rust programs of the README compile.
 #[cfg(doctest)]

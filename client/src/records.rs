@@ -1,9 +1,9 @@
 //! Records into batches, and out of them again.
 
+use crate::FetchResult;
 use bytes::Bytes;
-use quorate_net::client::FetchResult;
+use quorate_format::{BatchBuilder, BatchError, Decompressor, NewRecord, Record, batches};
 use quorate_raft::Offset;
-use quorate_storage::format::{BatchBuilder, BatchError, Decompressor, NewRecord, Record, batches};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A record batch with one record for each value, and the present time. It is committed as a whole
@@ -60,8 +60,8 @@ fn unix_ms() -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_format::stamp;
     use quorate_raft::Epoch;
-    use quorate_storage::format::stamp;
 
     #[test]
     fn records_from_an_offset_on_are_read_and_control_batches_are_skipped() {

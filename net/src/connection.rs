@@ -9,14 +9,17 @@ mod login;
 mod streaming;
 mod too_large;
 
-use crate::apis::{self, ApiRequest, ApiResponse, ListenerKind, RequestError};
-use crate::frame::{
-    FRAME_BYTES_MAX, FrameError, FrameReader, FrameStart, LENGTH_SIZE, write_frame,
-};
-use crate::security::{Login, SecurityError, Speaker};
-use crate::wire::{ApiKey, EncodeError, Reader, RequestHeader, ResponseHeader, Writer};
 use bytes::Bytes;
 use login::{may_come_early, not_logged_in};
+use quorate_security::{Login, SecurityError, Speaker};
+use quorate_wire::apis::RequestError;
+use quorate_wire::frame::{
+    FRAME_BYTES_MAX, FrameError, FrameReader, FrameStart, LENGTH_SIZE, write_frame,
+};
+use quorate_wire::{
+    ApiKey, ApiRequest, ApiResponse, EncodeError, ListenerKind, Reader, RequestHeader,
+    ResponseHeader, Writer, apis,
+};
 use std::collections::VecDeque;
 
 /// How many output buffers are kept for reuse.
@@ -34,12 +37,12 @@ pub struct Limits {
     /// Largest frame of any request but Produce, in bytes. They are some hundred bytes long;
     /// what they may cost beyond that only a stranger would use.
     pub question_bytes_max: usize,
-    /// Requests that may wait for their answers; then reading stops.
+    /// Requests that may wait for their responses; then reading stops.
     pub requests_in_flight_max: usize,
-    /// Fetches among them. A few bytes of requests could ask for gigabytes of answers otherwise:
+    /// Fetches among them. A few bytes of requests could ask for gigabytes of responses otherwise:
     /// clients send one at a time anyway, and replicas as many as they pipeline.
     pub fetches_in_flight_max: usize,
-    /// Bytes of answers that may wait to be sent; then reading stops. One answer may exceed it.
+    /// Bytes of responses that may wait to be sent; then reading stops. One response may exceed it.
     pub output_bytes_max: usize,
     /// An output buffer that grew above this is not kept for reuse, in bytes.
     pub kept_bytes_max: usize,
@@ -58,8 +61,8 @@ impl Default for Limits {
     }
 }
 
-/// The place of an answer among the answers of its connection. Each is answered or skipped once;
-/// one that is forgotten blocks all answers behind it.
+/// The place of a response among the responses of its connection. Each gets a response or skipped
+/// once; one that is forgotten blocks all responses behind it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[must_use]
 pub struct Slot {
@@ -72,7 +75,7 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// A place among the answers of no connection, for requests that came another way.
+    /// A place among the responses of no connection, for requests that came another way.
     pub fn nowhere(api: ApiKey, version: i16) -> Self {
         Self {
             sequence: 0,
@@ -90,7 +93,7 @@ impl Slot {
         self.api
     }
 
-    /// Version of the request, in which the answer must be written.
+    /// Version of the request, in which the response must be written.
     #[must_use]
     pub fn version(&self) -> i16 {
         self.version
@@ -114,7 +117,7 @@ impl Slot {
 /// A request that came in.
 #[derive(Debug)]
 pub struct Inbound {
-    /// For the answer.
+    /// For the response.
     pub slot: Slot,
     /// As sent.
     pub header: RequestHeader,
@@ -133,7 +136,7 @@ pub enum ConnectionError {
     /// A request that this listener cannot take.
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// An answer could not be written, so none behind it can leave.
+    /// A response could not be written, so none behind it can leave.
     #[error("cannot encode a response: {0}")]
     AnswerLost(EncodeError),
     /// Somebody who had to log in has not.
@@ -161,7 +164,7 @@ pub struct Connection {
     first_sequence: u64,
     /// Bytes in `Answer::Ready`.
     ready_bytes: usize,
-    /// Fetches that are not answered.
+    /// Fetches that get no response.
     fetches: usize,
     /// Framed answers in order, free to leave.
     output: Vec<u8>,
@@ -239,7 +242,7 @@ impl Connection {
     /// The next request, if a whole one is there and the limits allow to take it.
     ///
     /// Call it again after answers have left: requests that had to wait are taken then. An
-    /// ApiVersions of a version that is not served is answered in here.
+    /// ApiVersions of a version that is not served gets a response in here.
     ///
     /// # Errors
     /// The connection must be closed; answers that are due already may still be sent.
@@ -367,14 +370,14 @@ impl Connection {
         }
     }
 
-    /// Answers a request: `encode` appends the body in the slot's version, framing and header are
-    /// added here. The answer leaves after all answers to earlier requests.
+    /// Responds to a request: `encode` appends the body in the slot's version, framing and header
+    /// are added here. The response leaves after all responses to earlier requests.
     ///
     /// # Errors
     /// Those of `encode`. The connection is lost then: the next `next_request` says so.
     ///
     /// # Panics
-    /// If the slot is not one of this connection, or was answered before.
+    /// If the slot is not one of this connection, or got a response before.
     pub fn respond(
         &mut self,
         slot: Slot,
@@ -413,7 +416,7 @@ impl Connection {
         written
     }
 
-    /// Answers a request with a typed response.
+    /// Responds to a request with a typed response.
     ///
     /// # Errors
     /// As [`Connection::respond`].
@@ -430,10 +433,10 @@ impl Connection {
         self.respond(slot, |out| response.encode(version, out))
     }
 
-    /// Leaves a request without an answer (Produce with acks=0 has none in the protocol).
+    /// Leaves a request without a response (Produce with acks=0 has none in the protocol).
     ///
     /// # Panics
-    /// If the slot is not one of this connection, or was answered before.
+    /// If the slot is not one of this connection, or got a response before.
     pub fn skip(&mut self, slot: Slot) {
         let index = self.index_of(&slot);
         self.fetches -= usize::from(slot.api == ApiKey::Fetch);
@@ -451,7 +454,7 @@ impl Connection {
         pending.expect("the slot is one of this connection and open")
     }
 
-    /// The first answer is out; so are those behind it that are ready.
+    /// The first response is out; so are those behind it that are ready.
     fn close_first(&mut self) {
         self.answers.pop_front();
         self.first_sequence += 1;
@@ -461,10 +464,10 @@ impl Connection {
                     *first = Answer::Pending;
                     return;
                 }
-                Answer::Ready(answer) => {
-                    self.ready_bytes -= answer.len();
-                    self.output.extend_from_slice(&answer);
-                    self.recycle(answer);
+                Answer::Ready(response) => {
+                    self.ready_bytes -= response.len();
+                    self.output.extend_from_slice(&response);
+                    self.recycle(response);
                 }
                 Answer::Skipped => {}
             }
@@ -501,8 +504,8 @@ impl Connection {
         !self.output.is_empty() || self.is_streaming()
     }
 
-    /// Whether to read from the socket: not while too many requests wait for their answers or too
-    /// many bytes of answers wait to be sent. Behind a request that may not be taken yet a little
+    /// Whether to read from the socket: not while too many requests wait for their responses or too
+    /// many bytes of responses wait to be sent. Behind a request that may not be taken yet a little
     /// is read, since only a read tells that the client is gone.
     #[must_use]
     pub fn wants_input(&self) -> bool {
@@ -516,7 +519,7 @@ impl Connection {
         self.input.buffered()
     }
 
-    /// Bytes of answers that wait to be sent, those that [`Connection::take_output`] gave not
+    /// Bytes of responses that wait to be sent, those that [`Connection::take_output`] gave not
     /// counted.
     #[must_use]
     pub fn unsent(&self) -> usize {
@@ -534,7 +537,7 @@ impl Connection {
         }
     }
 
-    /// Requests that wait for their answers.
+    /// Requests that wait for their responses.
     #[must_use]
     pub fn requests_in_flight(&self) -> usize {
         self.answers.len()

@@ -1,9 +1,9 @@
 //! The accepted connections of one loop: sockets on the ring, frames in, answers out.
 //!
 //! `connection.rs` makes typed requests of the bytes, and the raft loop takes them. Here are the
-//! limits: connections, bytes of requests and of answers, idle time.
-//! A sender above a limit is not read from until it is below; a stranger's bad frame costs him his
-//! connection and nobody else anything.
+//! limits: connections, bytes of requests and of responses, idle time. A sender above a limit is
+//! not read from until it is below; a stranger's bad frame costs him his connection and nobody else
+//! anything.
 //!
 //! Memory is bounded twice. Every connection has a small share of its own, so that nobody's
 //! greed keeps another one's short question from being answered; what goes beyond the share comes
@@ -26,13 +26,14 @@ mod waits;
 pub use budget::{AnswerBudget, AnswerRoom, ConnectionCount, RequestBudget};
 pub use origin::{ConnectionId, Origin};
 
-use crate::security::{Gate, Verdict, Visitor};
-use crate::{ApiRequest, ApiResponse, Connection, ConnectionError, Limits, ListenerKind};
+use crate::{Connection, ConnectionError, Limits};
 use leaving::Leaving;
 use open::{Entry, Open};
 use pauses::Pauses;
 use quorate_raft::Instant;
 use quorate_ring::{CompletionKind, Ring};
+use quorate_security::{ConnectionSecurity, Gate, Verdict};
+use quorate_wire::{ApiRequest, ApiResponse, ListenerKind};
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -47,7 +48,7 @@ const RECEIVE_BYTES_MIN: usize = 4 * 1024;
 /// arrive.
 const RECEIVE_BYTES_MAX: usize = 32 * 1024;
 
-/// What a connection may keep in memory, of requests and of answers each, without asking whether
+/// What a connection may keep in memory, of requests and of responses each, without asking whether
 /// the common budget has room.
 pub const SHARE_BYTES: usize = 64 * 1024;
 
@@ -57,7 +58,7 @@ const ACCEPT_RETRY_MS: u64 = 100;
 /// How often idle connections are looked for, and under pressure those to be closed.
 const SWEEP_MS: u64 = 1_000;
 
-/// How soon requests that wait for another loop's answers to leave are looked at again.
+/// How soon requests that wait for another loop's responses to leave are looked at again.
 const EXHAUSTED_RETRY_MS: u64 = 20;
 
 /// Bounds of a set.
@@ -65,13 +66,13 @@ const EXHAUSTED_RETRY_MS: u64 = 20;
 pub struct SetLimits {
     /// Connections at a time, counted together with other sets; further ones are closed at once.
     pub connections: Arc<ConnectionCount>,
-    /// Bytes of requests beyond the connections' shares, those that arrive and those that are not
-    /// answered; counted together with other sets.
+    /// Bytes of requests beyond the connections' shares, those that arrive and those that get no
+    /// response; counted together with other sets.
     pub requests: Arc<RequestBudget>,
-    /// Bytes of answers, counted together with other sets.
+    /// Bytes of responses, counted together with other sets.
     pub answers: Arc<AnswerBudget>,
     /// A connection that neither sends nor waits for this long is closed, and so is one that does
-    /// not take an answer for this long.
+    /// not take a response for this long.
     pub idle_ms: u64,
     /// Bounds of one connection.
     pub connection: Limits,
@@ -107,7 +108,7 @@ pub struct ConnectionSet {
     limits: SetLimits,
     listeners: Vec<Arc<OwnedFd>>,
     /// What each listener asks for; nothing if there are none.
-    gates: Vec<Gate>,
+    pub(crate) gates: Vec<Gate>,
     silent_listeners: Vec<(usize, Instant)>,
     slots: Vec<Entry>,
     free: Vec<u32>,
@@ -118,7 +119,7 @@ pub struct ConnectionSet {
     starved: VecDeque<u32>,
     /// The one of them that may finish its frame although there is none.
     favoured: Option<u32>,
-    /// Closed connections with requests that are not answered.
+    /// Closed connections with requests that get no response.
     abandoned: Vec<ConnectionId>,
     /// Connections whose input may hold a whole request.
     ready: VecDeque<u32>,
@@ -136,10 +137,12 @@ pub struct ConnectionSet {
 impl ConnectionSet {
     /// A set for `listeners`, whose completions carry `tag` in the top byte of their user data.
     #[must_use]
-    pub fn new(
+    #[doc(hidden)]
+    pub fn listen(
         kind: ListenerKind,
         tag: u8,
         listeners: Vec<Arc<OwnedFd>>,
+        gates: Vec<Gate>,
         limits: SetLimits,
     ) -> Self {
         Self {
@@ -148,7 +151,7 @@ impl ConnectionSet {
             limits,
             silent_listeners: (0..listeners.len()).map(|i| (i, Instant(0))).collect(),
             listeners,
-            gates: Vec::new(),
+            gates,
             slots: Vec::new(),
             free: Vec::new(),
             open: 0,
@@ -168,13 +171,6 @@ impl ConnectionSet {
         }
     }
 
-    /// Has the listeners ask for what their gates say. They stand in the same order.
-    #[must_use]
-    pub fn secured(mut self, gates: Vec<Gate>) -> Self {
-        self.gates = gates;
-        self
-    }
-
     /// Counters.
     #[must_use]
     pub fn stats(&self) -> SetStats {
@@ -187,13 +183,13 @@ impl ConnectionSet {
         self.open
     }
 
-    /// Bytes of requests that are arriving or are not answered.
+    /// Bytes of requests that are arriving or get no response.
     #[must_use]
     pub fn request_bytes(&self) -> usize {
         self.request_bytes
     }
 
-    /// Bytes of answers that clients have not taken, of all sets that share the budget.
+    /// Bytes of responses that clients have not taken, of all sets that share the budget.
     #[must_use]
     pub fn answer_bytes(&self) -> usize {
         self.limits.answers.used()
@@ -286,13 +282,13 @@ impl ConnectionSet {
         self.open += 1;
         let protocol = Connection::new(self.kind, self.limits.connection).hashing_elsewhere();
         let gate = self.gates.get(listener);
-        let entered = gate.map(|gate| Visitor::enter(gate, told::host_of(&socket)));
-        let (visitor, login, fault) = match entered {
-            None => (Visitor::default(), None, None),
-            Some(Ok((visitor, login))) => (visitor, login, None),
-            Some(Err(error)) => (Visitor::default(), None, Some(error)),
+        let entered = gate.map(|gate| ConnectionSecurity::enter(gate, told::host_of(&socket)));
+        let (security, login, fault) = match entered {
+            None => (ConnectionSecurity::default(), None, None),
+            Some(Ok((security, login))) => (security, login, None),
+            Some(Err(error)) => (ConnectionSecurity::default(), None, Some(error)),
         };
-        let open = Open::new(socket, visitor, protocol.with_login(login), now);
+        let open = Open::new(socket, security, protocol.with_login(login), now);
         self.slots[index as usize].open = Some(open);
         self.mark_dirty(index);
         if let Some(error) = fault {
@@ -319,12 +315,12 @@ impl ConnectionSet {
                 if open.protocol.is_request_arriving() {
                     open.frame_ns += now.0.saturating_sub(open.asked_at.0);
                 }
-                let taken = open.visitor.channel.received(&buf, &mut open.protocol);
+                let taken = open.security.channel.received(&buf, &mut open.protocol);
                 if let Err(error) = taken {
                     self.refuse(index, &error);
                     return;
                 }
-                if open.visitor.is_excused() {
+                if open.security.is_excused() {
                     open.protocol.excuse_login();
                 }
                 if buf.len() == buf.capacity() && buf.capacity() < RECEIVE_BYTES_MAX {
@@ -370,7 +366,7 @@ impl ConnectionSet {
                     self.settle(index);
                     return;
                 }
-                open.visitor.channel.recycle(buf, &mut open.protocol);
+                open.security.channel.recycle(buf, &mut open.protocol);
                 // Room for more answers may let more requests in.
                 if open.protocol.needs_a_look() {
                     self.mark_ready(index);
@@ -387,13 +383,13 @@ impl ConnectionSet {
         !self.ready.is_empty() && !self.limits.answers.is_exhausted()
     }
 
-    /// Whether clients wait because of answers that others have not taken.
+    /// Whether clients wait because of responses that others have not taken.
     #[must_use]
     pub fn waits_for_answers(&self) -> bool {
         !self.ready.is_empty() && self.limits.answers.is_exhausted()
     }
 
-    /// The next whole request, of each connection in turn, while the budget for answers lasts.
+    /// The next whole request, of each connection in turn, while the budget for responses lasts.
     pub fn next_request(&mut self) -> Option<(Origin, ApiRequest)> {
         while !self.limits.answers.is_exhausted() {
             let index = self.ready.pop_front()?;
@@ -412,7 +408,7 @@ impl ConnectionSet {
                     open.frame_ns = 0;
                     let (login, version) = (open.protocol.login(), inbound.header.api_version);
                     let request = &mut inbound.request;
-                    match open.visitor.judge(self.now, login, request, version) {
+                    match open.security.judge(self.now, login, request, version) {
                         Verdict::Pass => {}
                         Verdict::Answer(response) => {
                             self.respond_for_guard(index, inbound, *response);
@@ -450,7 +446,7 @@ impl ConnectionSet {
                 }
                 Ok(None) if open.protocol.is_checking_password() => self.wait_for_password(index),
                 Ok(None) => {
-                    open.visitor.note_login(self.now, open.protocol.login());
+                    open.security.note_login(self.now, open.protocol.login());
                     self.settle(index);
                 }
                 Err(ConnectionError::Login(error)) => self.refuse_login(index, error),
@@ -488,19 +484,19 @@ impl ConnectionSet {
         self.mark_dirty(index);
     }
 
-    /// Answers a request; nothing happens if its connection is gone.
+    /// Responds to a request; nothing happens if its connection is gone.
     ///
-    /// An answer that its version can't express is a bug of ours, but never a stranger's way to
+    /// A response that its version can't express is a bug of ours, but never a stranger's way to
     /// stop the node: it costs him his connection.
     pub fn respond(&mut self, origin: Origin, response: &ApiResponse) {
         let index = origin.connection.index;
         let Some(open) = self.finish(origin) else {
             return;
         };
-        let response = &*open.visitor.edit(response);
+        let response = &*open.security.edit(response);
         match open.protocol.respond_with(origin.slot, response) {
             Ok(()) => {
-                // A request may have waited for this answer.
+                // A request may have waited for this response.
                 if open.protocol.buffered() > 0 {
                     self.mark_ready(index);
                 }
@@ -519,7 +515,7 @@ impl ConnectionSet {
         }
     }
 
-    /// Marks a request as done without an answer (acks=0).
+    /// Marks a request as done without a response (acks=0).
     pub fn skip(&mut self, origin: Origin) {
         let index = origin.connection.index;
         if let Some(open) = self.finish(origin) {
@@ -614,7 +610,8 @@ impl ConnectionSet {
             let user = self.tag | u64::from(index);
             let is_piece = open.protocol.is_streaming();
             let must_wait = open.sending || (is_piece && open.is_paused);
-            if !must_wait && let Some(output) = open.visitor.channel.take_output(&mut open.protocol)
+            if !must_wait
+                && let Some(output) = open.security.channel.take_output(&mut open.protocol)
             {
                 open.sending = true;
                 open.sent = 0;

@@ -11,26 +11,27 @@ pub mod directory;
 mod discovery;
 mod event;
 mod link;
-mod reach;
-mod round_trip;
+pub(crate) mod reach;
+pub(crate) mod round_trip;
 mod sockets;
 mod traffic;
 
 pub use event::PeerEvent;
 pub use traffic::{Total, Traffic};
 
-use crate::problems::Problems;
 use crate::raft_wire::{self, Identity};
-use crate::security::{ClientLogin, FileSet, Guard};
-use crate::wire::api_versions::PeerProcess;
-use crate::wire::describe_cluster::DescribeClusterRequest;
-use crate::{ApiRequest, ApiResponse, Outbound, QUORATE_PEER_FEATURE};
 use announcement::Announcement;
 use link::{Link, LinkState, understood_by};
+use quorate_client::outbound::Outbound;
+use quorate_problems::Problems;
 use quorate_raft::{
     Endpoint, Instant, Introduction, NodeId, Peer, Request, RequestFailure, RequestId, Stamp,
 };
 use quorate_ring::{CompletionKind, Ring};
+use quorate_security::{ClientLogin, FileSet, Guard};
+use quorate_wire::api_versions::PeerProcess;
+use quorate_wire::describe_cluster::DescribeClusterRequest;
+use quorate_wire::{ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use reach::Reach;
 use round_trip::RoundTrip;
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
@@ -56,6 +57,28 @@ const DIRECTORY_RETRY_MS: u64 = 500;
 /// Peers are asked again this often which nodes there are.
 const DIRECTORY_REFRESH_MS: u64 = 2_000;
 
+/// The settings of the links to peers.
+#[derive(Default)]
+#[doc(hidden)]
+pub struct PeerOptions {
+    /// Says how links are encrypted, and how this node logs in.
+    pub guard: Option<Arc<Guard>>,
+    /// Gets the peers that cannot be reached.
+    pub problems: Problems,
+    /// Counts bytes and messages.
+    pub traffic: Arc<Traffic>,
+    /// What this process says of itself.
+    pub introduction: Option<Introduction>,
+    /// Whether [`Peers::take_round_trip_us`] gives measurements.
+    pub measures_round_trips: bool,
+}
+
+pub(crate) fn own_process(own: &Introduction, guard: Option<&Guard>) -> PeerProcess {
+    let mut own = raft_wire::process_to_wire(own);
+    own.client_listeners = guard.map_or(Vec::new(), Guard::own_listeners);
+    own
+}
+
 /// All links to peers.
 pub struct Peers {
     tag: u64,
@@ -66,21 +89,21 @@ pub struct Peers {
     /// Endpoints whose names are being looked up. A look-up may outlive the link that asked for it,
     /// and then serves the next link to the same endpoint: a name is never looked up twice at once.
     look_ups: Vec<Endpoint>,
-    /// How many addresses of a peer did not answer at all, one after the other: its next link
+    /// How many addresses of a peer did not respond at all, one after the other: its next link
     /// begins behind them.
     silent_addresses: HashMap<NodeId, usize>,
     dirty: Vec<usize>,
     events: Vec<PeerEvent>,
     directory_complete: bool,
-    reach: Reach,
-    round_trip: Option<RoundTrip>,
-    traffic: Arc<Traffic>,
+    pub(crate) reach: Reach,
+    pub(crate) round_trip: Option<RoundTrip>,
+    pub(crate) traffic: Arc<Traffic>,
     now: Instant,
     /// What this process says of itself.
-    own: Option<PeerProcess>,
+    pub(crate) own: Option<PeerProcess>,
     announcement: Option<Announcement>,
     /// How this node reaches others, and what they say of theirs.
-    guard: Option<Arc<Guard>>,
+    pub(crate) guard: Option<Arc<Guard>>,
     /// Peers that had no encryption when they were last tried, while a quorum gets it.
     plain_peers: HashSet<NodeId>,
     /// Who answers for a peer, as it said lately.
@@ -96,8 +119,12 @@ pub struct Peers {
 
 impl Peers {
     /// No links yet. Completions carry `tag` in the top byte of their user data.
+    #[doc(hidden)]
     #[must_use]
-    pub fn new(tag: u8, identity: Arc<Identity>) -> Self {
+    pub fn start(tag: u8, identity: Arc<Identity>, options: PeerOptions) -> Self {
+        let own = options
+            .introduction
+            .map(|own| own_process(&own, options.guard.as_deref()));
         Self {
             tag: u64::from(tag) << 56,
             client_id: format!("raft-client-{}", identity.node_id),
@@ -109,13 +136,13 @@ impl Peers {
             dirty: Vec::new(),
             events: Vec::new(),
             directory_complete: false,
-            reach: Reach::default(),
-            round_trip: None,
-            traffic: Arc::default(),
+            reach: Reach::new(options.problems),
+            round_trip: options.measures_round_trips.then(RoundTrip::default),
+            traffic: options.traffic,
             now: Instant(0),
-            own: None,
+            own,
             announcement: None,
-            guard: None,
+            guard: options.guard,
             plain_peers: HashSet::new(),
             introductions: Vec::new(),
             stamp: None,
@@ -125,38 +152,11 @@ impl Peers {
         }
     }
 
-    /// Has all further links encrypted, and this node log in, as the guard says.
-    #[must_use]
-    pub fn secured(mut self, guard: Arc<Guard>) -> Self {
-        self.guard = Some(guard);
-        self
-    }
-
     /// Takes the voters of now, whom access rules must not stop.
     pub fn know_voters(&self, voters: &[NodeId]) {
         if let Some(guard) = &self.guard {
             guard.know_voters(voters.iter().copied());
         }
-    }
-
-    /// Reports to `problems` the peers that cannot be reached.
-    pub fn report_to(&mut self, problems: Problems) {
-        self.reach = Reach::new(problems);
-    }
-
-    /// Counts bytes and messages in `traffic`.
-    pub fn count_in(&mut self, traffic: Arc<Traffic>) {
-        self.traffic = traffic;
-    }
-
-    /// Has this process introduce itself to its peers.
-    pub fn introduce(&mut self, own: &Introduction) {
-        let mut own = raft_wire::process_to_wire(own);
-        own.client_listeners = self
-            .guard
-            .as_ref()
-            .map_or(Vec::new(), |guard| guard.own_listeners());
-        self.own = Some(own);
     }
 
     /// Takes what peers said of themselves since the last call. Handle it before the events of

@@ -9,7 +9,7 @@ mod stamps;
 #[cfg(test)]
 mod tests;
 
-pub use crate::wire::describe_cluster::{ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER};
+pub use quorate_wire::describe_cluster::{ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER};
 pub use requests::{
     FromWire, repair_request, repairs, request_from_wire, request_to_wire, say_worked, worked_us,
 };
@@ -17,9 +17,9 @@ pub use responses::{response_from_wire, response_to_wire};
 #[doc(hidden)]
 pub use stamps::{implied_stamp, request_stamp, response_stamp, stamp_request, stamp_response};
 
-use crate::wire::api_versions::PeerProcess;
-use crate::wire::describe_cluster::DescribeClusterResponse;
 use quorate_raft::{DirectoryId, Endpoint, ErrorCode, Introduction, NodeId, ReplicaKey, VoterSet};
+use quorate_wire::api_versions::PeerProcess;
+use quorate_wire::describe_cluster::DescribeClusterResponse;
 
 /// The cluster id of a node that takes it from its quorum. It works with the nodes of any cluster
 /// until it has one.

@@ -3,9 +3,8 @@
 
 use crate::disk::reserve::is_no_room;
 use quorate_raft::{Epoch, NodeId, Offset};
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 /// What storage was doing with a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -384,7 +383,7 @@ pub enum ReadError {
 pub enum ReadFault {
     /// It is no whole batch with a matching checksum.
     #[error(transparent)]
-    Batch(#[from] crate::format::BatchError),
+    Batch(#[from] quorate_format::BatchError),
     /// It is whole, and stands in another's place.
     #[error("the batch has offset {found}")]
     Offset {

@@ -5,7 +5,7 @@
 //! - The writer is sans-IO: it hands out [`Io`] and takes completions, and tells in [`LogEvent`]s
 //!   what is durable. Slow work goes through [`Disk`], the real one or the simulator's
 //!   ([`sim_disk`]).
-//! - [`format`] has the codecs.
+//! - `quorate-format` has the codecs.
 //!
 //! What is asked of the disk: D1, what a completed flush covers is durable. D2, after a crash each
 //! sector (512 bytes or more) of an unflushed write is old or new, and the others are untouched.
@@ -16,9 +16,9 @@
 
 mod disk;
 mod error;
-pub mod format;
 mod log;
 mod recovery;
+mod released;
 mod segment;
 mod snapshot;
 mod tools;
@@ -35,13 +35,11 @@ pub use error::{Operation, ReadError, ReadFault, RecoveryError, StateFileError, 
 pub use log::ages::{Ages, Timeline};
 pub use log::command::{LogCommand, StampedBatch};
 pub use log::config::LogConfig;
+pub use log::consumer_groups::members::GroupMembers;
+pub use log::consumer_groups::offsets::GroupOffsets;
 pub use log::dir_watch::{DirGone, DirWatch};
 pub use log::disk_io;
 pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterStats};
-pub use log::group::{GroupIo, GroupLocation};
-pub use log::group_members::GroupMembers;
-pub use log::group_offsets::GroupOffsets;
-pub use log::heal::{FetchRecords, Repaired, SegmentRepair};
 pub use log::history_file::{begin_history, read_first_batch, read_history, write_history};
 pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
@@ -52,17 +50,20 @@ pub use log::producers::{
 };
 pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadState};
 pub use log::segment_index::SegmentIndex;
+pub use log::segment_repair::{FetchRecords, Repaired, SegmentRepair};
 pub use log::state_file::{
     open_quorum_state, read_disk_id, read_log_version, read_quorum_state, read_voter_holders,
     write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
 };
 pub use log::tail;
 pub use log::voter_sets::{LoggedSet, voters_in};
+pub use log::write_group::{GroupIo, GroupLocation};
 pub use recovery::found::Torn;
 pub use recovery::mend::{Mended, OtherCopies, mend_log, voters_of_damaged_log};
 pub use recovery::open::open_log;
-pub use recovery::repair::{OpenedLog, RecoveryReport};
+pub use recovery::resume::{OpenedLog, RecoveryReport};
 pub use recovery::strays::{is_log_folder, refuse_stray_snapshots};
+pub use released::*;
 pub use segment::BLOCK_BYTES;
 pub use snapshot::download::{Download, DownloadError};
 pub use snapshot::info::{SnapshotInfo, open_snapshot};

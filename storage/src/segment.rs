@@ -4,13 +4,10 @@
 //! batches, zeros, and four mark slots in the last four blocks. Sealed, it is cut to its batches
 //! and is what Kafka would have written.
 
+pub use quorate_format::BLOCK_BYTES;
+pub(crate) use quorate_format::{BLOCK, MARK_SLOTS};
 use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
-
-/// The unit in which segments are written, in bytes. Covers the direct-I/O alignment of all common
-/// disks; `check_data_dir` refuses others.
-pub const BLOCK_BYTES: usize = 4096;
-pub(crate) const BLOCK: u64 = BLOCK_BYTES as u64;
 
 const _: () = assert!(BLOCK_BYTES == quorate_ring::BUFFER_ALIGNMENT);
 
@@ -114,10 +111,6 @@ pub(crate) fn block_floor(position: u64) -> u64 {
 pub(crate) fn block_ceil(position: u64) -> u64 {
     position.div_ceil(BLOCK) * BLOCK
 }
-
-/// Blocks at the end of an active segment for marks. Two groups may be on their way, whose marks
-/// may be torn; the last durable one is judged by its own mark and the one before it.
-pub(crate) const MARK_SLOTS: u64 = 4;
 
 /// Layout of an active segment's file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! Finding the leader: Metadata over a plain blocking connection, before anything is measured.
 
 use super::session::Topic;
-use quorate_net::outbound::Outbound;
-use quorate_net::security::ClientSecurity;
-use quorate_net::wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
-use quorate_net::{ApiRequest, ApiResponse};
+use quorate_client::outbound::Outbound;
+use quorate_security::ClientSecurity;
+use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
+use quorate_wire::{ApiRequest, ApiResponse};
 use std::error::Error;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -17,8 +17,8 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// Between two rounds of asking.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Longest wait for one answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longest wait for one response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where to send.
 pub(crate) struct Leader {
@@ -35,7 +35,7 @@ pub(crate) fn find(servers: &[String], topic: &str) -> Result<Leader, Box<dyn Er
     loop {
         let mut last_error: Box<dyn Error> = "no server is given".into();
         for server in servers {
-            match ask(server, topic).and_then(|answer| leader_of(&answer, topic)) {
+            match ask(server, topic).and_then(|response| leader_of(&response, topic)) {
                 Ok(leader) => return Ok(leader),
                 Err(error) => last_error = format!("{server}: {error}").into(),
             }
@@ -49,7 +49,7 @@ pub(crate) fn find(servers: &[String], topic: &str) -> Result<Leader, Box<dyn Er
 
 fn ask(server: &str, topic: &str) -> Result<MetadataResponse, Box<dyn Error>> {
     let mut stream = TcpStream::connect(server)?;
-    stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
+    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     let mut outbound = Outbound::new("quorate-bench");
     let request = MetadataRequest {
         topics: Some(vec![MetadataTopicRequest {
@@ -90,8 +90,8 @@ fn exchange(stream: &mut TcpStream, outbound: &mut Outbound) -> Result<(), Box<d
     }
 }
 
-fn leader_of(answer: &MetadataResponse, topic: &str) -> Result<Leader, Box<dyn Error>> {
-    let found = answer
+fn leader_of(response: &MetadataResponse, topic: &str) -> Result<Leader, Box<dyn Error>> {
+    let found = response
         .topics
         .iter()
         .find(|found| found.name.as_deref() == Some(topic));
@@ -99,7 +99,7 @@ fn leader_of(answer: &MetadataResponse, topic: &str) -> Result<Leader, Box<dyn E
     let partition = found.partitions.first();
     let partition =
         partition.ok_or_else(|| format!("topic {topic}: error {}", found.error_code))?;
-    let leader = answer
+    let leader = response
         .brokers
         .iter()
         .find(|broker| broker.node_id == partition.leader_id);

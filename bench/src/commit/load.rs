@@ -1,6 +1,6 @@
 //! Drives all clients from one thread, over a few connections on one ring.
 //!
-//! In a closed loop a client begins its next commit when the last was answered. In an open loop
+//! In a closed loop a client begins its next commit when the last got a response. In an open loop
 //! commits begin at a rate, and count from when they were to begin, even if no client was free: a
 //! server that stalls is not spared the commits that it kept from being asked.
 
@@ -9,9 +9,9 @@ use super::session::{Committed, Session};
 use super::{CONNECTIONS_MAX, Plan};
 use crate::latency::Latencies;
 use bytes::Bytes;
-use quorate_net::security::Channel;
+use quorate_format::{BatchBuilder, NewRecord};
 use quorate_ring::{Completion, CompletionKind, Ring, RingConfig, Wait};
-use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_security::Channel;
 use rustix::thread::set_current_timer_slack;
 use std::error::Error;
 use std::io;
@@ -196,7 +196,7 @@ impl Load {
         Ok(())
     }
 
-    /// After the window no client begins any more; it is over when the last was answered.
+    /// After the window no client begins any more; it is over when the last got a response.
     fn is_over(&self) -> bool {
         let schedule = self.schedule.as_ref();
         let next = schedule.map_or_else(Instant::now, |schedule| schedule.next);

@@ -1,14 +1,13 @@
 //! One connection to a server, sans-IO: requests out, checked answers in.
 
 use bytes::Bytes;
-use quorate_net::outbound::Outbound;
-use quorate_net::security::Speaker;
-use quorate_net::wire::Uuid;
-use quorate_net::wire::produce::{
+use quorate_client::outbound::Outbound;
+use quorate_raft::ErrorCode;
+use quorate_security::Speaker;
+use quorate_wire::produce::{
     ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceTopic,
 };
-use quorate_net::{ApiRequest, ApiResponse};
-use quorate_raft::ErrorCode;
+use quorate_wire::{ApiRequest, ApiResponse, Uuid};
 use std::error::Error;
 
 /// Answer to everybody who commits.
@@ -17,7 +16,7 @@ const ACKS_ALL: i16 = -1;
 /// How long a server may take for a commit, in ms.
 const TIMEOUT_MS: i32 = 30_000;
 
-/// What went wrong with an answer.
+/// What went wrong with a response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AnswerError {
     #[error("the response to a Produce has error {0}")]
@@ -33,7 +32,7 @@ pub(crate) enum AnswerError {
     OtherApi,
 }
 
-/// A commit as its answer tells it.
+/// A commit as its response tells it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Committed {
     pub(crate) client: usize,
@@ -90,7 +89,7 @@ impl Session {
         Ok(self.outbound.enqueue(&self.request, id)?)
     }
 
-    /// The next commit, if an answer is there.
+    /// The next commit, if a response is there.
     pub(crate) fn next_committed(&mut self) -> Result<Option<Committed>, Box<dyn Error>> {
         let Some((client, response)) = self.outbound.next_response()? else {
             return Ok(None);

@@ -3,14 +3,13 @@
 use super::leader::Leader;
 use super::session::Topic;
 use super::{Plan, load};
-use quorate_net::apis::api_versions_response;
 use quorate_net::connection::{Connection, Limits};
-use quorate_net::wire::Uuid;
-use quorate_net::wire::produce::{
+use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::apis::api_versions_response;
+use quorate_wire::produce::{
     ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
 };
-use quorate_net::{ApiRequest, ListenerKind};
-use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::{ApiRequest, ListenerKind, Uuid};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
@@ -18,18 +17,18 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-/// Answers the n-th produce (from 0) of all connections together.
+/// Responds to the n-th produce (from 0) of all connections together.
 type Answer = fn(i64) -> (ErrorCode, Offset);
 
 /// Serves until its clients are gone; the threads end with them.
-fn start_server(answer: Answer) -> Leader {
+fn start_server(response: Answer) -> Leader {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let count = Arc::new(AtomicI64::new(0));
     thread::spawn(move || {
         for stream in listener.incoming() {
             let (stream, count) = (stream.unwrap(), count.clone());
-            thread::spawn(move || serve(stream, &count, answer));
+            thread::spawn(move || serve(stream, &count, response));
         }
     });
     let topic = Topic {
@@ -69,10 +68,10 @@ fn serve(mut stream: TcpStream, count: &AtomicI64, answer: Answer) {
     }
 }
 
-fn produced(request: &ProduceRequest, answer: (ErrorCode, Offset)) -> ProduceResponse {
+fn produced(request: &ProduceRequest, response: (ErrorCode, Offset)) -> ProduceResponse {
     assert_eq!(request.acks, -1);
     let topic = &request.topic_data[0];
-    let (error_code, base_offset) = answer;
+    let (error_code, base_offset) = response;
     let partition = ProducePartitionResponse {
         error_code,
         base_offset,
@@ -101,8 +100,8 @@ fn plan(clients: usize) -> Plan {
     }
 }
 
-fn error_of(answer: Answer) -> String {
-    let result = load::run(&start_server(answer), &plan(4));
+fn error_of(response: Answer) -> String {
+    let result = load::run(&start_server(response), &plan(4));
     result.err().expect("the answers were wrong").to_string()
 }
 

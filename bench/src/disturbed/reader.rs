@@ -1,10 +1,11 @@
 //! A consumer beside the load: reads the whole log from its start, again and again, at a given
 //! rate.
 
-use quorate_net::ListenerKind;
-use quorate_net::client::{self, Client, ClientError, ClientOptions, OffsetSpec};
+use quorate_client as client;
+use quorate_client::{Client, ClientError, ClientOptions, OffsetSpec};
+use quorate_format::{BatchBuilder, NewRecord, batches};
 use quorate_raft::Offset;
-use quorate_storage::format::{BatchBuilder, NewRecord, batches};
+use quorate_wire::ListenerKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
@@ -37,7 +38,10 @@ async fn connect(servers: &[String], topic: &str) -> Result<Client, ClientError>
         topic: topic.to_owned(),
         ..ClientOptions::default()
     };
-    Client::connect_with(&bootstrap, ListenerKind::Client, options).await
+    Client::builder(&bootstrap, ListenerKind::Client)
+        .options(options)
+        .connect()
+        .await
 }
 
 /// Appends so many bytes, in batches of so many records.

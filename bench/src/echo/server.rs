@@ -1,13 +1,13 @@
-//! Answers each Produce at once, with the next offset.
+//! Responds to each Produce at once, with the next offset.
 
-use quorate_net::apis::api_versions_response;
 use quorate_net::connection::{Connection, Limits};
-use quorate_net::wire::produce::{
-    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
-};
-use quorate_net::{ApiRequest, ListenerKind};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_ring::{Completion, CompletionKind, Ring, RingConfig, Wait};
+use quorate_wire::apis::api_versions_response;
+use quorate_wire::produce::{
+    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
+};
+use quorate_wire::{ApiRequest, ListenerKind};
 use std::error::Error;
 use std::net::{TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
@@ -68,7 +68,7 @@ impl Server {
             // The end of the stream or an error: the client is gone.
             CompletionKind::Received { .. } => {}
             CompletionKind::Sent { buf, .. } => {
-                // All of it, since an answer is short.
+                // All of it, since a response is short.
                 self.clients[index].connection.recycle(buf);
                 self.clients[index].is_sending = false;
                 self.send(index);
@@ -123,7 +123,7 @@ impl Server {
     }
 }
 
-/// What a leader would answer.
+/// What a leader would respond.
 fn produced(request: ProduceRequest, base_offset: Offset) -> ProduceResponse {
     let topics = request.topic_data.into_iter();
     let responses = topics.map(|topic| ProduceTopicResponse {

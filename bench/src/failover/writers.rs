@@ -5,8 +5,8 @@ use crate::commit::load::batch;
 use crate::commit::session::{AnswerError, Session, Topic};
 use crate::quorum::TOPIC;
 use bytes::Bytes;
-use quorate_net::security::Speaker;
 use quorate_raft::ErrorCode;
+use quorate_security::Speaker;
 use std::error::Error;
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -30,7 +30,7 @@ pub(crate) struct Commit {
     pub(crate) base_offset: i64,
     /// When it was asked for.
     pub(crate) start: Instant,
-    /// When its answer came.
+    /// When its response came.
     pub(crate) at: Instant,
 }
 
@@ -142,7 +142,7 @@ impl Writer {
     /// Goes on through the death of its voter.
     fn run(&self) {
         while !self.stop.load(Ordering::Acquire) {
-            // Whatever it was, the answer is to connect again.
+            // Whatever it was, the response is to connect again.
             let _ = self.write_until_it_breaks();
             thread::sleep(PAUSE);
         }
@@ -172,7 +172,7 @@ impl Writer {
     }
 }
 
-/// Waits for the answer. None: another voter leads.
+/// Waits for the response. None: another voter leads.
 fn committed(stream: &mut TcpStream, session: &mut Session) -> Result<Option<i64>, Box<dyn Error>> {
     loop {
         match session.next_committed() {

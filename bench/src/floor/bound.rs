@@ -47,7 +47,7 @@ fn flushes(dir: &Path) -> Result<Latencies, Box<dyn Error>> {
     })
 }
 
-/// A frame there and an answer back.
+/// A frame there and a response back.
 fn round_trips() -> io::Result<Latencies> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let mut client = TcpStream::connect(listener.local_addr()?)?;

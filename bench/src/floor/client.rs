@@ -1,4 +1,4 @@
-//! The floor's client: one frame at a time, from sending to its answer.
+//! The floor's client: one frame at a time, from sending to its response.
 
 use super::way::Way;
 use super::{ANSWER_BYTES, FRAME_BYTES};
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 /// How long it commits before the clock counts.
 const WARM_UP: Duration = Duration::from_millis(200);
 
-/// Longest wait for an answer.
+/// Longest wait for a response.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Commits against the leader at `address` for `duration`.
@@ -57,9 +57,9 @@ fn commit(stream: &mut TcpStream, number: u64) -> io::Result<()> {
     let mut frame = [0; FRAME_BYTES];
     frame[..8].copy_from_slice(&number.to_le_bytes());
     stream.write_all(&frame)?;
-    let mut answer = [0; ANSWER_BYTES];
-    read_exact_spinning(stream, &mut answer)?;
-    let answered = u64::from_le_bytes(answer);
+    let mut response = [0; ANSWER_BYTES];
+    read_exact_spinning(stream, &mut response)?;
+    let answered = u64::from_le_bytes(response);
     if answered != number {
         return Err(io::Error::other(format!(
             "response to {answered} instead of {number}"

@@ -64,7 +64,7 @@ pub(crate) fn serve(sockets: Sockets, dir: &Path) -> Result<(), Box<dyn Error>> 
     }
 }
 
-/// Waits for answers and takes one from each follower that has sent any.
+/// Waits for responses and takes one from each follower that has sent any.
 fn read_answers(followers: &mut [TcpStream], quorum: &mut Quorum) -> Result<(), Box<dyn Error>> {
     let mut polled: Vec<_> = followers
         .iter()
@@ -77,9 +77,9 @@ fn read_answers(followers: &mut [TcpStream], quorum: &mut Quorum) -> Result<(), 
         .enumerate()
         .filter(|(_, readable)| **readable)
     {
-        let mut answer = [0; ANSWER_BYTES];
-        followers[index].read_exact(&mut answer)?;
-        quorum.on_flushed(1 + index, u64::from_le_bytes(answer));
+        let mut response = [0; ANSWER_BYTES];
+        followers[index].read_exact(&mut response)?;
+        quorum.on_flushed(1 + index, u64::from_le_bytes(response));
     }
     Ok(())
 }

@@ -80,7 +80,7 @@ impl Member {
                 self.on_completion(completion)?;
             }
             self.write_received();
-            self.answer_committed();
+            self.respond_to_committed();
         }
         Ok(())
     }
@@ -146,7 +146,7 @@ impl Member {
         }
     }
 
-    fn answer_committed(&mut self) {
+    fn respond_to_committed(&mut self) {
         let committed = self.quorum.committed();
         if committed > self.answered {
             self.answered = committed;

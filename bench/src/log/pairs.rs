@@ -4,7 +4,7 @@ use super::raw::Raw;
 use super::shape::Shape;
 use super::{Arguments, ENGINE};
 use crate::latency::Latencies;
-use quorate::lone_log::LoneLog;
+use quorate_engine::loops::lone_log::LoneLog;
 use quorate_ring::Wait;
 use quorate_storage::LogConfig;
 use serde::Serialize;

@@ -3,8 +3,8 @@
 //! one while the one before is flushed.
 
 use crate::bare_ring::{BareRing, DATA, FLUSH, MARK};
-use quorate::disk_io::FlushMethod;
 use quorate_ring::{AlignedBuf, Ring, RingConfig};
+use quorate_storage::disk_io::FlushMethod;
 use std::error::Error;
 use std::fs::{File, OpenOptions};
 use std::io;

@@ -1,12 +1,11 @@
 //! Where segments end: what the first append of a new segment waits for, and what the preparation
 //! of the next one does to all others.
 
-use super::ENGINE;
-use super::shape;
+use super::{ENGINE, shape};
 use crate::latency::{Latencies, median};
-use quorate::disk_io::FlushMethod;
-use quorate::lone_log::LoneLog;
+use quorate_engine::loops::lone_log::LoneLog;
 use quorate_storage::LogConfig;
+use quorate_storage::disk_io::FlushMethod;
 use serde::Serialize;
 use std::error::Error;
 use std::fmt;

@@ -2,8 +2,8 @@
 //! for the last. Each record is a batch of its own, as from as many clients.
 
 use bytes::Bytes;
+use quorate_format::{BatchBuilder, NewRecord, stamp};
 use quorate_raft::{Epoch, Offset};
-use quorate_storage::format::{BatchBuilder, NewRecord, stamp};
 use std::fmt;
 
 /// One row of the comparison.

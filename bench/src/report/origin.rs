@@ -1,14 +1,13 @@
 //! Where, when and with which program something was measured.
 
 use super::Report;
-use quorate::flush_probe::device_of;
+use quorate_engine::start::flush_probe::device_of;
 use quorate_storage::check_data_dir;
 use serde::{Deserialize, Serialize};
 use std::error::Error;
-use std::fmt;
-use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::{fmt, fs};
 
 /// A row of the CSV file about the parts of a report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

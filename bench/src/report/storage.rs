@@ -2,7 +2,8 @@
 
 use super::goal::{Bound, Goal, summary};
 use super::{Report, flame, list, number, origin::Origin, table, words};
-use quorate::flush_probe::{self, Choice};
+use quorate_engine::start::flush_probe;
+use quorate_engine::start::flush_probe::Choice;
 use quorate_ring::Engine;
 use serde_json::Value;
 use std::error::Error;

@@ -2,7 +2,7 @@
 
 use super::keys::{self, Key, Kind};
 use super::values::Values;
-use quorate_net::wire::describe_configs::DescribedConfig;
+use quorate_wire::describe_configs::DescribedConfig;
 
 /// Kafka's numbers for the origin of a value.
 const FILE: i8 = 4;

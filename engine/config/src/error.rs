@@ -2,7 +2,7 @@
 
 use crate::endpoints::ValueFault;
 use crate::{keys, unknown};
-use quorate_net::security::properties::{PropertiesError, Property};
+use quorate_properties::{PropertiesError, Property};
 use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};

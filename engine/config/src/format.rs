@@ -10,20 +10,22 @@
 pub use crate::meta_properties::Meta;
 
 use crate::meta_properties::{self, FROM_QUORUM, MetaError};
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::released::formats::*;
 use crate::{ServerConfig, uuid};
-use quorate_net::KRAFT_VERSIONS;
-use quorate_raft::{DirectoryId, Epoch, NodeId, Offset, ReplicaKey, Voter, VoterSet};
-use quorate_storage::format::{
+use quorate_format::{
     FileFormatError, LoggedVoter, LoggedVoters, VoterListener, decode_partition_metadata,
     encode_partition_metadata,
 };
+use quorate_raft::{DirectoryId, Epoch, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 use quorate_storage::{
-    BackupError, CheckpointWriter, NewVoters, OFFSET_GAP, is_left_by_restore, is_swap_interrupted,
+    BackupError, CheckpointWriter, NewVoters, is_left_by_restore, is_swap_interrupted,
     restore_backup_with_gap,
 };
-use std::fs;
-use std::io;
+use quorate_wire::KRAFT_VERSIONS;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 use thiserror::Error;
 
 /// Names the topic id inside the log's directory, as Kafka does for every partition.
@@ -238,28 +240,6 @@ pub enum FormatError {
     },
 }
 
-/// Formats the data directory of `config`, creating it if need be. Nothing is changed on an error
-/// other than [`FormatError::Io`]; after that one, formatting again is safe.
-///
-/// # Errors
-/// The directory is formatted already (for somebody else, or without `ignore_formatted`), holds
-/// data of unknown origin, or cannot be written.
-pub fn format(config: &ServerConfig, request: FormatRequest<'_>) -> Result<Formatted, FormatError> {
-    format_with(config, request, &FirstVoters::Configured)
-}
-
-/// The same for a quorum that begins with these voters.
-///
-/// # Errors
-/// As [`format`], or if the voters cannot be the first ones.
-pub fn format_with(
-    config: &ServerConfig,
-    request: FormatRequest<'_>,
-    first: &FirstVoters,
-) -> Result<Formatted, FormatError> {
-    format_from(config, request, first, None)
-}
-
 /// A backup that a new quorum begins with.
 pub struct BackupSource<'a> {
     /// The file.
@@ -268,33 +248,22 @@ pub struct BackupSource<'a> {
     pub progress: &'a mut dyn FnMut(u64),
 }
 
-/// The same for a quorum that begins with the records of a backup, if there is one. Each of its
-/// first voters needs it.
+/// Formats the data directory of `config` for a quorum that begins with the `first` voters. It
+/// creates the directory if need be. `from` is a backup, which each first voter needs, and the gap
+/// between its offsets and those of new records.
+///
+/// Nothing is changed on an error other than [`FormatError::Io`]. After that one, formatting again
+/// is safe.
 ///
 /// # Errors
-/// As [`format_with`], or if the backup cannot be used.
-pub fn format_from(
+/// The directory is formatted already (for another node, or without `ignore_formatted`), holds data
+/// of unknown origin, or cannot be written. Or the voters or the backup cannot be used.
+pub fn format_directory(
     config: &ServerConfig,
     request: FormatRequest<'_>,
     first: &FirstVoters,
-    from: Option<BackupSource<'_>>,
+    from: Option<(BackupSource<'_>, i64)>,
 ) -> Result<Formatted, FormatError> {
-    format_with_gap(config, request, first, from, OFFSET_GAP)
-}
-
-/// The same with new records `offset_gap` offsets after the end of the backup.
-///
-/// # Errors
-/// As [`format_from`].
-#[doc(hidden)]
-pub fn format_with_gap(
-    config: &ServerConfig,
-    request: FormatRequest<'_>,
-    first: &FirstVoters,
-    from: Option<BackupSource<'_>>,
-    offset_gap: i64,
-) -> Result<Formatted, FormatError> {
-    let from = from.map(|from| (from, offset_gap));
     let own = check_first_voters(config, first)?;
     if from.is_some() && *first == FirstVoters::Configured && config.voters.is_empty() {
         return Err(FormatError::BackupWithoutVoters);
@@ -455,8 +424,7 @@ fn has_nothing_but(name: &str, dir: &Path) -> Result<bool, FormatError> {
 }
 
 fn new_meta(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Meta, FormatError> {
-    let source = Path::new("/dev/urandom");
-    let random = || uuid::random().map_err(io_error("read", source));
+    let random = || uuid::random().map_err(io_error("draw a random id for", &config.log_dir));
     let cluster_id = match cluster_id {
         Some(given) => given.to_owned(),
         None => uuid::encode(random()?),

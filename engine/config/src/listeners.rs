@@ -7,9 +7,9 @@ use super::endpoints::{self, ValueFault};
 use super::keys::{self, Key};
 use super::values::Values;
 use super::{ConfigError, ServerConfig, parsed};
-use quorate_net::ListenerKind;
-use quorate_net::security::{ListenerSettings, Protocol};
 use quorate_raft::{Endpoint, NodeId, VoterSet};
+use quorate_security::{ListenerSettings, Protocol};
+use quorate_wire::ListenerKind;
 use std::net::IpAddr;
 
 /// A listener of this node.

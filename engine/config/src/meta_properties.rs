@@ -5,10 +5,11 @@
 //! start.
 
 pub use quorate_net::raft_wire::CLUSTER_FROM_QUORUM as FROM_QUORUM;
+use time::UtcDateTime;
 
-use crate::properties::{self, PropertiesError};
 use crate::uuid;
-use quorate_net::security::text_of;
+use quorate_properties as properties;
+use quorate_properties::{PropertiesError, text_of};
 use quorate_raft::NodeId;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -209,49 +210,13 @@ pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
 /// `java.util.Date.toString` in UTC: `Mon Nov 30 16:47:11 UTC 2026`.
 #[must_use]
 pub fn java_date(unix_s: u64) -> String {
-    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    const MONTHS: [&str; 12] = [
-        "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-    ];
-    let days = unix_s / 86_400;
-    let second = unix_s % 86_400;
-    let (year, month, day) = civil_from_days(days);
-    format!(
-        "{} {} {day:02} {:02}:{:02}:{:02} UTC {year}",
-        DAYS[(days % 7) as usize],
-        MONTHS[month],
-        second / 3600,
-        second / 60 % 60,
-        second % 60,
-    )
-}
-
-/// Year, month from 0, day from 1 of the `days`-th day after 1 January 1970.
-fn civil_from_days(mut days: u64) -> (u64, usize, u64) {
-    /// Days of four hundred years: the calendar repeats itself after them.
-    const ERA_DAYS: u64 = 146_097;
-    let divides = |divisor: u64, year: u64| year.is_multiple_of(divisor);
-    let is_leap = |year: u64| divides(4, year) && (!divides(100, year) || divides(400, year));
-    let mut year = 1970 + days / ERA_DAYS * 400;
-    days %= ERA_DAYS;
-    loop {
-        let length = 365 + u64::from(is_leap(year));
-        if days < length {
-            break;
-        }
-        days -= length;
-        year += 1;
-    }
-    let february = 28 + u64::from(is_leap(year));
-    let mut month = 0;
-    for length in [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31] {
-        if days < length {
-            break;
-        }
-        days -= length;
-        month += 1;
-    }
-    (year, month, days + 1)
+    let at = i64::try_from(unix_s)
+        .ok()
+        .and_then(|s| UtcDateTime::from_unix_timestamp(s).ok());
+    let at = at.unwrap_or(UtcDateTime::MAX);
+    let (weekday, month) = (at.weekday().to_string(), at.month().to_string());
+    let (day, (hour, minute, second), year) = (at.day(), at.as_hms(), at.year());
+    format!("{weekday:.3} {month:.3} {day:02} {hour:02}:{minute:02}:{second:02} UTC {year}")
 }
 
 #[cfg(test)]

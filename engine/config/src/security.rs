@@ -5,14 +5,14 @@ mod warnings;
 pub(super) use warnings::warnings;
 
 use super::error::Faults;
-use super::keys;
 use super::values::Values;
 use super::{
-    AUTHORIZERS, ConfigError, Listener, ValueFault, listeners, read_log_dir, read_topic_name,
+    AUTHORIZERS, ConfigError, Listener, ValueFault, keys, listeners, read_log_dir, read_topic_name,
 };
-use quorate_net::ListenerKind;
-use quorate_net::security::{ListenerSettings, NodeSettings, with_home};
+use quorate_properties::with_home;
 use quorate_raft::NodeId;
+use quorate_security::{ListenerSettings, NodeSettings};
+use quorate_wire::ListenerKind;
 use std::path::Path;
 
 pub(super) fn read_security(

@@ -2,9 +2,8 @@
 //!
 //! Directory ids, topic ids and random cluster ids are written so (`org.apache.kafka.common.Uuid`).
 
-use quorate_net::Uuid;
-use std::fs::File;
-use std::io::{self, Read};
+use quorate_wire::Uuid;
+use std::io;
 
 /// The text of `id`.
 #[must_use]
@@ -25,10 +24,9 @@ pub fn decode(text: &str) -> Option<[u8; 16]> {
 /// # Errors
 /// The kernel's random source cannot be read.
 pub fn random() -> io::Result<[u8; 16]> {
-    let mut source = File::open("/dev/urandom")?;
     loop {
         let mut id = [0; 16];
-        source.read_exact(&mut id)?;
+        getrandom::fill(&mut id)?;
         id[6] = id[6] & 0x0f | 0x40;
         id[8] = id[8] & 0x3f | 0x80;
         if !encode(id).starts_with('-') {

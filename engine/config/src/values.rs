@@ -6,8 +6,9 @@
 use super::error::{Faults, stray_text};
 use super::keys::{self, Absent, Key, Kind};
 use super::{ConfigError, ValueFault};
-use crate::properties::{self, Property};
-use quorate_net::security::{LOGIN_KEYS, STORE_KEYS, with_home};
+use quorate_properties as properties;
+use quorate_properties::{Property, with_home};
+use quorate_security::{LOGIN_KEYS, STORE_KEYS};
 use quorate_storage::LogConfig;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

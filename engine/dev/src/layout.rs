@@ -8,15 +8,13 @@
 use super::plan::{ID_MAX, Plan, check_ports, voter_dir};
 use super::{DevError, DevOptions, secure};
 use quorate_config::format::{self, FirstVoters, FormatError, FormatRequest};
-use quorate_config::meta_properties;
-use quorate_config::{ServerConfig, uuid};
-use quorate_net::security::text_of;
+use quorate_config::{ServerConfig, meta_properties, uuid};
+use quorate_properties::text_of;
 use quorate_raft::{DirectoryId, Endpoint, NodeId, ReplicaKey, Voter, VoterSet};
 use quorate_storage::{LockError, check_trial_dir, lock_dir, switch_copy_on_write_off};
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 const VOTERS: u8 = 3;
 const BASE_PORT: u16 = 9092;
@@ -188,7 +186,7 @@ impl Layout {
             ignore_formatted: false,
             now_s,
         };
-        format::format(&config, request)?;
+        format::format_directory(&config, request, &FirstVoters::Configured, None)?;
         Ok(VoterPlan {
             id,
             dir: voter_dir(&self.dir, id),
@@ -246,7 +244,7 @@ fn make(
     now_s: u64,
     is_secure: bool,
 ) -> Result<(), DevError> {
-    let random = || uuid::random().map_err(DevError::io("read", Path::new("/dev/urandom")));
+    let random = || uuid::random().map_err(DevError::io("draw a random id for", dir));
     let cluster_id = uuid::encode(random()?);
     let plan = Plan {
         dir: absolute(dir)?,
@@ -281,7 +279,7 @@ fn make(
             ignore_formatted: false,
             now_s,
         };
-        format::format_with(&read_config(&plan.dir, *id)?, request, &voters)?;
+        format::format_directory(&read_config(&plan.dir, *id)?, request, &voters, None)?;
     }
     Ok(())
 }

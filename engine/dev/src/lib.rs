@@ -10,6 +10,7 @@
 pub mod certs;
 mod layout;
 mod plan;
+mod released;
 mod screen;
 mod secure;
 mod status;
@@ -22,6 +23,7 @@ use quorate_config::format::FormatError;
 use quorate_config::{ConfigError, ServerConfig};
 use quorate_raft::{Endpoint, NodeId};
 use quorate_storage::{DataDirError, check_trial_dir};
+pub use released::*;
 use std::io;
 use std::path::PathBuf;
 use supervisor::Supervisor;
@@ -231,23 +233,13 @@ impl DevError {
     }
 }
 
-/// Sets the voters up if need be and runs them until SIGINT or SIGTERM.
+/// Sets the voters up if need be and runs them until SIGINT or SIGTERM. `is_secure`: with encrypted
+/// listeners, certificates and a user.
 ///
 /// # Errors
-/// They cannot be set up or started, no leader appears (with `json`), or all of them ended.
-pub fn run(options: &DevOptions) -> Result<(), DevError> {
-    run_with(options, false)
-}
-
-/// The same with encrypted listeners, certificates and a user.
-///
-/// # Errors
-/// As [`run`]; or the quorum is there and is not secured.
-pub fn run_secured(options: &DevOptions) -> Result<(), DevError> {
-    run_with(options, true)
-}
-
-fn run_with(options: &DevOptions, is_secure: bool) -> Result<(), DevError> {
+/// They cannot be set up or started, no leader appears (with `json`), or all of them ended. Or the
+/// quorum exists and is not secured.
+pub fn run_quorum(options: &DevOptions, is_secure: bool) -> Result<(), DevError> {
     let layout = Layout::prepare(options, is_secure)?;
     layout.check_unused()?;
     let (_, only_for_trials) = check_trial_dir(&layout.voters[0].config.log_dir)?;

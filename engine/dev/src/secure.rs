@@ -2,9 +2,7 @@
 
 use super::DevError;
 use super::certs::Authority;
-use quorate_net::security::{
-    Change, ClientSecurity, Credential, Hash, UserChange, change_file, random,
-};
+use quorate_security::{Change, ClientSecurity, Credential, Hash, UserChange, change_file, random};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};

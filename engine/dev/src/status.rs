@@ -3,21 +3,20 @@
 //! A thread of its own, since a voter that is stopped or gone answers late or not at all. It sends
 //! what it learns to the supervisor and decides nothing.
 
-use quorate_net::client::describe_client::DescribeClient;
-use quorate_net::security::ClientSecurity;
-use quorate_net::wire::describe_quorum::DescribeQuorumPartitionResponse;
+use quorate_client::describe_client::DescribeClient;
 use quorate_raft::{Endpoint, Epoch, NodeId, Offset};
-use std::io;
+use quorate_security::ClientSecurity;
+use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 /// Between two rounds. Short enough that a table looks alive.
 const INTERVAL: Duration = Duration::from_millis(400);
 /// Between two rounds as long as no leader commits: an election takes about a second.
 const INTERVAL_WITHOUT_LEADER: Duration = Duration::from_millis(50);
-/// A voter on this machine that does not answer within this time is taken for silent.
+/// A voter on this machine that does not respond within this time is taken for silent.
 const PATIENCE: Duration = Duration::from_millis(500);
 
 /// What the supervisor reacts to.
@@ -130,7 +129,7 @@ struct Watcher {
 }
 
 impl Watcher {
-    /// The leader's answer; `None` if nobody says that it leads.
+    /// The leader's response; `None` if nobody says that it leads.
     fn ask_all(&mut self) -> Option<QuorumStatus> {
         if let Some(mut leader) = self.connection.take()
             && let Ok(Some(partition)) = leader.ask(&self.topic)
@@ -141,7 +140,7 @@ impl Watcher {
         let voters = self.voters.lock().unwrap_or_else(PoisonError::into_inner);
         let voters = voters.clone();
         for address in voters {
-            let opened = DescribeClient::open_secured(&address, PATIENCE, &self.security);
+            let opened = DescribeClient::connect(&address, PATIENCE, &self.security);
             let asked = opened.and_then(|mut connection| {
                 let partition = connection.ask(&self.topic)?;
                 Ok((connection, partition))

@@ -7,13 +7,13 @@ mod tests;
 
 use crate::group::{Group, Phase};
 use crate::member::{Responses, join_error, sync_error};
-use quorate_net::throttle::Throttle;
-use quorate_net::wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use quorate_net::wire::join_group::JoinGroupRequest;
-use quorate_net::wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse, LeftMember};
-use quorate_net::wire::sync_group::SyncGroupRequest;
+use quorate_problems::throttle::Throttle;
 use quorate_raft::{Epoch, ErrorCode, Instant};
 use quorate_storage::GroupMembers;
+use quorate_wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use quorate_wire::join_group::JoinGroupRequest;
+use quorate_wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse, LeftMember};
+use quorate_wire::sync_group::SyncGroupRequest;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 

@@ -7,11 +7,11 @@ mod stored;
 
 use crate::member::{MEMBER_BYTES, Member, Responses, join_error, memory_of, ms, sync_error};
 use bytes::Bytes;
-use quorate_net::ApiResponse;
-use quorate_net::wire::describe_groups::DescribedMember;
-use quorate_net::wire::join_group::{JoinGroupMember, JoinGroupRequest, JoinGroupResponse};
-use quorate_net::wire::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use quorate_raft::{ErrorCode, Instant};
+use quorate_wire::ApiResponse;
+use quorate_wire::describe_groups::DescribedMember;
+use quorate_wire::join_group::{JoinGroupMember, JoinGroupRequest, JoinGroupResponse};
+use quorate_wire::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use std::collections::BTreeMap;
 
 /// The assignment for all members must fit into one request of 64 KiB.

@@ -1,10 +1,10 @@
 //! One member of a consumer group, and the request with which it waits for the others.
 
 use bytes::Bytes;
-use quorate_net::ApiResponse;
-use quorate_net::wire::join_group::{JoinGroupRequest, JoinGroupResponse};
-use quorate_net::wire::sync_group::SyncGroupResponse;
 use quorate_raft::{ErrorCode, Instant};
+use quorate_wire::ApiResponse;
+use quorate_wire::join_group::{JoinGroupRequest, JoinGroupResponse};
+use quorate_wire::sync_group::SyncGroupResponse;
 
 /// Responses, each with the caller's name for its request.
 pub(crate) type Responses<T> = Vec<(T, ApiResponse)>;
@@ -104,7 +104,7 @@ impl<T> Member<T> {
         }
     }
 
-    /// Answers the requests of a member that is removed or replaced.
+    /// Responds to the requests of a member that is removed or replaced.
     pub(crate) fn dismiss(self, error: ErrorCode, out: &mut Responses<T>) {
         out.extend(
             self.joining

@@ -1,8 +1,10 @@
-//! A node and the machine that it runs on: signals, systemd, and checks of what the host offers.
+//! The process of the program `quorate` around its node: signals, systemd, limits and panics.
 #![forbid(unsafe_code)]
 
-pub mod io_engine;
-pub mod mount;
-pub mod own_address;
+mod process;
+mod released;
 pub mod signals;
 pub mod systemd;
+
+pub use process::run_node;
+pub use released::*;

@@ -9,15 +9,16 @@
 //! Until its log is open a node has nothing to seal: SIGTERM and SIGINT end it at once. The kernel
 //! drops signals for process 1 of a container unless it has a handler, so handlers do that.
 
-use quorate_observe::logging;
-use quorate_ring::Waker;
+use quorate_engine::Controls;
+#[doc(hidden)]
+pub use quorate_engine::StopRequest;
+use quorate_terminal::logging;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
 use signal_hook::iterator::Signals;
 use signal_hook::{flag, low_level};
-use std::io;
-use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
-use std::sync::{Arc, LazyLock, OnceLock};
-use std::thread;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::{io, thread};
 
 /// Makes a write beyond the file size limit (RLIMIT_FSIZE) fail with an error. By default the
 /// kernel ends the process without a word.
@@ -57,66 +58,32 @@ fn end_start(signal: i32) -> ! {
     low_level::exit(exit_code(signal))
 }
 
-/// How a node is asked to stop.
-#[derive(Clone, Debug, Default)]
-pub struct StopRequest {
-    /// Begin the graceful stop.
-    pub graceful: Arc<AtomicBool>,
-    /// Skip the hand-over: the number of the second signal, or 0.
-    pub hurried_by: Arc<AtomicI32>,
-}
-
-impl StopRequest {
-    /// The second signal to stop, if there was one.
-    #[must_use]
-    pub fn second_signal(&self) -> Option<i32> {
-        let signal = self.hurried_by.load(Ordering::Acquire);
-        (signal != 0).then_some(signal)
+/// Passes another signal to stop on. Whether the loops can still be asked for something.
+fn ask_to_stop(stop: &StopRequest, signal: i32) -> bool {
+    if !stop.graceful.swap(true, Ordering::AcqRel) {
+        return true;
     }
-
-    /// Takes another signal to stop. Whether the loops can still be asked for something.
-    fn take(&self, signal: i32) -> bool {
-        if !self.graceful.swap(true, Ordering::AcqRel) {
-            return true;
-        }
-        let first = self.hurried_by.swap(signal, Ordering::AcqRel);
-        first == 0
-    }
+    stop.hurried_by.swap(signal, Ordering::AcqRel) == 0
 }
 
 /// The signals of a running node.
 pub struct NodeSignals {
     is_open: Arc<AtomicBool>,
-    stop: StopRequest,
+    pub(crate) stop: StopRequest,
 }
 
 impl NodeSignals {
-    /// Handles signals from now on. `waker` is set when the raft loop is there.
-    ///
-    /// # Errors
-    /// The handler or its thread cannot be set up.
-    pub fn start(waker: Arc<OnceLock<Waker>>) -> io::Result<Self> {
-        Self::start_with(waker, None)
-    }
-
-    /// The same. SIGHUP sets `reload`.
-    ///
-    /// # Errors
-    /// As [`Self::start`].
-    pub fn start_with(
-        waker: Arc<OnceLock<Waker>>,
-        reload: Option<Arc<AtomicBool>>,
-    ) -> io::Result<Self> {
+    /// Passes signals to `controls` from now on.
+    pub(crate) fn handle(controls: Controls) -> io::Result<Self> {
         let mut signals = Signals::new([SIGHUP, SIGTERM, SIGINT])?;
         IS_UNHANDLED.store(false, Ordering::SeqCst);
         let is_open = Arc::new(AtomicBool::new(false));
         let has_log = Arc::clone(&is_open);
-        let stop = StopRequest::default();
-        let request = stop.clone();
+        let stop = controls.stop.clone();
         let run = move || {
             for signal in signals.forever() {
                 if signal == SIGHUP
-                    && let Some(reload) = &reload
+                    && let Some(reload) = &controls.reload
                 {
                     tracing::info!(
                         "SIGHUP: the node loads its certificates, users and rules. All other \
@@ -134,15 +101,15 @@ impl NodeSignals {
                 if !has_log.load(Ordering::Acquire) {
                     end_start(signal);
                 }
-                if !request.take(signal) {
+                if !ask_to_stop(&controls.stop, signal) {
                     tracing::warn!(
                         "a third signal to stop: the process ends at once, and the next start \
-                         checks the whole log"
+                         checks the log from its last recovery point"
                     );
                     logging::flush(logging::EXIT_PATIENCE);
                     std::process::exit(exit_code(signal));
                 }
-                if let Some(waker) = waker.get() {
+                if let Some(waker) = controls.waker.get() {
                     waker.wake();
                 }
             }
@@ -153,12 +120,8 @@ impl NodeSignals {
     }
 
     /// SIGTERM and SIGINT ask for a graceful stop from now on: the log is open.
-    ///
-    /// # Errors
-    /// None: the handlers exist already.
-    pub fn take_over(&self) -> io::Result<StopRequest> {
+    pub(crate) fn stop_gracefully(&self) {
         self.is_open.store(true, Ordering::Release);
-        Ok(self.stop.clone())
     }
 }
 
@@ -175,11 +138,11 @@ mod tests {
     #[test]
     fn the_second_signal_hurries_the_stop_and_the_third_ends_it() {
         let stop = StopRequest::default();
-        assert!(stop.take(SIGTERM));
+        assert!(ask_to_stop(&stop, SIGTERM));
         assert!(stop.graceful.load(Ordering::Acquire));
         assert_eq!(stop.second_signal(), None);
-        assert!(stop.take(SIGINT));
+        assert!(ask_to_stop(&stop, SIGINT));
         assert_eq!(stop.second_signal(), Some(SIGINT));
-        assert!(!stop.take(SIGTERM));
+        assert!(!ask_to_stop(&stop, SIGTERM));
     }
 }

@@ -35,7 +35,7 @@ use clap::error::ErrorKind;
 use error::Failure;
 use quorate_dev::VoterLogging;
 use quorate_host::signals;
-use quorate_observe::logging;
+use quorate_terminal::logging;
 use std::process::ExitCode;
 use tracing_subscriber::EnvFilter;
 
@@ -227,7 +227,7 @@ mod tests {
                 &["append", "--bootstrap-server", "h"],
                 "does not end with a port",
             ),
-            (&["quorum", "describe"], "--bootstrap-server"),
+            (&["quorum", "transfer"], "--to"),
         ] {
             let line = fault(arguments);
             assert!(line.contains(says), "{says}: {line}");

@@ -1,6 +1,6 @@
-//! What a commit costs where it must cost nothing: from a request's bytes to those of its answer no
-//! memory is asked for; and from an append to the word that it is durable neither that, nor more of
-//! the kernel than two writes and a flush for a group, whatever its size.
+//! What a commit costs where it must cost nothing: from a request's bytes to those of its response
+//! no memory is asked for; and from an append to the word that it is durable neither that, nor more
+//! of the kernel than two writes and a flush for a group, whatever its size.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
@@ -8,26 +8,30 @@ mod common;
 
 use allocation_counter::measure;
 use common::scratch_dir;
-use quorate::client_service::{BatchRules, ClientService, Lane, ProducerIds};
-use quorate::clock::Now;
-use quorate::connections::{ConnectionId, Origin};
-use quorate::directory::Directory;
-use quorate::disk_io::FlushMethod;
-use quorate::lone_log::LoneLog;
-use quorate::member::{Action, Member};
-use quorate::raft_wire::Identity;
-use quorate::replica::Replica;
-use quorate_net::frame::write_frame;
-use quorate_net::wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
-use quorate_net::{ApiKey, ApiRequest, Connection, Limits, ListenerKind, RequestHeader, Writer};
+use quorate_engine::loops::lone_log::LoneLog;
+use quorate_format::{BatchBuilder, NewRecord, stamp};
+use quorate_net::connection_set::{ConnectionId, Origin};
+use quorate_net::peers::directory::Directory;
+use quorate_net::raft_wire::Identity;
+use quorate_net::{Connection, Limits};
 use quorate_raft::{
     Config, DirectoryId, ElectionState, Endpoint, Epoch, Instant, LogState, Offset, Outputs, Raft,
     ReplicaKey, Role, Voter, VoterSet,
 };
+use quorate_replica::Now;
+use quorate_replica::Work;
+use quorate_replica::client_service::ServiceOptions;
+use quorate_replica::client_service::{BatchRules, ClientService, Lane, ProducerIds};
+use quorate_replica::member::Member;
+use quorate_replica::replica::Replica;
+use quorate_replica::replica::{ReplicaOptions, StoredLog};
 use quorate_ring::Engine;
-use quorate_storage::format::{BatchBuilder, NewRecord, stamp};
+use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Flushed, GroupLocation, LogCommand, LogConfig, LogEvent, open_log};
+use quorate_wire::frame::write_frame;
+use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
+use quorate_wire::{ApiKey, ApiRequest, ListenerKind, RequestHeader, Writer};
 use std::sync::Arc;
 
 const WARM_UP: usize = 200;
@@ -155,8 +159,19 @@ impl Node {
         };
         let directory = Directory::new(1, Some(endpoint));
         let ids = ProducerIds::new(1);
-        let service = ClientService::new(Arc::new(identity), directory, ids, rules);
-        let replica = Replica::new(raft, outputs, log.index, log.producers, 1 << 20, now);
+        let service = ClientService::start(
+            Arc::new(identity),
+            directory,
+            ids,
+            ServiceOptions::with_rules(rules),
+        );
+        let replica = Replica::start(
+            raft,
+            outputs,
+            StoredLog::plain(log.index, log.producers),
+            ReplicaOptions::default(),
+            now,
+        );
         let mut node = Self {
             now,
             connection: Connection::new(ListenerKind::Client, Limits::default()),
@@ -176,19 +191,19 @@ impl Node {
     fn turn(&mut self) {
         self.now.instant = Instant(self.now.instant.0 + 100_000);
         self.member.finish_turn(self.now);
-        while let Some(action) = self.member.next_action(self.now) {
-            match action {
-                Action::PersistElection(seq, _) => {
+        while let Some(work) = self.member.next_work(self.now) {
+            match work {
+                Work::PersistElection(seq, _) => {
                     let replica = &mut self.member.replica;
                     replica.on_election_persisted(self.now, seq);
                 }
-                Action::Log(LogCommand::Append(batch)) => self.appended = batch.end_offset,
-                Action::Answer(answer) => {
+                Work::Log(LogCommand::Append(batch)) => self.appended = batch.end_offset,
+                Work::Answer(answer) => {
                     let response = answer.response().expect("each wants one");
                     let written = self.connection.respond_with(answer.origin.slot, response);
                     written.expect("the version can say it");
                 }
-                Action::Committed(_) | Action::Became(..) => {}
+                Work::Committed(_) | Work::Became(..) => {}
                 other => panic!("{other:?}"),
             }
         }
@@ -218,7 +233,7 @@ impl Node {
         self.turn();
     }
 
-    /// Commits what `frames` ask for; how many bytes of answers there are.
+    /// Commits what `frames` ask for; how many bytes of responses there are.
     fn commit(&mut self, frames: &[u8]) -> usize {
         self.connection.received(frames);
         while let Some(inbound) = self.connection.next_request().expect("a good request") {

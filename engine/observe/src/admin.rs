@@ -26,8 +26,10 @@ mod prometheus;
 mod status;
 
 use crate::clock::Clock;
-use crate::metrics::BackgroundCounts;
-use crate::metrics::Metrics;
+use crate::metrics::{BackgroundCounts, LogQueue, Metrics};
+#[cfg(feature = "released")]
+#[doc(hidden)]
+pub use crate::released::admin_start::{start, start_on};
 use connections::Connections;
 use health::Check;
 use history::History;
@@ -37,21 +39,21 @@ use leader_view::LeaderView;
 use process::{FileCounter, LogFiles};
 use prometheus::Scrape;
 use quorate_net::peers::Traffic;
-use quorate_net::problems::{Problem, Problems};
-use quorate_net::security::Guard;
+use quorate_problems::{Problem, Problems};
 use quorate_raft::{Endpoint, NodeId};
 use quorate_replica::Now;
+use quorate_security::Guard;
 use serde::Serialize;
-use std::io;
+use std::fmt;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 /// How long a request waits for the raft loop. A turn takes well under a millisecond; more than
 /// this is worth telling, and other requests wait meanwhile.
-const ANSWER_PATIENCE: Duration = Duration::from_millis(500);
+const RESPONSE_PATIENCE: Duration = Duration::from_millis(500);
 
 /// A state that is younger than this is shown again: however many ask, the raft loop is asked
 /// fifty times a second at most.
@@ -87,6 +89,15 @@ pub struct Shared {
     pub guard: Option<Arc<Guard>>,
 }
 
+impl fmt::Debug for Shared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut shared = f.debug_struct("Shared");
+        shared
+            .field("background", &self.background)
+            .finish_non_exhaustive()
+    }
+}
+
 /// Everything the admin listener shows.
 pub struct Admin {
     /// What does not change.
@@ -102,7 +113,7 @@ pub struct Admin {
 }
 
 /// What the listener makes of the bytes that a connection has sent so far: `None` while it waits
-/// for more, else whether they are a request that it answers. For fuzzing.
+/// for more, else whether they are a request that it responds. For fuzzing.
 #[doc(hidden)]
 #[must_use]
 pub fn is_request(bytes: &[u8]) -> Option<bool> {
@@ -127,25 +138,24 @@ pub fn bind(endpoint: &Endpoint) -> io::Result<TcpListener> {
     Ok(quorate_ring::bind_all(&endpoint.host, endpoint.port)?.swap_remove(0))
 }
 
-/// Starts the thread. It ends with the process.
+/// Starts the thread. It ends with the process. `traffic` has the counts of the links to peers.
 ///
 /// # Errors
 /// If it cannot be started.
-pub fn start(listener: TcpListener, admin: Admin) -> io::Result<()> {
-    start_on(vec![listener], admin, Arc::default())
-}
-
-/// The same on several sockets, and with the counts of the links to peers.
-///
-/// # Errors
-/// As [`start`].
-pub fn start_on(sockets: Vec<TcpListener>, admin: Admin, traffic: Arc<Traffic>) -> io::Result<()> {
+#[doc(hidden)]
+pub fn serve(
+    sockets: Vec<TcpListener>,
+    admin: Admin,
+    traffic: Arc<Traffic>,
+    log_queue: fn() -> LogQueue,
+) -> io::Result<()> {
     let connections = Connections::new(sockets)?;
     let eyes = Eyes {
         leader_view: LeaderView::start(admin.facts.topic.clone(), admin.shared.guard.clone())?,
         files: FileCounter::start(admin.facts.log_dir.clone())?,
         admin,
         traffic,
+        log_queue,
         history: History::default(),
         asked: None,
     };
@@ -157,6 +167,7 @@ pub fn start_on(sockets: Vec<TcpListener>, admin: Admin, traffic: Arc<Traffic>) 
 struct Eyes {
     admin: Admin,
     traffic: Arc<Traffic>,
+    log_queue: fn() -> LogQueue,
     leader_view: LeaderView,
     files: FileCounter,
     history: History,
@@ -232,10 +243,10 @@ impl Eyes {
             .asked
             .is_some_and(|(at, silence)| silence.is_none() && is_fresh(at))
         {
-            let asked = self.admin.inquirer.ask(now.instant, ANSWER_PATIENCE);
+            let asked = self.admin.inquirer.ask(now.instant, RESPONSE_PATIENCE);
             self.asked = Some((now.instant, asked.err()));
         }
-        // The answer took its time.
+        // The response took its time.
         self.admin.clock.read()
     }
 
@@ -265,6 +276,7 @@ impl Eyes {
             metrics: &self.admin.metrics,
             shared: &self.admin.shared,
             traffic: &self.traffic,
+            log_queue: (self.log_queue)(),
             status: self.known(),
             last: self.admin.inquirer.last(),
             groups: self.admin.inquirer.groups(),

@@ -1,4 +1,4 @@
-//! What people and programs see of a running node: metrics, log lines, the admin listener.
+//! What people and programs see of a running node: metrics and the admin listener.
 //!
 //! Loops write to [`metrics`] without locks; the [`observer`] does it for the raft loop. [`admin`]
 //! reads them on a thread of its own and serves pages. Nothing here decides anything.
@@ -6,8 +6,11 @@
 
 pub mod admin;
 pub mod clock;
-pub mod logging;
 pub mod metrics;
 pub mod observer;
-pub mod progress;
+#[cfg(feature = "released")]
+mod released;
 pub mod version;
+
+#[cfg(feature = "released")]
+pub use released::*;

@@ -27,6 +27,16 @@ use quorate_storage::WriterStats;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64};
 
+/// The queue of log lines of the process.
+#[derive(Clone, Copy, Debug, Default)]
+#[doc(hidden)]
+pub struct LogQueue {
+    /// Lines that wait for the reader of the log.
+    pub waiting: i64,
+    /// Lines that were dropped so far.
+    pub dropped: u64,
+}
+
 /// All metrics of a node.
 #[derive(Debug)]
 pub struct Metrics {
@@ -181,10 +191,10 @@ impl LogMetrics {
 pub struct SetMetrics {
     /// Connections open now.
     pub open: Gauge,
-    /// Bytes of requests that arrive or are not answered yet.
+    /// Bytes of requests that arrive or get no response yet.
     pub in_flight_bytes: Gauge,
-    /// Bytes of answers that their clients have not taken. All sets of a kind say the same number:
-    /// they share a budget.
+    /// Bytes of responses that their clients have not taken. All sets of a kind say the same
+    /// number: they share a budget.
     pub answer_bytes: Gauge,
     /// Connections accepted.
     pub accepted: Counter,

@@ -12,13 +12,13 @@ use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
 use damage::Damage;
 use filling_disk::FillingDisk;
 use quorate_net::connection_set::Origin;
-use quorate_net::problems::Problems;
-use quorate_net::throttle::Throttle;
-use quorate_net::{ApiRequest, ApiResponse};
+use quorate_problems::Problems;
+use quorate_problems::throttle::Throttle;
 use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Role};
 use quorate_replica::Now;
 use quorate_replica::replica::{LogSize, QuotaLevel, Replica};
 use quorate_storage::{LogDone, LogEvent, ReadError, StampedBatch};
+use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -69,7 +69,13 @@ struct TurnAppends {
 impl Observer {
     /// Writes to `metrics`, answers through `respondent`. `commit_slow_ms` as in the configuration.
     #[must_use]
-    pub fn new(metrics: Arc<Metrics>, respondent: Respondent, commit_slow_ms: u64) -> Self {
+    #[doc(hidden)]
+    pub fn start(
+        metrics: Arc<Metrics>,
+        respondent: Respondent,
+        commit_slow_ms: u64,
+        problems: Problems,
+    ) -> Self {
         let slow = Some(Duration::from_millis(commit_slow_ms)).filter(|slow| !slow.is_zero());
         Self {
             trace: CommitTrace::new(Arc::clone(&metrics.commits), slow),
@@ -87,8 +93,8 @@ impl Observer {
             unflushed_since: None,
             conflict_lines: CONFLICT_LINES,
             quota_level: QuotaLevel::Ample,
-            damage: Damage::default(),
-            filling_disk: FillingDisk::default(),
+            damage: Damage::new(problems.clone()),
+            filling_disk: FillingDisk::new(problems),
             disk_free: None,
             read_until: Instant(0),
             gauges_at: Instant(0),
@@ -200,12 +206,12 @@ impl Observer {
         self.metrics.raft.refusals.count(error);
     }
 
-    /// A request is answered.
+    /// A request gets a response.
     pub fn on_answer(&self, response: &ApiResponse) {
         self.metrics.raft.refusals.count(refusal_of(response));
     }
 
-    /// All answers of the turn that began at `now` are with their connections, at `worked`.
+    /// All responses of the turn that began at `now` are with their connections, at `worked`.
     pub fn on_worked(&mut self, now: Instant, worked: Instant, replica: &Replica) {
         self.count_appends(now);
         if let Some(slow) = self.trace.on_answered(worked) {
@@ -295,8 +301,8 @@ impl Observer {
         self.respondent.tell_cluster_id(id);
     }
 
-    /// Reports to `problems` the records that cannot be read, and a disk that fills.
-    pub fn report_to(&mut self, problems: Problems) {
+    #[cfg(feature = "released")]
+    pub(crate) fn replace_problems(&mut self, problems: Problems) {
         self.filling_disk = FillingDisk::new(problems.clone());
         self.damage = Damage::new(problems);
     }

@@ -418,7 +418,7 @@ impl Raft {
         })
     }
 
-    /// Whether the process that answered for `from` may be believed.
+    /// Whether the process that responded for `from` may be believed.
     pub(crate) fn is_trusted(
         &mut self,
         now: Instant,

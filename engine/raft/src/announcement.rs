@@ -71,7 +71,7 @@ impl Raft {
         } else {
             self.take_end(now, request, out)
         };
-        self.answer_end(token, accepted.err(), out);
+        self.respond_to_end(token, accepted.err(), out);
     }
 
     fn take_end(

@@ -59,8 +59,8 @@ impl Raft {
         }
     }
 
-    /// Takes the answer of a voter. A vote that was given is not taken back.
-    pub(crate) fn on_vote_answer(
+    /// Takes the response of a voter. A vote that was given is not taken back.
+    pub(crate) fn count_vote(
         &mut self,
         now: Instant,
         from: NodeId,
@@ -128,8 +128,8 @@ impl Raft {
         }
     }
 
-    /// Stands again soon if those that are there have voted for others. Not to wait for the answer
-    /// of a dead leader is what makes a split vote cheap.
+    /// Stands again soon if those that are there have voted for others. Not to wait for the
+    /// response of a dead leader is what makes a split vote cheap.
     pub(crate) fn maybe_lose(&mut self, now: Instant) {
         let least_ms = self.least_pause_ms();
         let waits_for_winner = !self.is_mutant(Mutant::SlowVotesIgnored);

@@ -37,7 +37,7 @@ pub struct Config {
     /// `election.early.jitter.ms`: a follower at whose leader's address nobody listens asks for
     /// pre-votes after a pause of up to this, at random.
     pub election_early_jitter_ms: u64,
-    /// `controller.quorum.request.timeout.ms`: a request without an answer for this long has
+    /// `controller.quorum.request.timeout.ms`: a request without a response for this long has
     /// failed.
     pub request_timeout_ms: u64,
     /// `controller.quorum.retry.backoff.ms`: the pause after a first failure.
@@ -46,13 +46,13 @@ pub struct Config {
     pub retry_backoff_max_ms: u64,
     /// How long the leader may hold a Fetch of this replica, in ms.
     pub fetch_max_wait_ms: i32,
-    /// Bound of the records in one answer to a Fetch of this replica, in bytes.
+    /// Bound of the records in one response to a Fetch of this replica, in bytes.
     pub fetch_max_bytes: i32,
     /// `fetch.pipeline.depth`: Fetches that this replica keeps in flight to its leader, 1 to
     /// [`FETCH_PIPELINE_DEPTH_MAX`](crate::FETCH_PIPELINE_DEPTH_MAX). 1: as Kafka does it.
     pub fetch_pipeline_depth: usize,
-    /// `fetch.hw.linger.ms`: how long this leader may hold an answer that would carry nothing but a
-    /// newer high watermark, in ms. Records that come meanwhile take it with them. 0: not at all.
+    /// `fetch.hw.linger.ms`: how long this leader may hold a response that would carry nothing but
+    /// a newer high watermark, in ms. Records that come meanwhile take it with them. 0: not at all.
     pub fetch_hw_linger_ms: u64,
     /// The rate in bytes a second from which on a response that is still arriving counts as a sign
     /// of life: [`RESPONSE_RATE_MIN`].
@@ -143,7 +143,7 @@ pub struct NotLeader {
     pub leader: LeaderInfo,
 }
 
-/// Why no answer came to a request.
+/// Why no response came to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestFailure {
     /// The connection broke.
@@ -166,7 +166,7 @@ pub struct Following {
     /// An observer's: when its leader last said how far behind it is, and what. `None` of a leader
     /// that does not say it, such as Kafka's.
     pub lag: Option<(Instant, Lag)>,
-    /// Its Fetches are pipelined: they do not wait for each other's answers.
+    /// Its Fetches are pipelined: they do not wait for each other's responses.
     pub is_pipelining: bool,
 }
 

@@ -96,8 +96,8 @@ impl Raft {
     }
 
     /// Whether a prospective stands in vain: the leader itself answers, or, if it stands early, too
-    /// many of the voters that are there still hear it. A leader whose answers to Fetches are lost
-    /// sends it back only once.
+    /// many of the voters that are there still hear it. A leader whose responses to Fetches are
+    /// lost sends it back only once.
     pub(crate) fn must_go_back(&self, now: Instant) -> bool {
         let State::Prospective(state) = &self.state else {
             return false;

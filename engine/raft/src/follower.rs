@@ -2,7 +2,7 @@
 //! where it diverges. An observer does the same and never stands for election.
 //!
 //! The next Fetch acknowledges, so it leaves only when the log is flushed (see `sends`). Whatever a
-//! leader answers, nothing below the known high watermark is ever cut.
+//! leader responds, nothing below the known high watermark is ever cut.
 
 use crate::early::Early;
 use crate::error_code::ErrorCode;
@@ -26,7 +26,7 @@ pub(crate) struct Follower {
     pub(crate) fetch_deadline: Instant,
     /// A Fetch has succeeded since this leader is followed: no pre-votes against it any more.
     pub(crate) has_fetched: bool,
-    /// The leader has resigned this epoch. Pre-votes are granted from then on, and its answers do
+    /// The leader has resigned this epoch. Pre-votes are granted from then on, and its responses do
     /// not put off the election.
     pub(crate) leader_resigned: bool,
     /// The election was put off since the leader last gave a sign of life (see `full_disk`).
@@ -105,8 +105,8 @@ impl Raft {
     }
 
     /// The leader gave a sign of life: a Fetch succeeded, its response is arriving, or a
-    /// BeginQuorumEpoch came. A leader that answers with errors serves nobody: an error restarts no
-    /// timer.
+    /// BeginQuorumEpoch came. A leader that responds with errors serves nobody: an error restarts
+    /// no timer.
     pub(crate) fn on_leader_contact(&mut self, now: Instant) {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         if let State::Follower(follower) = &mut self.state
@@ -164,25 +164,25 @@ impl Raft {
         }
     }
 
-    /// The answer to a Fetch, in this epoch, while following. `from` need not be the leader.
-    pub(crate) fn on_fetch_answer(
+    /// The response to a Fetch, in this epoch, while following. `from` need not be the leader.
+    pub(crate) fn take_fetch_response(
         &mut self,
         now: Instant,
         from: NodeId,
-        answer: &FetchResponse,
+        response: &FetchResponse,
         batches: &[BatchMeta],
         out: &mut Outputs,
     ) {
-        let is_of_leader = answer.leader.leader_id == self.leader_id()
-            && (self.leader_id() == Some(from) || answer.error.is_none());
+        let is_of_leader = response.leader.leader_id == self.leader_id()
+            && (self.leader_id() == Some(from) || response.error.is_none());
         if !is_of_leader {
             self.end_session();
             self.requests.knew_nothing(now, from, &mut self.rng);
             return;
         }
-        if !answer.error.is_none() {
+        if !response.error.is_none() {
             self.end_session();
-            self.on_fetch_refused(now, from, answer.error, out);
+            self.on_fetch_refused(now, from, response.error, out);
             return;
         }
         let heard_at = self.discovery.leader_heard_at;
@@ -192,7 +192,7 @@ impl Raft {
             self.discovery.leader_heard_at = heard_at;
         }
         self.on_vouched(now);
-        self.on_leader_stamp(answer);
+        self.on_leader_stamp(response);
         self.was_sent_back = false;
         if !self.join_epoch() {
             self.end_session();
@@ -200,10 +200,10 @@ impl Raft {
             return;
         }
         if let State::Follower(follower) = &mut self.state {
-            follower.leader_log_start = answer.log_start_offset;
-            follower.leader_cleanup = answer.cleanup;
+            follower.leader_log_start = response.log_start_offset;
+            follower.leader_cleanup = response.cleanup;
         }
-        if let Some(id) = answer.snapshot {
+        if let Some(id) = response.snapshot {
             match self.on_snapshot_named(id, from, out) {
                 true => self.requests.succeeded(from),
                 false => self.requests.failed(now, from, &mut self.rng),
@@ -211,15 +211,15 @@ impl Raft {
             return;
         }
         let end = self.log.end();
-        let taken = match answer.diverging {
+        let taken = match response.diverging {
             Some(diverging) => self.on_diverging(now, diverging, from, out),
             None if self.is_gap(batches) && !self.appends_gap(batches) => true,
-            None => self.on_records(answer, batches, from, out),
+            None => self.on_records(response, batches, from, out),
         };
-        self.go_on_with_session(answer, self.log.end() > end);
+        self.go_on_with_session(response, self.log.end() > end);
         if let State::Follower(follower) = &mut self.state {
             follower.has_fetched = true;
-            follower.lag = answer.lag.map(|lag| (now, lag)).or(follower.lag);
+            follower.lag = response.lag.map(|lag| (now, lag)).or(follower.lag);
             let log_end = self.log.end();
             if follower
                 .leader_high_watermark
@@ -235,7 +235,7 @@ impl Raft {
         }
     }
 
-    /// The leader answers a Fetch with an error of this epoch. That it does not lead (any more)
+    /// The leader responds to a Fetch with an error of this epoch. That it does not lead (any more)
     /// says what its EndQuorumEpoch says, which may be late or lost.
     pub(crate) fn on_fetch_refused(
         &mut self,
@@ -274,11 +274,11 @@ impl Raft {
         }
     }
 
-    /// Appends the batches of an answer, all that fit, or none if there is anything wrong with
+    /// Appends the batches of a response, all that fit, or none if there is anything wrong with
     /// them.
     fn on_records(
         &mut self,
-        answer: &FetchResponse,
+        response: &FetchResponse,
         batches: &[BatchMeta],
         from: NodeId,
         out: &mut Outputs,
@@ -301,7 +301,7 @@ impl Raft {
                 self.log.on_flushed(self.log.generation(), flushed);
             }
         }
-        self.on_leader_high_watermark(answer.high_watermark, from, out);
+        self.on_leader_high_watermark(response.high_watermark, from, out);
         let is_progress = batches.is_empty() || count > 0;
         if !is_progress {
             self.conflict(

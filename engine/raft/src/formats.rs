@@ -90,7 +90,7 @@ impl Raft {
         }
         // Their parked Fetches would get the first records of the new format.
         for observer in too_old {
-            self.answer_parked_of(now, observer, out);
+            self.respond_to_parked_of(now, observer, out);
         }
         Ok(())
     }

@@ -13,8 +13,9 @@ use crate::types::Instant;
 use core::cmp::Reverse;
 use core::mem::replace;
 
-/// How long a leader in trouble stays, in fetch timeouts, if it has led with it before: the office
-/// came back. A voter that does not report its trouble, such as Kafka's, may be no better off.
+/// How long a leader in trouble stays, in fetch timeouts, if it has led with it before: the
+/// leadership came back. A voter that does not report its trouble, such as Kafka's, may be no
+/// better off.
 const TERM_FETCH_TIMEOUTS: u64 = 5;
 
 impl Raft {

@@ -1,6 +1,6 @@
-//! A leader that hands its office to a voter of its choice: because an operator says so, because
-//! another is preferred (`quorum.leader.priorities`), or because its disk is slower than the
-//! others'.
+//! A leader that hands its leadership to a voter of its choice: because an operator says so,
+//! because another is preferred (`quorum.leader.priorities`), or because its disk is slower than
+//! the others'.
 //!
 //! The successor must be heard first, so that nobody waits for a dead one. Then the leader takes no
 //! appends until all of its log is committed and on the successor's disk, and resigns in its
@@ -19,7 +19,7 @@ use crate::trouble::Severity;
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
 
-/// How long a voter that gave its office up because of its disk, or did not take one, is not
+/// How long a voter that gave its leadership up because of its disk, or did not take one, is not
 /// preferred.
 const DEMOTION_MS: u64 = 600_000;
 
@@ -90,7 +90,7 @@ pub(crate) struct Transfer {
     /// When to give up.
     deadline: Instant,
     /// Who is to be told what came of it.
-    asker: Option<RequestToken>,
+    requester: Option<RequestToken>,
     /// The successor is there and has all that is committed: from now on there are no appends.
     is_close: bool,
 }
@@ -147,8 +147,8 @@ impl Raft {
     }
 
     /// An EndQuorumEpoch that names this leader and its own epoch is an operator's order to end it
-    /// in favour of the first candidate. It is answered when the epoch is over, or when this leader
-    /// stays. Voters never send it: a leader ends its own epoch only.
+    /// in favour of the first candidate. It gets a response when the epoch is over, or when this
+    /// leader stays. Voters never send it: a leader ends its own epoch only.
     pub(crate) fn on_order_to_end(
         &mut self,
         now: Instant,
@@ -161,8 +161,8 @@ impl Raft {
             Some(id) if self.other_voters().any(|voter| voter == id) => {
                 self.begin_transfer(now, id, Cause::Order, Some(token), out);
             }
-            Some(id) if id == self.local_id() => self.answer_end(token, None, out),
-            _ => self.answer_end(token, Some(ErrorCode::INVALID_VOTER_KEY), out),
+            Some(id) if id == self.local_id() => self.respond_to_end(token, None, out),
+            _ => self.respond_to_end(token, Some(ErrorCode::INVALID_VOTER_KEY), out),
         }
     }
 
@@ -172,7 +172,7 @@ impl Raft {
         now: Instant,
         successor: NodeId,
         cause: Cause,
-        asker: Option<RequestToken>,
+        requester: Option<RequestToken>,
         out: &mut Outputs,
     ) {
         self.give_up_transfer(out);
@@ -182,12 +182,12 @@ impl Raft {
                 successor,
                 cause,
                 deadline,
-                asker,
+                requester,
                 is_close: false,
             });
         }
         // It will ask again, and so show that it is there.
-        self.answer_parked_of(now, successor, out);
+        self.respond_to_parked_of(now, successor, out);
     }
 
     /// This leader stays.
@@ -196,8 +196,8 @@ impl Raft {
             return;
         };
         let transfer = leader.transfer.take();
-        if let Some(token) = transfer.and_then(|transfer| transfer.asker) {
-            self.answer_end(token, Some(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE), out);
+        if let Some(token) = transfer.and_then(|transfer| transfer.requester) {
+            self.respond_to_end(token, Some(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE), out);
         }
     }
 
@@ -224,7 +224,7 @@ impl Raft {
         (!is_demoted).then(|| self.config.hand_over.priority(id))
     }
 
-    /// A voter's disk is slower than the others', or it did not take an office it was given.
+    /// A voter's disk is slower than the others', or it did not take a leadership it was given.
     pub(crate) fn demote(&mut self, now: Instant, id: NodeId) {
         self.demoted.retain(|(voter, _)| *voter != id);
         if self.voters().get(id).is_some() {
@@ -290,7 +290,7 @@ impl Raft {
     }
 
     /// Somebody leads after this replica, or it does itself again. If that is not the preferred
-    /// voter that it gave its office to, that one cannot lead now, and is not asked soon again.
+    /// voter that it gave its leadership to, that one cannot lead now, and is not asked soon again.
     pub(crate) fn judge_heir(&mut self, now: Instant, leader: Option<NodeId>) {
         let heir = self.heir.take();
         if let Some(heir) = heir.filter(|heir| Some(*heir) != leader) {
@@ -374,14 +374,14 @@ impl Raft {
         }
     }
 
-    /// The answer to an order, if one waits: the epoch that it was to end is over.
-    pub(crate) fn answer_order(&mut self, transfer: Option<Transfer>, out: &mut Outputs) {
-        if let Some(token) = transfer.and_then(|transfer| transfer.asker) {
-            self.answer_end(token, None, out);
+    /// The response to an order, if one waits: the epoch that it was to end is over.
+    pub(crate) fn respond_to_order(&mut self, transfer: Option<Transfer>, out: &mut Outputs) {
+        if let Some(token) = transfer.and_then(|transfer| transfer.requester) {
+            self.respond_to_end(token, None, out);
         }
     }
 
-    pub(crate) fn answer_end(
+    pub(crate) fn respond_to_end(
         &mut self,
         token: RequestToken,
         error: Option<ErrorCode>,

@@ -1,4 +1,4 @@
-//! The election in memory and on disk, and the answers that wait for the disk.
+//! The election in memory and on disk, and the responses that wait for the disk.
 //!
 //! The state in memory changes at once; no message leaves while the quorum-state file is behind it.
 //! That covers what must not be forgotten after it was said (a granted vote, an acknowledgement in
@@ -91,7 +91,7 @@ impl Election {
         self.durable = self.durable.max(seq);
     }
 
-    /// Gives an answer, at once or as soon as the election is durable.
+    /// Gives a response, at once or as soon as the election is durable.
     pub(crate) fn answer(&mut self, token: RequestToken, output: Output, out: &mut Outputs) {
         if self.is_durable() {
             assert!(self.held.is_empty(), "an answer would overtake another");

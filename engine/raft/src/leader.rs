@@ -23,7 +23,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// Fetches of observers that may wait at once; those without an id cannot be told apart. Above it
-/// one is answered at once.
+/// one gets a response at once.
 const PARKED_MAX: usize = 4096;
 
 /// A Fetch that waits for news.
@@ -122,8 +122,8 @@ impl Leader {
         ])
     }
 
-    /// Where the answer to a Fetch begins: at its offset, or where its session goes on. `None` if
-    /// that session has ended, or an answer of it is still being made.
+    /// Where the response to a Fetch begins: at its offset, or where its session goes on. `None` if
+    /// that session has ended, or a response of it is still being made.
     fn next_offset(&mut self, request: &FetchRequest) -> Option<Offset> {
         match request.session {
             None => Some(request.fetch_offset),
@@ -138,8 +138,8 @@ impl Leader {
         serving.filter(|serving| serving.is(session))
     }
 
-    /// Whether a Fetch that waits is to be answered with new records now. If not, it is looked at
-    /// again when they are due.
+    /// Whether a Fetch that waits is to get a response with new records now. If not, it is looked
+    /// at again when they are due.
     fn are_records_due(&mut self, now: Instant, request: &FetchRequest) -> bool {
         let progress = self.progress_of(request.replica);
         let acknowledged = progress.and_then(|progress| progress.end);
@@ -150,7 +150,7 @@ impl Leader {
         later.is_none()
     }
 
-    /// There may be a newer high watermark: whoever waits without knowing it is answered at
+    /// There may be a newer high watermark: whoever waits without knowing it gets a response at
     /// `lingered` at the latest, of each session the oldest Fetch.
     fn hurry_parked(&mut self, lingered: Instant) {
         let high_watermark = self.high_watermark;
@@ -338,7 +338,7 @@ impl Raft {
             }
             FetchPosition::Valid => {
                 self.on_acknowledged(now, request, out);
-                self.answer_or_park(now, token, request, out);
+                self.respond_or_park(now, token, request, out);
             }
         }
     }
@@ -493,7 +493,7 @@ impl Raft {
     /// Whether a majority has heard of this leader so lately that it cannot have elected another.
     /// Voters that were restarted since may have, and those that took it for dead because something
     /// refused their connections (`early.rs`). Clocks that run apart take a part of the time.
-    pub(crate) fn is_in_office(&self, now: Instant) -> bool {
+    pub(crate) fn has_lease(&self, now: Instant) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
@@ -537,7 +537,7 @@ impl Raft {
         }
     }
 
-    fn answer_or_park(
+    fn respond_or_park(
         &mut self,
         now: Instant,
         token: RequestToken,
@@ -556,7 +556,7 @@ impl Raft {
             None => request.session = None,
         }
         let mut wait_ms = u64::from(request.max_wait_ms.unsigned_abs());
-        // Within a session the oldest Fetch is the one to answer, at the end of the turn.
+        // Within a session the oldest Fetch is the one to respond, at the end of the turn.
         if request.session.is_none() {
             // A request that says nothing about the high watermark does not ask for a newer one.
             let known = match request.high_watermark {
@@ -571,7 +571,7 @@ impl Raft {
                 || wait_ms == 0
                 || is_full
             {
-                self.answer_with_records(now, token, &request, out);
+                self.respond_with_records(now, token, &request, out);
                 return;
             }
         }
@@ -584,7 +584,7 @@ impl Raft {
     }
 
     /// Answers with what there is from where the Fetch, or its session, goes on.
-    fn answer_with_records(
+    fn respond_with_records(
         &mut self,
         now: Instant,
         token: RequestToken,
@@ -620,10 +620,10 @@ impl Raft {
         })
     }
 
-    /// Answers the parked Fetches for which there are records. Those for which there is a newer
-    /// high watermark are answered soon: an answer without records uses up the Fetch that the next
-    /// record needs.
-    pub(crate) fn answer_parked_with_news(&mut self, now: Instant, out: &mut Outputs) {
+    /// Responds to the parked Fetches for which there are records. Those for which there is a newer
+    /// high watermark get their responses soon: a response without records uses up the Fetch that
+    /// the next record needs.
+    pub(crate) fn respond_to_parked_with_news(&mut self, now: Instant, out: &mut Outputs) {
         let lingered = now.plus_ms(self.config.fetch_hw_linger_ms);
         if let State::Leader(leader) = &mut self.state {
             leader.records_deadline = None;
@@ -631,7 +631,7 @@ impl Raft {
                 leader.hurry_parked(lingered);
             }
         }
-        self.answer_parked(now, out, |leader, log_end, parked| {
+        self.respond_to_parked(now, out, |leader, log_end, parked| {
             let next_offset = leader.next_offset(&parked.request);
             let replica = parked.request.replica;
             let has_records =
@@ -641,14 +641,14 @@ impl Raft {
         });
     }
 
-    /// Answers the Fetches of a voter that wait.
-    pub(crate) fn answer_parked_of(&mut self, now: Instant, voter: NodeId, out: &mut Outputs) {
-        self.answer_parked(now, out, |_, _, parked| parked.request.replica.id == voter);
+    /// Responds to the Fetches of a voter that wait.
+    pub(crate) fn respond_to_parked_of(&mut self, now: Instant, voter: NodeId, out: &mut Outputs) {
+        self.respond_to_parked(now, out, |_, _, parked| parked.request.replica.id == voter);
     }
 
-    /// Answers those of the parked Fetches that are due when their turn comes: an answer may be all
-    /// that the next one of the same session waited for.
-    fn answer_parked(
+    /// Responds to those of the parked Fetches that are due when their turn comes: a response may
+    /// be all that the next one of the same session waited for.
+    fn respond_to_parked(
         &mut self,
         now: Instant,
         out: &mut Outputs,
@@ -665,7 +665,7 @@ impl Raft {
             };
             let is_due = is_due(leader, log_end, parked);
             if is_due {
-                self.answer_with_records(now, parked.token, &parked.request, out);
+                self.respond_with_records(now, parked.token, &parked.request, out);
             }
             !is_due
         });
@@ -676,7 +676,7 @@ impl Raft {
 
     /// Fires the leader's timers.
     pub(crate) fn on_leader_timers(&mut self, now: Instant, out: &mut Outputs) {
-        self.answer_parked(now, out, |_, _, parked| parked.deadline <= now);
+        self.respond_to_parked(now, out, |_, _, parked| parked.deadline <= now);
         let half_fetch_timeout_ms = self.config.fetch_timeout_ms / 2;
         let State::Leader(leader) = &mut self.state else {
             return;

@@ -35,7 +35,7 @@ impl Raft {
         if epoch <= self.epoch()
             || !self.has_voters_in_log()
             || !self.is_in_reach(epoch)
-            || !self.is_in_office(now)
+            || !self.has_lease(now)
         {
             return;
         }

@@ -179,7 +179,7 @@ impl LogView {
     }
 
     /// Whether a log that ends at `position` is a prefix of this one (KIP-595, Fetch, step 2). An
-    /// offset beyond the end diverges as well: the answer then leads back to the end.
+    /// offset beyond the end diverges as well: the response then leads back to the end.
     pub(crate) fn validate(&self, position: OffsetAndEpoch) -> FetchPosition {
         let is_first = position.offset == Offset(0);
         // Who has nothing gets the state rather than all that led to it.

@@ -1,8 +1,8 @@
 //! The raft requests and responses between replicas, free of wire details.
 //!
 //! Cluster id, topic and partition are checked where frames become these messages; here every
-//! message is about the one log of this quorum. Records do not travel in here: a Fetch answer names
-//! the range, and whoever drives the core attaches the bytes.
+//! message is about the one log of this quorum. Records do not travel in here: a Fetch response
+//! names the range, and whoever drives the core attaches the bytes.
 
 use crate::error_code::ErrorCode;
 use crate::identity::Holder;
@@ -36,7 +36,7 @@ impl Request {
     }
 }
 
-/// The answer to a [`Request`].
+/// The response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
     /// To a Vote.
@@ -52,7 +52,7 @@ pub enum Response {
 }
 
 impl Response {
-    /// The error of the answer, whatever it answers.
+    /// The error of the response, whatever it responds.
     #[must_use]
     pub fn error(&self) -> ErrorCode {
         match self {
@@ -151,9 +151,9 @@ pub struct FetchRequest {
     pub fetch_offset: Offset,
     /// Epoch of the sender's last record; 0 for an empty log.
     pub last_fetched_epoch: Epoch,
-    /// How long the answer may be held, in ms. 0: answer at once. Negative: malformed.
+    /// How long the response may be held, in ms. 0: answer at once. Negative: malformed.
     pub max_wait_ms: i32,
-    /// Upper bound for the records of the answer; one whole batch is always sent.
+    /// Upper bound for the records of the response; one whole batch is always sent.
     pub max_bytes: i32,
     /// The sender's high watermark: `None` if the request says nothing about it (before v18, or
     /// i64::MAX), `Some(-1)` if the sender knows none.
@@ -168,11 +168,11 @@ pub struct FetchRequest {
     /// The sender's clock and compaction. Not part of Kafka's protocol.
     pub cleanup: Option<CleanupReport>,
     /// Names the connection that it came on, for the leader alone: a replica sends a lone Fetch on
-    /// the connection of the one before only when it has the answer to that. The sender says 0.
+    /// the connection of the one before only when it has the response to that. The sender says 0.
     pub connection: u64,
 }
 
-/// Fetches that follow each other without waiting for each other's answers. The leader remembers
+/// Fetches that follow each other without waiting for each other's responses. The leader remembers
 /// how far it has sent, and each Fetch says what is flushed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchSession {
@@ -216,7 +216,7 @@ pub struct FetchResponse {
     /// that epoch ends.
     pub diverging: Option<OffsetAndEpoch>,
     /// Records from here follow, up to what the log has and the request's bound. Set by the leader
-    /// for whoever attaches the bytes; `None` when no records go with the answer.
+    /// for whoever attaches the bytes; `None` when no records go with the response.
     pub records_from: Option<Offset>,
     /// What the leader has removed. Not part of Kafka's protocol.
     pub cleanup: Option<CleanupProgress>,
@@ -259,17 +259,17 @@ pub struct CleanupProgress {
     /// The least [`CleanupReport::compacted_end`] of all voters.
     pub compacted_end: Offset,
     /// Tombstones before this offset have expired.
-    pub deletions_end: Offset,
+    pub tombstones_end: Offset,
 }
 
 impl CleanupProgress {
     /// A progress with these fields.
     #[must_use]
-    pub fn new(earliest: Offset, compacted_end: Offset, deletions_end: Offset) -> Self {
+    pub fn new(earliest: Offset, compacted_end: Offset, tombstones_end: Offset) -> Self {
         Self {
             earliest,
             compacted_end,
-            deletions_end,
+            tombstones_end,
         }
     }
 }
@@ -285,7 +285,7 @@ pub struct FetchSnapshotRequest {
     pub id: OffsetAndEpoch,
     /// First byte that is asked for.
     pub position: i64,
-    /// Upper bound for the bytes of the answer.
+    /// Upper bound for the bytes of the response.
     pub max_bytes: i32,
     /// Names the connection that it came on, as in [`FetchRequest::connection`].
     pub connection: u64,
@@ -304,7 +304,7 @@ pub struct FetchSnapshotResponse {
     pub size: u64,
     /// First byte of this piece.
     pub position: i64,
-    /// How many bytes came with the answer. Whoever sends it says 0.
+    /// How many bytes came with the response. Whoever sends it says 0.
     pub bytes: u64,
 }
 

@@ -9,7 +9,7 @@ use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
 use crate::voters::VotersRecord;
 use alloc::vec::Vec;
 
-/// Names a request that came in, for its answer. Chosen by the driver, opaque here.
+/// Names a request that came in, for its response. Chosen by the driver, opaque here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestToken(pub u64);
 
@@ -70,7 +70,7 @@ pub enum Output {
     Respond {
         /// Which.
         token: RequestToken,
-        /// The answer.
+        /// The response.
         response: Response,
     },
     /// Answer a Fetch; attach records from `response.records_from` if set, at most `max_bytes` of
@@ -78,7 +78,7 @@ pub enum Output {
     RespondFetch {
         /// Which.
         token: RequestToken,
-        /// The answer.
+        /// The response.
         response: FetchResponse,
         /// The request's bound.
         max_bytes: i32,
@@ -109,7 +109,7 @@ pub enum Output {
         /// The record.
         record: VotersRecord,
     },
-    /// Append the first `count` batches of the Fetch answer that is being handled. Carried out
+    /// Append the first `count` batches of the Fetch response that is being handled. Carried out
     /// before the call's other outputs.
     AppendFetched {
         /// How many whole batches.
@@ -128,12 +128,12 @@ pub enum Output {
     RespondSnapshot {
         /// Which.
         token: RequestToken,
-        /// The answer.
+        /// The response.
         response: FetchSnapshotResponse,
         /// The request's bound.
         max_bytes: i32,
     },
-    /// Store the bytes of the answer that is being handled, at `position` of a snapshot of `size`
+    /// Store the bytes of the response that is being handled, at `position` of a snapshot of `size`
     /// bytes. Then call [`on_snapshot_stored`](crate::Raft::on_snapshot_stored), or once it is
     /// whole [`on_snapshot_loaded`](crate::Raft::on_snapshot_loaded).
     StoreSnapshot {

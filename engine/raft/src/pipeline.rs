@@ -1,7 +1,7 @@
 //! Pipelined Fetch: a follower keeps several Fetches in flight, so that records come while it
 //! flushes those before them (KIP-595, "On Performance", leaves this open).
 //!
-//! A session is a row of Fetches that the leader answers in order, each from where the answer
+//! A session is a row of Fetches that the leader responds in order, each from where the response
 //! before it ended. It begins with an ordinary Fetch that offers it; a leader that takes the offer
 //! says where it goes on, and one that does not, such as Kafka's, leaves things as they are.
 //! Whatever does not fit ends the session, and the next Fetch begins a new one at the flushed end:
@@ -32,11 +32,11 @@ pub(crate) struct Following {
     id: i64,
     /// The size of its window. It never shrinks: a flush must always make room for a Fetch.
     depth: usize,
-    /// How many answers it has brought.
+    /// How many responses it has brought.
     answers: u64,
-    /// Without an answer, oldest first, each with when its answer is overdue.
+    /// Without a response, oldest first, each with when its response is overdue.
     in_flight: VecDeque<(RequestId, Instant)>,
-    /// The log ends after the answers whose records are not flushed yet.
+    /// The log ends after the responses whose records are not flushed yet.
     unflushed: VecDeque<Offset>,
 }
 
@@ -52,8 +52,8 @@ impl Following {
         }
     }
 
-    /// What the window holds: Fetches without an answer, and answers that are not flushed. Bounding
-    /// both bounds what a follower with a slow disk keeps in memory.
+    /// What the window holds: Fetches without a response, and answers that are not flushed.
+    /// Bounding both bounds what a follower with a slow disk keeps in memory.
     fn in_window(&self) -> usize {
         self.in_flight.len() + self.unflushed.len()
     }
@@ -67,9 +67,9 @@ impl Following {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Serving {
     id: i64,
-    /// Where the next answer begins.
+    /// Where the next response begins.
     next: Next,
-    /// The high watermark that the replica knows, or that an answer is about to tell it.
+    /// The high watermark that the replica knows, or that a response is about to tell it.
     pub(crate) told: Option<Offset>,
     pace: Pace,
     fetches: Arrivals,
@@ -83,7 +83,7 @@ struct Arrivals {
     at: [Instant; ARRIVALS_KEPT],
 }
 
-/// More than can be without an answer.
+/// More than can be without a response.
 const ARRIVALS_KEPT: usize = 2 * FETCH_PIPELINE_DEPTH_MAX;
 
 impl Arrivals {
@@ -112,20 +112,20 @@ fn place_of(number: u64) -> usize {
     usize::try_from(number % ARRIVALS_KEPT as u64).unwrap_or_default()
 }
 
-/// When the answers of a session leave.
+/// When the responses of a session leave.
 ///
 /// Were each answered as soon as there is a record, all Fetches would be used up within a moment,
 /// and what comes next would wait for the first of them to come round again. So the second half of
 /// them is spread over that time.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pace {
-    /// Fetches without an answer, and the most that there have been: the replica's window.
+    /// Fetches without a response, and the most that there have been: the replica's window.
     waiting: u32,
     window: u32,
     sent_at: Instant,
-    /// An answer that is being timed: where it ends, and when it left.
+    /// A response that is being timed: where it ends, and when it left.
     timed: Option<(Offset, Instant)>,
-    /// From an answer to the Fetch that acknowledges it, smoothed.
+    /// From a response to the Fetch that acknowledges it, smoothed.
     round_ns: u64,
 }
 
@@ -149,7 +149,7 @@ impl Pace {
         }
     }
 
-    /// When the next answer may leave while earlier ones are not acknowledged.
+    /// When the next response may leave while earlier ones are not acknowledged.
     fn next_at(&self) -> Instant {
         if self.waiting * 2 > self.window {
             return Instant::default();
@@ -161,7 +161,7 @@ impl Pace {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
     From(Offset),
-    /// Where this answer ends, which is not known yet.
+    /// Where this response ends, which is not known yet.
     After(RequestToken),
 }
 
@@ -180,7 +180,7 @@ impl Serving {
         self.id == session.id
     }
 
-    /// Where the next answer begins, if that is known.
+    /// Where the next response begins, if that is known.
     pub(crate) fn next_offset(&self) -> Option<Offset> {
         match self.next {
             Next::From(offset) => Some(offset),
@@ -193,12 +193,12 @@ impl Serving {
         self.next = before.next;
     }
 
-    /// A Fetch waits for its answer.
+    /// A Fetch waits for its response.
     pub(crate) fn on_waiting(&mut self) {
         self.pace.on_waiting();
     }
 
-    /// It is answered, `has_records`: with some.
+    /// It gets a response, `has_records`: with some.
     pub(crate) fn on_answering(&mut self, now: Instant, token: RequestToken, has_records: bool) {
         self.pace.waiting = self.pace.waiting.saturating_sub(1);
         if has_records {
@@ -207,7 +207,7 @@ impl Serving {
         }
     }
 
-    /// The answer with records ended at `end`. Another answer's end, of a session before, says
+    /// The response with records ended at `end`. Another answer's end, of a session before, says
     /// nothing.
     fn on_sent(&mut self, token: RequestToken, end: Offset) {
         if self.next == Next::After(token) {
@@ -217,7 +217,7 @@ impl Serving {
     }
 
     /// Another Fetch came. Since when the replica has heard of this leader for sure: it has had the
-    /// answer to an earlier one, which left after that had come.
+    /// response to an earlier one, which left after that had come.
     pub(crate) fn on_fetch(&mut self, now: Instant, request: &FetchRequest) -> Option<Instant> {
         self.pace.on_acknowledged(now, request.fetch_offset);
         self.fetches.push(now);
@@ -251,7 +251,7 @@ impl Raft {
         }
     }
 
-    /// The records of a Fetch answer end at `end` (exclusive), whoever attached them says. Only
+    /// The records of a Fetch response end at `end` (exclusive), whoever attached them says. Only
     /// answers that have a [`next_offset`](FetchResponse::next_offset) need it.
     pub fn on_records_sent(&mut self, replica: ReplicaKey, token: RequestToken, end: Offset) {
         if let State::Leader(leader) = &mut self.state
@@ -280,8 +280,8 @@ impl Raft {
         !session.is_first() && !is_current
     }
 
-    /// Ends the session of a replica's Fetches: those that wait, or are still to come, are answered
-    /// without anything.
+    /// Ends the session of a replica's Fetches: those that wait, or are still to come, get their
+    /// responses without anything.
     pub(crate) fn end_serving(&mut self, replica: ReplicaKey) {
         if let State::Leader(leader) = &mut self.state
             && let Some(progress) = leader.progress_of(replica)
@@ -303,8 +303,8 @@ impl Raft {
         Some(FetchSession { id, answers: 0 })
     }
 
-    /// Whether this is the answer that the session waits for. They come in order, so one that comes
-    /// out of turn says that another was lost, and ends it.
+    /// Whether this is the response that the session waits for. They come in order, so one that
+    /// comes out of turn says that another was lost, and ends it.
     pub(crate) fn is_of_session(&mut self, from: NodeId, id: RequestId) -> bool {
         let leader_id = self.leader_id();
         let State::Follower(follower) = &mut self.state else {
@@ -331,7 +331,7 @@ impl Raft {
         false
     }
 
-    /// Whether no answer will come to a Fetch of the session, which ends it.
+    /// Whether no response will come to a Fetch of the session, which ends it.
     pub(crate) fn fails_session(&mut self, from: NodeId, id: RequestId) -> bool {
         let is_leader = self.leader_id() == Some(from);
         let State::Follower(follower) = &mut self.state else {
@@ -355,7 +355,7 @@ impl Raft {
     }
 
     /// Whether records that came in a session begin elsewhere than where this log ends. Between
-    /// them there was an answer that did not arrive: they are asked for again.
+    /// them there was a response that did not arrive: they are asked for again.
     pub(crate) fn is_gap(&self, batches: &[BatchMeta]) -> bool {
         let first = batches.first().map(|batch| batch.base_offset);
         self.is_pipelining() && first.is_some_and(|first| first != self.log.end())
@@ -367,9 +367,9 @@ impl Raft {
         self.is_mutant(Mutant::GapAppended) && first > Some(self.log.end())
     }
 
-    /// A Fetch was answered, `has_records`: with some that were appended. The session goes on if
+    /// A Fetch got a response, `has_records`: with some that were appended. The session goes on if
     /// the leader goes on where this log ends.
-    pub(crate) fn go_on_with_session(&mut self, answer: &FetchResponse, has_records: bool) {
+    pub(crate) fn go_on_with_session(&mut self, response: &FetchResponse, has_records: bool) {
         let end = self.log.end();
         let State::Follower(follower) = &mut self.state else {
             return;
@@ -379,7 +379,7 @@ impl Raft {
         {
             follower.session = Some(Following::new(id));
         }
-        let goes_on = answer.next_offset == Some(end);
+        let goes_on = response.next_offset == Some(end);
         match &mut follower.session {
             Some(session) if goes_on && session.depth <= self.config.fetch_pipeline_depth => {
                 if has_records {
@@ -431,8 +431,8 @@ impl Raft {
         Some(oldest.1)
     }
 
-    /// The answer to the oldest Fetch of the session is still arriving, and the others wait for it.
-    /// False: there is no session with that leader.
+    /// The response to the oldest Fetch of the session is still arriving, and the others wait for
+    /// it. False: there is no session with that leader.
     pub(crate) fn extend_session(&mut self, now: Instant, from: NodeId) -> bool {
         let later = now.plus_ms(self.config.request_timeout_ms);
         let is_leader = self.leader_id() == Some(from);
@@ -448,7 +448,7 @@ impl Raft {
         !session.in_flight.is_empty()
     }
 
-    /// A session whose oldest Fetch is not answered in time has failed, and its leader with it.
+    /// A session whose oldest Fetch gets no response in time has failed, and its leader with it.
     pub(crate) fn expire_session(&mut self, now: Instant) {
         if let Some(leader_id) = self.leader_id()
             && self

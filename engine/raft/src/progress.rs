@@ -33,8 +33,8 @@ pub(crate) struct Progress {
     pub(crate) last_fetch: Option<Instant>,
     /// The connection that it came on.
     connection: u64,
-    /// When an earlier Fetch came of which the answer has reached the replica for sure: it will not
-    /// look for another leader before a fetch timeout has passed since then.
+    /// When an earlier Fetch came of which the response has reached the replica for sure: it will
+    /// not look for another leader before a fetch timeout has passed since then.
     pub(crate) heard_at: Option<Instant>,
     /// The number of the newest round in which it accepted a BeginQuorumEpoch.
     pub(crate) accepted_round: u64,
@@ -121,7 +121,7 @@ impl Progress {
     }
 
     /// The replica loads a snapshot. When its next Fetch comes on the same connection, it has had
-    /// the answer to this request.
+    /// the response to this request.
     pub(crate) fn on_snapshot_fetch(&mut self, now: Instant, connection: u64) {
         (self.last_fetch, self.connection) = (Some(now), connection);
         self.is_silent = false;
@@ -129,7 +129,7 @@ impl Progress {
     }
 
     /// Takes note of the session that a Fetch opens, if it `may`, goes on with, or has none of, and
-    /// of what it says about the answers before it. Before [`Self::on_fetch`].
+    /// of what it says about the responses before it. Before [`Self::on_fetch`].
     ///
     /// # Panics
     /// If it takes back what an earlier one of its session acknowledged.
@@ -144,7 +144,7 @@ impl Progress {
         );
         let heard_at = match &mut self.session {
             Some(session) if goes_on => session.on_fetch(now, request),
-            // An answer on another connection may have been lost with it.
+            // A response on another connection may have been lost with it.
             _ => self
                 .last_fetch
                 .filter(|_| self.connection == request.connection),

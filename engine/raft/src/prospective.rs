@@ -65,7 +65,7 @@ impl Raft {
         self.settle_pre_vote(now, out);
     }
 
-    /// Takes the answer of a voter; it may change its mind later.
+    /// Takes the response of a voter; it may change its mind later.
     pub(crate) fn on_pre_vote(
         &mut self,
         now: Instant,
@@ -84,7 +84,7 @@ impl Raft {
         if granted {
             self.requests.succeeded(from);
         } else {
-            // Asked again after a pause: the answer may change as long as this election is open.
+            // Asked again after a pause: the response may change as long as this election is open.
             self.requests.failed(now, from, &mut self.rng);
         }
         self.settle_pre_vote(now, out);
@@ -128,18 +128,18 @@ impl Raft {
         };
         let silent = &state.without_pre_vote;
         let others = self.other_voters().filter(|id| !silent.contains(id));
-        let answers: Vec<Option<bool>> = others
+        let responses: Vec<Option<bool>> = others
             .filter(|id| !self.gone.contains(id))
             .map(|id| state.tally.answer(id))
             .collect();
-        let granted = answers
+        let granted = responses
             .iter()
-            .filter(|answer| **answer == Some(true))
+            .filter(|response| **response == Some(true))
             .count();
-        let has_all = is_late || answers.iter().all(Option::is_some);
+        let has_all = is_late || responses.iter().all(Option::is_some);
         !silent.is_empty()
             && has_all
-            && !answers.contains(&Some(false))
+            && !responses.contains(&Some(false))
             && 1 + granted + silent.len() >= self.voters().majority()
     }
 

@@ -44,7 +44,7 @@ impl Tally {
         tally
     }
 
-    /// Notes the answer of `voter` in place of an earlier one. False: it is no voter.
+    /// Notes the response of `voter` in place of an earlier one. False: it is no voter.
     pub(crate) fn record(&mut self, voter: NodeId, granted: bool) -> bool {
         match self.votes.iter_mut().find(|(id, _)| *id == voter) {
             Some((_, vote)) => {
@@ -81,7 +81,7 @@ impl Tally {
         self.is_lost_without(&[])
     }
 
-    /// The same if no answer is to be expected of those in `gone`.
+    /// The same if no response is to be expected of those in `gone`.
     pub(crate) fn is_lost_without(&self, gone: &[NodeId]) -> bool {
         let is_out = |(id, vote): &&(NodeId, Option<bool>)| vote.is_none() && !gone.contains(id);
         let out = self.votes.iter().filter(is_out).count();
@@ -145,18 +145,18 @@ mod tests {
         for _ in 0..5_000 {
             let count = i32::try_from(rng.index(7)).unwrap() + 1;
             let mut tally = Tally::new(&voters(count), 1);
-            let mut answers = alloc::collections::BTreeMap::from([(1, true)]);
+            let mut responses = alloc::collections::BTreeMap::from([(1, true)]);
             for _ in 0..rng.index(6) {
                 let voter = i32::try_from(rng.index(7)).unwrap() + 1;
                 let granted = rng.below(2) == 0;
                 assert_eq!(tally.record(voter, granted), voter <= count);
                 if voter <= count {
-                    answers.insert(voter, granted);
+                    responses.insert(voter, granted);
                 }
             }
             let total = usize::try_from(count).unwrap();
-            let granted = answers.values().filter(|granted| **granted).count();
-            let refused = answers.len() - granted;
+            let granted = responses.values().filter(|granted| **granted).count();
+            let refused = responses.len() - granted;
             assert_eq!(tally.is_won(), 2 * granted > total);
             assert_eq!(tally.is_lost(), 2 * (total - refused) <= total);
         }

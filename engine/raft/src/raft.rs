@@ -89,7 +89,7 @@ pub struct Raft {
     /// Records of the Fetch response that is handled which name the voters.
     pub(crate) fetched_voters: Vec<VotersRecord>,
     pub(crate) state: State,
-    /// Epoch, leader and vote, in memory and on disk, and the answers that wait for the disk.
+    /// Epoch, leader and vote, in memory and on disk, and the responses that wait for the disk.
     pub(crate) election: Election,
     /// Where to reach the leader: of followers, and of those that may go back to following.
     pub(crate) leader_endpoint: Option<Endpoint>,
@@ -109,9 +109,9 @@ pub struct Raft {
     pub(crate) voter_without_pre_vote: Option<NodeId>,
     /// Voters whose disk was too slow for a leader's, and until when they are not preferred.
     pub(crate) demoted: Vec<(NodeId, Instant)>,
-    /// To whom this replica gave its office because it is preferred, until somebody leads.
+    /// To whom this replica gave its leadership because it is preferred, until somebody leads.
     pub(crate) heir: Option<NodeId>,
-    /// It asked for pre-votes in vain and follows its leader again; no Fetch was answered since.
+    /// It asked for pre-votes in vain and follows its leader again; no Fetch got a response since.
     pub(crate) was_sent_back: bool,
     /// The response to a Fetch of this replica that is arriving.
     pub(crate) arriving: Arrival,
@@ -176,7 +176,7 @@ impl Raft {
         raft
     }
 
-    /// A request came in; it is answered under `token`, at once or later.
+    /// A request came in; it gets a response under `token`, at once or later.
     ///
     /// Its cluster id, topic and partition have been checked; everything else is checked here.
     pub fn on_request(
@@ -196,7 +196,7 @@ impl Raft {
         self.settle(now, out);
     }
 
-    /// The connection of this request is gone: it needs no answer any more.
+    /// The connection of this request is gone: it needs no response any more.
     pub fn forget_request(&mut self, token: RequestToken) {
         self.election.forget(token);
         if let State::Leader(leader) = &mut self.state
@@ -206,9 +206,9 @@ impl Raft {
         }
     }
 
-    /// An answer came. Dropped unless `id` is outstanding to `from`.
+    /// A response came. Dropped unless `id` is outstanding to `from`.
     ///
-    /// `batches` are the whole, CRC-checked batches that came with a Fetch answer, in order.
+    /// `batches` are the whole, CRC-checked batches that came with a Fetch response, in order.
     pub fn on_response(
         &mut self,
         now: Instant,
@@ -239,7 +239,7 @@ impl Raft {
         self.fetched_voters.clear();
     }
 
-    /// No answer will come to this request. Dropped unless `id` is outstanding to `from`.
+    /// No response will come to this request. Dropped unless `id` is outstanding to `from`.
     pub fn on_request_failed(
         &mut self,
         now: Instant,
@@ -314,7 +314,7 @@ impl Raft {
     /// Once per turn, after all its inputs: answers parked Fetches for which there is news, and
     /// sends the requests of new rounds.
     pub fn finish_turn(&mut self, now: Instant, out: &mut Outputs) {
-        self.answer_parked_with_news(now, out);
+        self.respond_to_parked_with_news(now, out);
         self.ask_for_confirmation(now, out);
     }
 
@@ -474,7 +474,7 @@ impl Raft {
     /// election does not wait for the lease, so this alone does not make a read current.
     #[must_use]
     pub fn leads_for_sure(&self, now: Instant) -> bool {
-        self.is_in_office(now)
+        self.has_lease(now)
     }
 
     /// How this follower stands to its leader; `None` unless follower.

@@ -1,7 +1,7 @@
-//! One request at a time to each peer: whom we may ask now, whose answer still counts, and how long
-//! to leave alone somebody who failed.
+//! One request at a time to each peer: whom we may ask now, whose response still counts, and how
+//! long to leave alone somebody who failed.
 //!
-//! All of it is forgotten when the replica changes its state, so that a late answer to what an
+//! All of it is forgotten when the replica changes its state, so that a late response to what an
 //! earlier state asked is dropped (Kafka `RequestManager`). The pause after failures in a row is
 //! exponential with jitter (KIP-595 configuration, KIP-580), where Kafka's is constant.
 
@@ -43,7 +43,7 @@ struct Destination {
     failures: u32,
 }
 
-/// How long to wait for an answer, and before asking again.
+/// How long to wait for a response, and before asking again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
     pub(crate) request_timeout_ms: u64,
@@ -116,7 +116,7 @@ impl RequestManager {
         destination.is_some_and(|destination| destination.failures > 0)
     }
 
-    /// Forgets the Fetches in flight: their answers, should they still come, are of no use.
+    /// Forgets the Fetches in flight: their responses, should they still come, are of no use.
     pub(crate) fn forget_fetches(&mut self) {
         for destination in self.destinations.values_mut() {
             if let Connection::Awaiting {
@@ -154,14 +154,14 @@ impl RequestManager {
     }
 
     /// Another Fetch goes out behind those of a session, which keeps account of them itself. Its
-    /// id, and when its answer is overdue.
+    /// id, and when its response is overdue.
     pub(crate) fn start_behind(&mut self, now: Instant) -> (RequestId, Instant) {
         let id = RequestId(self.next_id);
         self.next_id += 1;
         (id, now.plus_ms(self.patience.request_timeout_ms))
     }
 
-    /// The answer to the Fetch from `peer` is still arriving: it may take as long again. False:
+    /// The response to the Fetch from `peer` is still arriving: it may take as long again. False:
     /// there is no such Fetch.
     pub(crate) fn extend_fetch(&mut self, now: Instant, peer: NodeId) -> bool {
         let later = now.plus_ms(self.patience.request_timeout_ms);
@@ -182,8 +182,8 @@ impl RequestManager {
         }
     }
 
-    /// An answer came, or the news that none will. What was asked, or `None` if this request is not
-    /// outstanding (any more). The peer is ready then; say whether it succeeded or failed.
+    /// A response came, or the news that none will. What was asked, or `None` if this request is
+    /// not outstanding (any more). The peer is ready then; say whether it succeeded or failed.
     pub(crate) fn complete(&mut self, peer: NodeId, id: RequestId) -> Option<RequestKind> {
         let destination = self.destinations.get_mut(&peer)?;
         match destination.connection {
@@ -236,13 +236,13 @@ impl RequestManager {
         };
     }
 
-    /// Leaves alone for the shortest pause a peer that answered in good order, but knew nothing.
+    /// Leaves alone for the shortest pause a peer that responded in good order, but knew nothing.
     pub(crate) fn knew_nothing(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
         self.destination(peer).failures = 0;
         self.failed(now, peer, rng);
     }
 
-    /// Counts what was not answered in time as failed, and ends pauses that are over.
+    /// Counts what got no response in time as failed, and ends pauses that are over.
     pub(crate) fn expire(&mut self, now: Instant, rng: &mut Rng) {
         let mut timed_out = None;
         for (&peer, destination) in &mut self.destinations {

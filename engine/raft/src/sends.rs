@@ -1,7 +1,7 @@
 //! What each state asks of others, made at the moment when it may leave.
 //!
 //! Run after every input. Nothing is sent while the election is not durable, nor a second request
-//! to a peer that has not answered the first. A Fetch says what is flushed, never more.
+//! to a peer that has not responded the first. A Fetch says what is flushed, never more.
 
 use crate::message::{
     BeginQuorumEpochRequest, EndQuorumEpochRequest, FetchRequest, FetchSession, Request,
@@ -45,7 +45,7 @@ impl Raft {
         out.push(Output::Send { to, id, request });
     }
 
-    /// Asks the voters whose answer is out. A pre-vote that was refused is asked for again.
+    /// Asks the voters whose response is out. A pre-vote that was refused is asked for again.
     ///
     /// What is said of the log must outlive a crash: a candidate that is restarted goes on in its
     /// epoch, and those that voted for it before do not compare the logs again. Kafka flushes
@@ -141,7 +141,7 @@ impl Raft {
         ready.filter_map(|id| self.voter_peer(*id)).collect()
     }
 
-    /// Fetches once the log is flushed, and with one Fetch at a time, so that no answer brings
+    /// Fetches once the log is flushed, and with one Fetch at a time, so that no response brings
     /// records again. A leader that fails is left alone for a while, and others are asked whether
     /// there is a new one.
     fn fetch_from_leader(&mut self, now: Instant, out: &mut Outputs) {
@@ -230,7 +230,7 @@ impl Raft {
         self.send(now, to, RequestKind::Fetch, request, out);
     }
 
-    /// Sends the leader another Fetch of a session. Its id, and when its answer is overdue.
+    /// Sends the leader another Fetch of a session. Its id, and when its response is overdue.
     pub(crate) fn send_behind(
         &mut self,
         now: Instant,

@@ -379,19 +379,19 @@ impl Raft {
         (wants && follower.leader_log_start > Offset(0)).then(OffsetAndEpoch::default)
     }
 
-    /// The answer to a request for a piece, in this epoch, while following.
-    pub(crate) fn on_snapshot_answer(
+    /// The response to a request for a piece, in this epoch, while following.
+    pub(crate) fn on_snapshot_response(
         &mut self,
         now: Instant,
         from: NodeId,
-        answer: &FetchSnapshotResponse,
+        response: &FetchSnapshotResponse,
         out: &mut Outputs,
     ) {
         let Some(mut loading) = self.loading().copied() else {
             self.requests.succeeded(from);
             return;
         };
-        match answer.error {
+        match response.error {
             ErrorCode::NONE => {}
             ErrorCode::SNAPSHOT_NOT_FOUND => {
                 // There is a newer one by now.
@@ -413,19 +413,19 @@ impl Raft {
         self.on_leader_contact(now);
         self.on_vouched(now);
         if loading.id.epoch == ANY_EPOCH {
-            let is_usable = answer.id.epoch > ANY_EPOCH && answer.id.offset >= self.log.start();
+            let is_usable = response.id.epoch > ANY_EPOCH && response.id.offset >= self.log.start();
             // The log catches up first. The snapshot is then asked for again.
-            if !is_usable || !self.log.covers(answer.id) {
+            if !is_usable || !self.log.covers(response.id) {
                 self.stop_loading();
                 self.requests.succeeded(from);
                 return;
             }
-            loading.id = answer.id;
+            loading.id = response.id;
         }
-        let position = u64::try_from(answer.position).ok();
-        let end = loading.position + answer.bytes;
-        let is_asked = answer.id == loading.id && position == Some(loading.position);
-        if !is_asked || answer.bytes == 0 || end > answer.size {
+        let position = u64::try_from(response.position).ok();
+        let end = loading.position + response.bytes;
+        let is_asked = response.id == loading.id && position == Some(loading.position);
+        if !is_asked || response.bytes == 0 || end > response.size {
             self.stop_loading();
             self.conflict(
                 "the leader sends another part of a snapshot",
@@ -443,7 +443,7 @@ impl Raft {
         out.push(Output::StoreSnapshot {
             id: loading.id,
             position: loading.position,
-            size: answer.size,
+            size: response.size,
         });
     }
 
@@ -531,7 +531,7 @@ impl Raft {
         }
     }
 
-    /// The snapshot that a Fetch is answered with.
+    /// The snapshot that a Fetch gets.
     pub(crate) fn snapshot_response(&self, id: OffsetAndEpoch) -> FetchResponse {
         FetchResponse {
             snapshot: Some(id),

@@ -130,7 +130,7 @@ impl Raft {
             let error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
             self.refuse_fetch(token, max_bytes, error, out);
         }
-        self.answer_order(transfer, out);
+        self.respond_to_order(transfer, out);
     }
 
     pub(crate) fn push_become(&self, reason: &'static str, out: &mut Outputs) {
@@ -163,7 +163,7 @@ impl Raft {
         }
     }
 
-    /// No answer of this voter is to be expected now.
+    /// No response of this voter is to be expected now.
     pub(crate) fn on_voter_gone(&mut self, id: NodeId) {
         if self.voters().get(id).is_some() && !self.gone.contains(&id) {
             self.gone.push(id);

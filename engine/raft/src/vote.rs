@@ -1,7 +1,7 @@
 //! Vote requests: who gets this replica's vote, or the promise of it.
 //!
 //! The rules of KIP-595 (Vote) and KIP-996 (pre-vote), one row per state. A vote is given once per
-//! epoch; the answer waits until it is on disk (see `held`).
+//! epoch; the response waits until it is on disk (see `held`).
 
 use crate::error_code::ErrorCode;
 use crate::message::{Response, VoteRequest, VoteResponse};

@@ -1,4 +1,5 @@
-//! What befell other systems, to a quorum in memory: docs/cases.md names these tests. Time passes
+//! What befell other systems, to a quorum in memory. `engine/node/tests/cases.md` names these
+//! tests. Time passes
 //! for everybody alike, and whatever needs none is done at once.
 
 mod common;
@@ -112,7 +113,7 @@ fn follower_that_catches_up_slowly_asks_nobody_for_a_vote() {
         cluster.append(1);
     }
     run(&mut cluster);
-    cluster.batches_per_answer = 1;
+    cluster.batches_per_response = 1;
     cluster.start(3);
     count(&mut cluster, "");
     // Each batch takes 3 nearly as long to flush as it waits for its leader.
@@ -196,12 +197,12 @@ fn voter_with_an_old_log_puts_nobodys_election_off() {
     assert!(took_ms[98] < 3_000, "{took_ms:?}");
 }
 
-/// yugabyte-db 32876: one record of a dead term was left over, an answer held one batch, and the
+/// yugabyte-db 32876: one record of a dead term was left over, a response held one batch, and the
 /// same batch was sent for hours.
 #[test]
 fn log_that_parts_is_mended_in_few_rounds_though_each_answer_has_one_batch() {
     let mut cluster = quorum(3, 1);
-    cluster.batches_per_answer = 1;
+    cluster.batches_per_response = 1;
     cluster.cut_off.push(1);
     cluster.append(1);
     while cluster.flush(1) {}

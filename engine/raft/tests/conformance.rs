@@ -1,4 +1,4 @@
-//! docs/conformance.md names the test of each situation, or the reason why there is none. This test
+//! conformance.md names the test of each situation, or the reason why there is none. This test
 //! compares the page with the numbers that the tests state themselves.
 //!
 //! `REWRITE=1 cargo test -p quorate-raft --test conformance` updates the page.
@@ -20,7 +20,7 @@ fn root() -> PathBuf {
 /// Rust sources and scenarios, by their paths from the root.
 fn files() -> Vec<(String, String)> {
     let mut found = Vec::new();
-    let mut dirs: Vec<PathBuf> = ["engine", "storage", "net"]
+    let mut dirs: Vec<PathBuf> = ["engine", "storage", "net", "client"]
         .map(|dir| root().join(dir))
         .into();
     while let Some(dir) = dirs.pop() {
@@ -154,7 +154,7 @@ fn up_to_date(page: &str, shown: &BTreeMap<u32, Vec<String>>) -> String {
 
 #[test]
 fn the_page_names_the_test_of_every_situation() {
-    let path = root().join("docs/conformance.md");
+    let path = root().join("engine/raft/tests/conformance.md");
     let page = fs::read_to_string(&path).expect("the page");
     let shown = shown();
     assert!(shown.keys().all(|number| (1..=LAST).contains(number)));

@@ -205,7 +205,7 @@ fn parked_fetches_end_with_the_leadership_and_forgotten_ones_are_never_answered(
 }
 
 /// A voter fetches from a leader whose election is not on disk yet: it gets nothing, not even an
-/// empty answer, before the leader's first record is there.
+/// empty response, before the leader's first record is there.
 #[test]
 fn fetch_waits_until_the_leadership_is_durable() {
     let mut leader = Replica::voter(1, None, 3);

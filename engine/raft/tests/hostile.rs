@@ -1,7 +1,7 @@
 //! A message can never stop a replica: random requests and answers with the most extreme values, in
 //! every state, against a replica whose disk keeps up or lags.
 //!
-//! What a hostile peer may achieve is not judged here; only that there is an answer or none, that
+//! What a hostile peer may achieve is not judged here; only that there is a response or none, that
 //! the replica's own state stays consistent, and that it never asks to be woken in the past.
 
 use quorate_raft::*;
@@ -133,7 +133,7 @@ impl Chance {
         }
     }
 
-    /// An answer to `request`, mostly of the right kind and epoch.
+    /// A response to `request`, mostly of the right kind and epoch.
     fn response(&mut self, request: &Request, raft: &Raft, near_end: Offset) -> Response {
         let near = raft.epoch();
         let errors = [0, 0, 0, 0, 6, 8, 35, 42, 74, 75, 104, 125, -1, 99];

@@ -42,7 +42,7 @@ fn send(replica: &mut Replica, token: u64, sender: &Introduction, request: &Requ
     replica.answer(token).expect("it is answered")
 }
 
-/// Fetches at the end of epoch 2 without waiting. The error of the answer.
+/// Fetches at the end of epoch 2 without waiting. The error of the response.
 fn fetch(replica: &mut Replica, sender: &Introduction, offset: i64) -> ErrorCode {
     let request = Request::Fetch(FetchRequest {
         replica: sender.replica,

@@ -169,7 +169,7 @@ fn session(id: i64, answers: u64, position: OffsetAndEpoch) -> Request {
     })
 }
 
-/// What the answer brings (from where on) and where the session goes on, if it has been given.
+/// What the response brings (from where on) and where the session goes on, if it has been given.
 fn told(leader: &Replica, token: RequestToken) -> Option<(Option<i64>, Option<i64>)> {
     match leader.answer(token)? {
         Response::Fetch(answer) => Some((

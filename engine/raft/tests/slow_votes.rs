@@ -153,8 +153,11 @@ impl Quorum {
         batch: Option<BatchMeta>,
     ) {
         let asked = self.nodes[node].asked.remove(&token);
-        let (asker, id) = asked.expect("one response for each request");
-        self.later(TRAVEL, Event::Response(node, asker, id, response, batch));
+        let (requester, id) = asked.expect("one response for each request");
+        self.later(
+            TRAVEL,
+            Event::Response(node, requester, id, response, batch),
+        );
     }
 
     fn step(&mut self, node: usize, act: impl FnOnce(&mut Raft, Instant, &mut Outputs)) {

@@ -1,7 +1,7 @@
-//! Answers clients: appends that wait for their commit, reads of committed records, and questions
-//! about the quorum.
+//! Responds to clients: appends that wait for their commit, reads of committed records, and
+//! questions about the quorum.
 //!
-//! Runs on the raft loop, beside the replica. An append is answered after its commit and never
+//! Runs on the raft loop, beside the replica. An append gets a response after its commit and never
 //! before; a reader sees committed records and nothing else, whatever replica id it claims.
 
 mod changes;
@@ -29,28 +29,31 @@ mod unsupported;
 mod voters;
 
 use crate::now::Now;
+#[doc(hidden)]
+pub use crate::released::random_u64;
 use crate::replica::{ReadId, Replica};
+pub use crate::work::answer::{Answer, Lane, Reply};
+pub use crate::work::batch_check::{BatchCheck, BatchChecked, BatchRules};
+pub use crate::work::for_leader::{Forward, LeaderQuestion};
 use checks::Checks;
-pub use checks::{BatchCheck, BatchChecked, BatchRules};
 pub use configs::NodeDescription;
-pub use forwards::Forward;
 use held::Held;
-pub use leader_says::LeaderQuestion;
 use produce::Append;
-pub use producer_ids::{ProducerIds, random_u64};
-use quorate_net::apis::api_versions_response;
-use quorate_net::apis::refusals::with_error;
-use quorate_net::connection_set::{AnswerRoom, ConnectionId, ConnectionSet, Origin};
+pub use producer_ids::ProducerIds;
+use quorate_net::connection_set::{AnswerRoom, ConnectionId, Origin};
 use quorate_net::peers::directory::Directory;
-use quorate_net::problems::Problems;
-use quorate_net::raft_wire::Identity;
-use quorate_net::raft_wire::process_to_wire;
-use quorate_net::security::answer_without_security;
-use quorate_net::throttle::Throttle;
-use quorate_net::wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, FinalizedFeature};
-use quorate_net::wire::{BrokerEndpoint, LeaderIdAndEpoch, Uuid};
-use quorate_net::{ApiRequest, ApiResponse, KRAFT_VERSION_FEATURE, ListenerKind};
+use quorate_net::raft_wire::{Identity, process_to_wire};
+use quorate_problems::Problems;
+use quorate_problems::throttle::Throttle;
 use quorate_raft::{ErrorCode, Instant, LeaderInfo, NodeId, Offset, Role};
+use quorate_security::answer_without_security;
+use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, FinalizedFeature};
+use quorate_wire::apis::api_versions_response;
+use quorate_wire::apis::refusals::with_error;
+use quorate_wire::{
+    ApiRequest, ApiResponse, BrokerEndpoint, KRAFT_VERSION_FEATURE, LeaderIdAndEpoch, ListenerKind,
+    Uuid,
+};
 use reader::Reader;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -61,63 +64,9 @@ const REBOOTSTRAP_REQUIRED: ErrorCode = ErrorCode(129);
 /// How often the log names a client that wants to join a consumer group.
 const REFUSED_MEMBERS_INTERVAL_MS: u64 = 60_000;
 
-/// Which set of connections a request came in on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Lane {
-    /// The controller listener's.
-    Controllers,
-    /// Clients that the raft loop serves itself.
-    Clients,
-    /// A client loop's.
-    Loop(usize),
-}
-
-/// An answer on its way to the connection it belongs to.
-#[derive(Debug)]
-pub struct Answer {
-    /// Whose set of connections.
-    pub lane: Lane,
-    /// Which request.
-    pub origin: Origin,
-    /// What is said.
-    pub reply: Reply,
-}
-
-/// What a client hears.
-#[derive(Debug)]
-pub enum Reply {
-    /// This.
-    Response(ApiResponse),
-    /// Nothing: done, and as the protocol has it never answered (acks=0).
-    Silence,
-    /// The connection is closed: the only way to tell who wants no answer (acks=0) that a batch was
-    /// refused, with this error. It looks for the leader then, as it does with Kafka.
-    HangUp(ErrorCode),
-}
-
-impl Answer {
-    /// The response, if there is one.
-    #[must_use]
-    pub fn response(&self) -> Option<&ApiResponse> {
-        match &self.reply {
-            Reply::Response(response) => Some(response),
-            Reply::Silence | Reply::HangUp(_) => None,
-        }
-    }
-
-    /// Hands the answer to the set it belongs to.
-    pub fn give(self, connections: &mut ConnectionSet) {
-        match self.reply {
-            Reply::Response(response) => connections.respond(self.origin, &response),
-            Reply::Silence => connections.skip(self.origin),
-            Reply::HangUp(_) => connections.hang_up(self.origin),
-        }
-    }
-}
-
 /// Who asked.
 #[derive(Clone, Copy, Debug)]
-struct Asker {
+struct Requester {
     lane: Lane,
     origin: Origin,
 }
@@ -125,7 +74,7 @@ struct Asker {
 /// A connection in its lane.
 type LineId = (Lane, ConnectionId);
 
-impl Asker {
+impl Requester {
     fn line(self) -> LineId {
         (self.lane, self.origin.connection)
     }
@@ -149,6 +98,32 @@ impl Asker {
     }
 }
 
+/// The settings of a [`ClientService`].
+#[doc(hidden)]
+pub struct ServiceOptions {
+    /// Which batches it takes.
+    pub rules: BatchRules,
+    /// What DescribeConfigs and DescribeLogDirs report about this node.
+    pub node: NodeDescription,
+    /// How long an observer may lack committed records and still serve reads.
+    pub observer_lag_max_ms: Option<u64>,
+    /// The list that DescribeQuorum reports.
+    pub problems: Problems,
+}
+
+impl ServiceOptions {
+    /// For a member without a node around it.
+    #[must_use]
+    pub fn with_rules(rules: BatchRules) -> Self {
+        Self {
+            rules,
+            node: NodeDescription::default(),
+            observer_lag_max_ms: None,
+            problems: Problems::default(),
+        }
+    }
+}
+
 /// Serves clients.
 pub struct ClientService {
     identity: Arc<Identity>,
@@ -165,7 +140,7 @@ pub struct ClientService {
     held: Held,
     groups: groups::Groups,
     searches: list_offsets::Searches,
-    node: NodeDescription,
+    pub(crate) node: NodeDescription,
     parked: Vec<Reader>,
     /// No parked reader is due before then.
     parked_until: Option<Instant>,
@@ -177,31 +152,32 @@ pub struct ClientService {
     /// What readers may be given until the loop says anew.
     room: AnswerRoom,
     /// If this node leads: its lease runs, as the loop said last.
-    is_in_office: bool,
+    has_lease: bool,
     refuses_appends: bool,
     /// How long an observer may lack committed records and still serve reads.
-    observer_lag_max_ms: Option<u64>,
+    pub(crate) observer_lag_max_ms: Option<u64>,
     /// This node is an observer that lacks them for longer.
     lags: bool,
     refused_members: Throttle,
     next_sweep: Instant,
-    problems: Problems,
+    pub(crate) problems: Problems,
 }
 
 impl ClientService {
-    /// A service for the log of `identity` that takes batches by these `rules`.
+    /// A service for the log of `identity`.
+    #[doc(hidden)]
     #[must_use]
-    pub fn new(
+    pub fn start(
         identity: Arc<Identity>,
         directory: Directory,
         producer_ids: ProducerIds,
-        rules: BatchRules,
+        options: ServiceOptions,
     ) -> Self {
         Self {
             identity,
             directory,
             producer_ids,
-            checks: Checks::new(rules),
+            checks: Checks::new(options.rules),
             describing: leader_says::Waiting::default(),
             changes: changes::Changes::default(),
             confirmations: confirmations::Confirmations::default(),
@@ -212,7 +188,7 @@ impl ClientService {
             held: Held::default(),
             groups: groups::Groups::default(),
             searches: list_offsets::Searches::default(),
-            node: NodeDescription::default(),
+            node: options.node,
             parked: Vec::new(),
             parked_until: None,
             ahead: read_ahead::ReadAhead::default(),
@@ -223,36 +199,26 @@ impl ClientService {
                 plenty: usize::MAX,
                 last: usize::MAX,
             },
-            is_in_office: true,
+            has_lease: true,
             refuses_appends: false,
-            observer_lag_max_ms: None,
+            observer_lag_max_ms: options.observer_lag_max_ms,
             lags: false,
             refused_members: Throttle::new(1, REFUSED_MEMBERS_INTERVAL_MS),
             next_sweep: Instant(0),
-            problems: Problems::default(),
+            problems: options.problems,
         }
     }
 
-    /// Names the problems of this list to whoever asks how the quorum is.
-    pub fn set_problems(&mut self, problems: Problems) {
-        self.problems = problems;
-    }
-
-    /// Has an observer refuse reads while it has lacked committed records for longer.
-    pub fn set_observer_lag_max(&mut self, ms: Option<u64>) {
-        self.observer_lag_max_ms = ms;
-    }
-
-    /// Says how much memory there is for answers with records. Without a word there is no bound.
+    /// Says how much memory there is for responses with records. Without a word there is no bound.
     pub fn set_room(&mut self, room: AnswerRoom) {
         self.room = room;
     }
 
-    /// Looks whether a leader is still one for sure. To be called before readers are answered:
-    /// until then it counts what was found last.
+    /// Looks whether a leader is still one for sure. To be called before readers get their
+    /// responses: until then it counts what was found last.
     pub fn look_who_leads(&mut self, now: Now, replica: &Replica) {
         let raft = replica.raft();
-        self.is_in_office = raft.leads_for_sure(now.instant);
+        self.has_lease = raft.leads_for_sure(now.instant);
         self.lags = self.observer_lag_max_ms.is_some_and(|max_ms| {
             let behind_ms = raft.behind_ms(now.instant);
             !raft.is_voter() && behind_ms.is_none_or(|ms| ms > max_ms)
@@ -264,7 +230,7 @@ impl ClientService {
         &mut self.directory
     }
 
-    /// From now on appends are answered NOT_LEADER_OR_FOLLOWER: this node is about to leave.
+    /// From now on appends get their responses NOT_LEADER_OR_FOLLOWER: this node is about to leave.
     pub fn refuse_appends(&mut self) {
         self.refuses_appends = true;
     }
@@ -305,7 +271,7 @@ impl ClientService {
         ])
     }
 
-    /// A request came in. Its answer goes into `answers`, now or later.
+    /// A request came in. Its response goes into `answers`, now or later.
     pub fn on_request(
         &mut self,
         now: Now,
@@ -313,18 +279,18 @@ impl ClientService {
         lane: Lane,
         origin: Origin,
         request: ApiRequest,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
-        let asker = Asker { lane, origin };
+        let requester = Requester { lane, origin };
         let response = match request {
             ApiRequest::Produce(request) => {
-                return self.take_produce(now, replica, asker, request, answers);
+                return self.take_produce(now, replica, requester, request, responses);
             }
             request if self.needs_confirmation(replica, &request) => {
-                return self.confirm(now, replica, asker, request, answers);
+                return self.confirm(now, replica, requester, request, responses);
             }
             ApiRequest::Fetch(request) => {
-                return self.fetch(now, replica, asker, &request, answers);
+                return self.fetch(now, replica, requester, &request, responses);
             }
             ApiRequest::ApiVersions(request) => {
                 let kind = match lane {
@@ -332,7 +298,7 @@ impl ClientService {
                     Lane::Clients | Lane::Loop(_) => ListenerKind::Client,
                 };
                 let mut response = self.api_versions(replica, kind, origin.version, &request);
-                // Only a node says who it is, and only nodes need to know who answers.
+                // Only a node says who it is, and only nodes need to know who responds.
                 if lane == Lane::Controllers && !request.process.is_empty() {
                     let own = replica.raft().introduction().map(process_to_wire);
                     response.process = own.into_iter().collect();
@@ -343,7 +309,7 @@ impl ClientService {
                 ApiResponse::Metadata(self.metadata(now, replica, origin.version, &request))
             }
             ApiRequest::ListOffsets(request) => {
-                return self.list_offsets(replica, asker, &request, answers);
+                return self.list_offsets(replica, requester, &request, responses);
             }
             ApiRequest::FindCoordinator(request) => ApiResponse::FindCoordinator(
                 self.find_coordinator(replica, origin.version, request),
@@ -358,14 +324,14 @@ impl ClientService {
             | ApiRequest::DescribeGroups(_)
             | ApiRequest::ListGroups(_)
             | ApiRequest::DeleteGroups(_) => {
-                return self.serve_group(now, replica, asker, request, answers);
+                return self.serve_group(now, replica, requester, request, responses);
             }
             ApiRequest::CreateTopics(_)
             | ApiRequest::DeleteTopics(_)
             | ApiRequest::DeleteRecords(_)
             | ApiRequest::CreatePartitions(_)
             | ApiRequest::AlterConfigs(_)
-            | ApiRequest::ElectLeaders(_) => self.refuse_unsupported(asker, request),
+            | ApiRequest::ElectLeaders(_) => self.refuse_unsupported(requester, request),
             ApiRequest::DescribeTopicPartitions(request) => {
                 self.describe_topic_partitions(now, replica, request).into()
             }
@@ -379,7 +345,7 @@ impl ClientService {
             ApiRequest::DescribeQuorum(request)
                 if lane != Lane::Controllers && self.must_ask_leader(replica) =>
             {
-                return self.wait_for_leader(asker, request);
+                return self.wait_for_leader(requester, request);
             }
             ApiRequest::DescribeQuorum(request) => {
                 let describe = || self.describe_partition(now, replica);
@@ -391,19 +357,19 @@ impl ClientService {
             ApiRequest::AddRaftVoter(_) | ApiRequest::RemoveRaftVoter(_)
                 if lane != Lane::Controllers && self.can_forward(replica) =>
             {
-                return self.forward(replica, asker, request);
+                return self.forward(replica, requester, request);
             }
             ApiRequest::AddRaftVoter(request) => {
-                return self.add_voter(now, replica, asker, &request, answers);
+                return self.add_voter(now, replica, requester, &request, responses);
             }
             ApiRequest::RemoveRaftVoter(request) => {
-                return self.remove_voter(now, replica, asker, &request, answers);
+                return self.remove_voter(now, replica, requester, &request, responses);
             }
             ApiRequest::UpdateFeatures(request) => {
-                return self.update_features(now, replica, asker, &request, answers);
+                return self.update_features(now, replica, requester, &request, responses);
             }
             ApiRequest::AlterPartitionReassignments(request) => {
-                return self.alter_reassignment(now, replica, asker, request, answers);
+                return self.alter_reassignment(now, replica, requester, request, responses);
             }
             ApiRequest::ListPartitionReassignments(request) => {
                 self.list_reassignments(now, replica, &request).into()
@@ -413,10 +379,10 @@ impl ClientService {
                     && self.changes_policy(altered)
                     && self.can_forward(replica) =>
             {
-                return self.forward(replica, asker, request);
+                return self.forward(replica, requester, request);
             }
             ApiRequest::IncrementalAlterConfigs(request) => {
-                return self.alter_configs(now, replica, asker, &request, answers);
+                return self.alter_configs(now, replica, requester, &request, responses);
             }
             ApiRequest::DescribeConfigs(request) => self.describe_configs(replica, &request).into(),
             ApiRequest::DescribeLogDirs(request) => {
@@ -441,10 +407,11 @@ impl ClientService {
                 unreachable!("raft requests are offered on controller listeners only")
             }
         };
-        answers.push(asker.answer(response));
+        responses.push(requester.answer(response));
     }
 
-    /// The high watermark rose to here: appends below it are answered, readers get what is new.
+    /// The high watermark rose to here: appends below it get their responses, readers get what is
+    /// new.
     ///
     /// That counts also if this node led when it rose and has resigned since, as every leader does
     /// that hands over: what it took is committed.
@@ -453,21 +420,21 @@ impl ClientService {
         now: Now,
         replica: &mut Replica,
         high_watermark: Offset,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
-        self.answer_committed(high_watermark, answers);
-        self.groups.release(replica, high_watermark, answers);
-        self.wake_readers(now, replica, answers);
-        self.retry_changes(now, replica, answers);
+        self.respond_to_committed(high_watermark, responses);
+        self.groups.release(replica, high_watermark, responses);
+        self.wake_readers(now, replica, responses);
+        self.retry_changes(now, replica, responses);
     }
 
     /// This node does not lead any more: whoever waits is told to look for the leader.
-    pub fn on_leadership_lost(&mut self, replica: &mut Replica, answers: &mut Vec<Answer>) {
-        self.fail_appends(replica, answers);
-        self.fail_readers(replica, answers);
-        self.fail_changes(answers);
-        self.confirmations.close(answers);
-        self.groups.close(answers);
+    pub fn on_leadership_lost(&mut self, replica: &mut Replica, responses: &mut Vec<Answer>) {
+        self.fail_appends(replica, responses);
+        self.fail_readers(replica, responses);
+        self.fail_changes(responses);
+        self.confirmations.close(responses);
+        self.groups.close(responses);
     }
 
     /// Connections of this lane are gone: nothing that waits for them is done or answered any more.
@@ -476,8 +443,10 @@ impl ClientService {
         if gone.is_empty() {
             return;
         }
-        let is_gone = |asker: Asker| asker.lane == lane && gone.contains(&asker.origin.connection);
-        self.appends.retain(|append| !is_gone(append.asker()));
+        let is_gone = |requester: Requester| {
+            requester.lane == lane && gone.contains(&requester.origin.connection)
+        };
+        self.appends.retain(|append| !is_gone(append.requester()));
         self.held.forget(&is_gone);
         self.forget_readers(&is_gone);
         self.checks.forget(&is_gone);
@@ -490,23 +459,23 @@ impl ClientService {
     }
 
     /// Answers what has waited long enough.
-    pub fn on_tick(&mut self, now: Now, replica: &mut Replica, answers: &mut Vec<Answer>) {
-        self.serve_held(now, replica, answers);
+    pub fn on_tick(&mut self, now: Now, replica: &mut Replica, responses: &mut Vec<Answer>) {
+        self.serve_held(now, replica, responses);
         // What was committed in this turn is not late.
         if let Some(high_watermark) = replica.raft().high_watermark()
             && replica.raft().role() == Role::Leader
         {
-            self.answer_committed(high_watermark, answers);
+            self.respond_to_committed(high_watermark, responses);
         }
-        self.serve_confirmed(now, replica, answers);
-        self.sweep_readers(now, replica, answers);
+        self.serve_confirmed(now, replica, responses);
+        self.sweep_readers(now, replica, responses);
         self.ahead.on_tick(now.instant, replica);
-        self.sweep_appends(now, replica, answers);
+        self.sweep_appends(now, replica, responses);
         self.groups
-            .on_tick(now, replica, &self.identity.topic_name, answers);
-        self.searches.advance(replica, answers);
+            .on_tick(now, replica, &self.identity.topic_name, responses);
+        self.searches.advance(replica, responses);
         if self.are_changes_due(now) {
-            self.retry_changes(now, replica, answers);
+            self.retry_changes(now, replica, responses);
         }
     }
 
@@ -562,12 +531,12 @@ impl ClientService {
     /// and Produce name a topic by id only.
     fn topic_fault(
         &self,
-        asker: Asker,
+        requester: Requester,
         name: &str,
         topic_id: Uuid,
         partition: i32,
     ) -> Option<ErrorCode> {
-        let by_id = asker.origin.version >= 13;
+        let by_id = requester.origin.version >= 13;
         if by_id && topic_id != Uuid(self.identity.topic_id) {
             return Some(ErrorCode::UNKNOWN_TOPIC_ID);
         }
@@ -589,7 +558,7 @@ impl ClientService {
         let raft = replica.raft();
         match raft.role() {
             // Who knows nothing to be committed has nothing to be wrong about: its readers wait.
-            Role::Leader => self.is_in_office || raft.high_watermark().is_none(),
+            Role::Leader => self.has_lease || raft.high_watermark().is_none(),
             Role::Follower => {
                 !self.lags && self.host(&raft.leader_info()) == Some(self.identity.node_id)
             }

@@ -10,8 +10,11 @@
 pub mod client_service;
 pub mod member;
 mod now;
+mod released;
 pub mod replica;
+mod work;
 
 pub use now::Now;
-pub use quorate_net::peers::directory;
-pub use quorate_storage::tail;
+#[doc(hidden)]
+pub use released::{directory, tail};
+pub use work::Work;

@@ -3,25 +3,20 @@
 //!
 //! The node, the simulator and the fuzzer drive it in turns. A turn takes any number of inputs, in
 //! any order. Then the driver calls [`Member::finish_turn`] and carries out every
-//! [`Member::next_action`]. Requests and responses of peers and results of reads concern only the
+//! [`Member::next_work`]. Requests and responses of peers and results of reads concern only the
 //! replica, so they go to [`Member::replica`] directly.
 
-use crate::client_service::{
-    Answer, BatchCheck, BatchChecked, ClientService, Forward, Lane, LeaderQuestion,
-};
+use crate::client_service::{Answer, BatchChecked, ClientService, Lane};
 use crate::now::Now;
-use crate::replica::{Effect, FULL_DISK_RETRY_MS, ReadId, Replica, SnapshotTask};
-use bytes::Bytes;
+#[doc(hidden)]
+pub use crate::released::Action;
+use crate::replica::{FULL_DISK_RETRY_MS, Replica};
+use crate::work::{Emitted, Work};
 use quorate_net::connection_set::Origin;
-use quorate_net::wire::describe_quorum::DescribeQuorumPartitionResponse;
-use quorate_net::{ApiRequest, ApiResponse};
-use quorate_raft::{
-    DirectoryId, ElectionSeq, ElectionState, Endpoint, Epoch, Holder, Instant, NodeId, Offset,
-    Peer, Request, RequestId, RequestToken, Response, Role,
-};
-use quorate_storage::{
-    LogCommand, LogEvent, ReadError, ReadPlan, SegmentRepair, SnapshotRead, is_no_room,
-};
+use quorate_raft::{ElectionSeq, Instant, Role};
+use quorate_storage::{LogCommand, LogEvent, is_no_room};
+use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
+use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::VecDeque;
 use std::io;
 
@@ -33,47 +28,6 @@ const SUCCESSOR_MS: u64 = 5_000;
 const LINGER_MS: u64 = 50;
 /// How long a member whose disk failed tells the other voters that it resigns.
 const FAREWELL_MS: u64 = 300;
-
-/// One thing that the driver must do.
-#[derive(Debug)]
-pub enum Action {
-    /// Send a request to a peer, as [`Effect::Send`] says.
-    Send(Peer, RequestId, Request),
-    /// Respond to a peer's request, with these batches behind the response to a Fetch.
-    Respond(RequestToken, Response, Vec<Bytes>),
-    /// Respond to a client's request.
-    Answer(Answer),
-    /// Pass a command to the log writer.
-    Log(LogCommand),
-    /// Write the quorum-state file, then call [`Member::on_election_persisted`].
-    PersistElection(ElectionSeq, ElectionState),
-    /// Store this version of the holders of voter ids, for the member with this data directory.
-    /// Then call [`Member::on_holders_stored`].
-    StoreHolders(u64, DirectoryId, Vec<Holder>),
-    /// Read from the log, then call [`Replica::on_read`].
-    Read(ReadId, ReadPlan),
-    /// Read from a snapshot, then call [`Replica::on_read`].
-    ReadSnapshot(ReadId, SnapshotRead),
-    /// Carry out work on snapshots, one after the other, then call [`Replica::on_snapshot_done`].
-    Snapshot(SnapshotTask),
-    /// Repair a segment with the records of the voters at these endpoints, then call
-    /// [`Replica::on_repaired`].
-    Repair(SegmentRepair, Vec<Endpoint>),
-    /// Check compressed batches, then call [`Member::on_checked`].
-    Check(BatchCheck),
-    /// Ask the leader how the quorum is, then call [`Member::on_leader_said`].
-    AskLeader(LeaderQuestion),
-    /// Pass a request on to the leader, then call [`Member::on_forwarded`].
-    Forward(Forward),
-    /// Report that the high watermark rose to here.
-    Committed(Offset),
-    /// Report the replica's new role, its epoch, the leader if known, and the reason.
-    Became(Role, Epoch, Option<NodeId>, &'static str),
-    /// Report a message that conflicts with what this member knows to be true, and its sender.
-    Conflict(&'static str, Option<NodeId>),
-    /// Report that the log cannot be read where it should be sound.
-    ReadFault(ReadError),
-}
 
 /// The steps of a member from its start to its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +48,7 @@ pub enum Stage {
     Done,
 }
 
-/// One member of the quorum. See the module.
+/// One member of the quorum.
 pub struct Member {
     /// The replica.
     pub replica: Replica,
@@ -107,11 +61,11 @@ pub struct Member {
     holders_version: u64,
     /// The disk was full: not before then.
     store_holders_at: Option<Instant>,
-    effects: VecDeque<Effect>,
+    emitted: VecDeque<Emitted>,
     /// What the service has just answered, and what is handed out of it.
     answers: Vec<Answer>,
     leaving: VecDeque<Answer>,
-    tasks: VecDeque<Action>,
+    tasks: VecDeque<Work>,
     /// The next step of a shutdown may be due.
     is_turn_over: bool,
 }
@@ -136,7 +90,7 @@ impl Member {
             stage: Stage::Running,
             stage_ends: None,
             store_holders_at: None,
-            effects: VecDeque::new(),
+            emitted: VecDeque::new(),
             answers: Vec::new(),
             leaving: VecDeque::new(),
             tasks: VecDeque::new(),
@@ -163,18 +117,19 @@ impl Member {
 
     /// The next thing to do, until there is nothing more. May be called in the middle of a turn, so
     /// that responses leave early.
-    pub fn next_action(&mut self, now: Now) -> Option<Action> {
+    #[doc(hidden)]
+    pub fn next_work(&mut self, now: Now) -> Option<Work> {
         loop {
-            if let Some(effect) = next(&mut self.effects, &mut self.replica.effects) {
-                let action = self.on_effect(now, effect);
-                if action.is_some() {
-                    return action;
+            if let Some(emitted) = next(&mut self.emitted, &mut self.replica.emitted) {
+                let work = self.on_emitted(now, emitted);
+                if work.is_some() {
+                    return work;
                 }
             } else if let Some(task) = self.tasks.pop_front() {
                 return Some(task);
             // After the reports of commits: metrics and checkers know them before clients do.
-            } else if let Some(answer) = next(&mut self.leaving, &mut self.answers) {
-                return Some(Action::Answer(answer));
+            } else if let Some(response) = next(&mut self.leaving, &mut self.answers) {
+                return Some(Work::Answer(response));
             } else if std::mem::take(&mut self.is_turn_over) {
                 self.advance_stage(now);
             } else {
@@ -187,22 +142,22 @@ impl Member {
     pub fn on_client_request(&mut self, now: Now, lane: Lane, origin: Origin, request: ApiRequest) {
         // After a pause or a partition another leader may exist, and reads would be stale.
         self.service.look_who_leads(now, &self.replica);
-        let (replica, answers) = (&mut self.replica, &mut self.answers);
+        let (replica, responses) = (&mut self.replica, &mut self.answers);
         self.service
-            .on_request(now, replica, lane, origin, request, answers);
+            .on_request(now, replica, lane, origin, request, responses);
     }
 
     /// The batches of a request are checked.
     pub fn on_checked(&mut self, now: Now, checked: BatchChecked) {
-        let (replica, answers) = (&mut self.replica, &mut self.answers);
-        self.service.on_checked(now, replica, checked, answers);
+        let (replica, responses) = (&mut self.replica, &mut self.answers);
+        self.service.on_checked(now, replica, checked, responses);
     }
 
-    /// The leader has described the quorum, or has not answered.
+    /// The leader has described the quorum, or has not responded.
     pub fn on_leader_said(&mut self, now: Now, said: Option<&DescribeQuorumPartitionResponse>) {
-        let answers = &mut self.answers;
+        let responses = &mut self.answers;
         self.service
-            .on_leader_said(now, &self.replica, said, answers);
+            .on_leader_said(now, &self.replica, said, responses);
     }
 
     /// The leader has responded to a request that was passed on, or not.
@@ -321,93 +276,57 @@ impl Member {
         self.linger(now);
     }
 
-    /// Ends a turn: fires due timers and responds to waiting Fetches. The last actions of the turn
-    /// are those of the next step of a shutdown, if that is due.
+    /// Ends a turn: fires due timers and responds to waiting Fetches. The last work of the turn
+    /// is that of the next step of a shutdown, if that is due.
     pub fn finish_turn(&mut self, now: Now) {
         self.service.look_who_leads(now, &self.replica);
-        let (replica, answers) = (&mut self.replica, &mut self.answers);
-        let question = self.service.next_question(now, replica, answers);
+        let (replica, responses) = (&mut self.replica, &mut self.answers);
+        let question = self.service.next_question(now, replica, responses);
         if let Some(question) = question {
-            self.tasks.push_back(Action::AskLeader(question));
+            self.tasks.push_back(Work::AskLeader(question));
         }
         while let Some(forward) = self.service.next_forward() {
-            self.tasks.push_back(Action::Forward(forward));
+            self.tasks.push_back(Work::Forward(forward));
         }
         if replica.next_deadline().is_some_and(|at| at <= now.instant) {
             replica.on_tick(now);
         }
-        self.service.on_tick(now, replica, answers);
+        self.service.on_tick(now, replica, responses);
         while let Some(check) = self.service.next_check() {
-            self.tasks.push_back(Action::Check(check));
+            self.tasks.push_back(Work::Check(check));
         }
         replica.finish_turn(now);
         self.store_holders(now);
         self.is_turn_over = true;
     }
 
-    /// Tells the service what concerns it, and makes an action of the rest.
-    fn on_effect(&mut self, now: Now, effect: Effect) -> Option<Action> {
-        let service = &mut self.service;
-        let (replica, answers) = (&mut self.replica, &mut self.answers);
-        Some(match effect {
-            Effect::ConsumerRead { id, records } => {
-                service.on_read(now, replica, id, records, answers);
+    /// Tells the service what concerns it, and passes the work on.
+    fn on_emitted(&mut self, now: Now, emitted: Emitted) -> Option<Work> {
+        let (service, replica, responses) =
+            (&mut self.service, &mut self.replica, &mut self.answers);
+        let work = match emitted {
+            Emitted::Work(work) => work,
+            Emitted::ConsumerRead(id, records) => {
+                service.on_read(now, replica, id, records, responses);
                 return None;
             }
-            Effect::ShutdownComplete => {
+            Emitted::ShutdownComplete => {
                 if self.stage == Stage::Leaving {
                     self.linger(now);
                 }
                 return None;
             }
-            Effect::Committed(high_watermark) => {
-                service.on_commit(now, replica, high_watermark, answers);
-                Action::Committed(high_watermark)
+        };
+        match work {
+            Work::Committed(high_watermark) => {
+                service.on_commit(now, replica, high_watermark, responses)
             }
-            Effect::Became {
-                role,
-                epoch,
-                leader_id,
-                reason,
-            } => {
-                if role != Role::Leader {
-                    service.on_leadership_lost(replica, answers);
-                }
-                Action::Became(role, epoch, leader_id, reason)
+            Work::Became(role, ..) if role != Role::Leader => {
+                service.on_leadership_lost(replica, responses)
             }
-            Effect::Send { to, id, request } => Action::Send(to, id, request),
-            Effect::Respond {
-                token,
-                response,
-                records,
-            } => Action::Respond(token, response, records),
-            Effect::Append(batch) => Action::Log(LogCommand::Append(batch)),
-            Effect::Truncate {
-                end_offset,
-                generation,
-            } => Action::Log(LogCommand::Truncate {
-                end_offset,
-                generation,
-            }),
-            Effect::PersistElection { seq, election } => Action::PersistElection(seq, election),
-            Effect::Prove(producers) => Action::Log(LogCommand::Prove(producers)),
-            Effect::Trim { start } => Action::Log(LogCommand::Trim { start }),
-            Effect::ReplaceLog {
-                at,
-                generation,
-                names_voters,
-            } => Action::Log(LogCommand::Replace {
-                at,
-                generation,
-                names_voters,
-            }),
-            Effect::Read { id, plan } => Action::Read(id, plan),
-            Effect::ReadSnapshot { id, read } => Action::ReadSnapshot(id, read),
-            Effect::Snapshot(task) => Action::Snapshot(task),
-            Effect::Repair { repair, others } => Action::Repair(repair, others),
-            Effect::ReadFault(error) => Action::ReadFault(error),
-            Effect::Conflict { what, from } => Action::Conflict(what, from),
-        })
+            _ => {}
+        }
+        Some(work)
     }
 
     /// Has the holders of voter ids stored whenever they change.
@@ -420,7 +339,7 @@ impl Member {
             && let Some(own) = raft.introduction()
         {
             let own = own.replica.directory_id;
-            let task = Action::StoreHolders(version, own, raft.holders());
+            let task = Work::StoreHolders(version, own, raft.holders());
             self.tasks.push_back(task);
             self.holders_version = version;
             self.store_holders_at = None;
@@ -448,7 +367,7 @@ impl Member {
             }
             Stage::Lingering if is_late => {
                 let producers = self.replica.producer_snapshot();
-                let close = Action::Log(LogCommand::Close(producers));
+                let close = Work::Log(LogCommand::Close(producers));
                 self.tasks.push_back(close);
                 self.enter(Stage::Closing, None);
             }

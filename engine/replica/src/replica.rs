@@ -1,25 +1,25 @@
 //! The replica: the raft core with its log bookkeeping, still without any I/O.
 //!
-//! Turns the core's outputs into effects that carry bytes: batches to write, answers with their
-//! records. The raft loop carries the effects out on a ring; the simulator carries out the very
-//! same effects on a simulated disk and network. It reads no clock and touches no file.
+//! Turns the core's outputs into work that carries bytes: batches to write, responses with their
+//! records. The raft loop carries the work out on a ring; the simulator carries out the very
+//! same work on a simulated disk and network. It reads no clock and touches no file.
 
 mod catch_up;
 mod cleanup;
 mod cleanup_mutant;
 mod clock_check;
 mod committed;
-mod effect;
 mod fetches;
 mod full_disk;
 mod group_records;
 mod history;
 mod loading;
+mod options;
 mod producers;
 mod quota;
+mod read_results;
 mod repair;
 mod snapshot_repair;
-mod snapshot_tasks;
 mod snapshots;
 mod space;
 mod times;
@@ -27,35 +27,38 @@ mod visible_end;
 mod voters;
 
 use crate::now::Now;
+#[doc(hidden)]
+pub use crate::released::Effect;
+pub use crate::work::read_id::ReadId;
+pub use crate::work::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
+use crate::work::{Emitted, Work};
 use bytes::Bytes;
 use catch_up::CatchUp;
 use cleanup::Cleaner;
 #[cfg(feature = "mutants")]
 pub use cleanup_mutant::CleanupMutant;
 pub use committed::CommittedRead;
-pub use effect::{Effect, ReadId};
 pub use full_disk::FULL_DISK_RETRY_MS;
 use full_disk::LastElection;
 pub use group_records::GroupReport;
+pub use options::{ReplicaOptions, StoredLog};
 use producers::Producers;
 pub use producers::{ProduceError, Produced};
+use quorate_format::{
+    BatchHeader, LeaderChange, batches, leader_change_batch, leader_change_keeping_members,
+};
 use quorate_raft::{
     BatchMeta, ElectionSeq, Epoch, ErrorCode, FetchResponse, FetchSnapshotResponse, Generation,
     Instant, Introduction, NodeId, Offset, OffsetRange, Output, Outputs, Raft, ReplicaKey, Request,
     RequestFailure, RequestId, RequestToken, Response, Round, Stamp,
 };
-use quorate_storage::format::{
-    BatchHeader, LeaderChange, batches, leader_change_batch, leader_change_keeping_members,
-};
+use quorate_storage::LogCommand;
 use quorate_storage::tail::Tail;
-use quorate_storage::{
-    LogEvent, ProducerStates, ReadError, ReadPlan, SegmentIndex, StampedBatch, voters_in,
-};
+use quorate_storage::{LogEvent, ReadError, ReadPlan, SegmentIndex, StampedBatch, voters_in};
 pub use quota::{LogSize, QuotaLevel, segment_bytes_within};
 use repair::Damage;
 pub use repair::RepairState;
 use snapshot_repair::SnapshotCheck;
-pub use snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
 pub use snapshots::LogKeeping;
 use snapshots::Snapshots;
 pub use space::SnapshotFailures;
@@ -109,7 +112,7 @@ enum PendingRead {
         response: FetchSnapshotResponse,
     },
     /// To see that the log can be read.
-    Look,
+    Scrub,
     /// To see that the snapshot can be read.
     SnapshotCheck,
     /// To make the producer states anew.
@@ -120,7 +123,7 @@ enum PendingRead {
 pub struct Replica {
     raft: Raft,
     outputs: Outputs,
-    pub(crate) effects: Vec<Effect>,
+    pub(crate) emitted: Vec<Emitted>,
     tail: Tail,
     index: SegmentIndex,
     reads: HashMap<ReadId, (Generation, PendingRead)>,
@@ -128,11 +131,11 @@ pub struct Replica {
     fetched: Vec<(BatchMeta, Bytes)>,
     metas: Vec<BatchMeta>,
     producers: Producers,
-    log_bytes_max: Option<u64>,
+    pub(crate) log_bytes_max: Option<u64>,
     last_election: LastElection,
-    catch_up: CatchUp,
+    pub(crate) catch_up: CatchUp,
     voter_details: VoterDetails,
-    snapshots: Snapshots,
+    pub(crate) snapshots: Snapshots,
     cleaner: Cleaner,
     damage: Damage,
     snapshot_check: SnapshotCheck,
@@ -146,23 +149,30 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// A replica around a started core. `outputs`: what the core's start asked for; `producers`:
-    /// what the recovered log says of them.
+    /// A replica around a started core. `outputs`: what the core's start asked for.
+    #[doc(hidden)]
     #[must_use]
-    pub fn new(
+    pub fn start(
         raft: Raft,
         outputs: Outputs,
-        mut index: SegmentIndex,
-        producers: ProducerStates,
-        tail_bytes_max: usize,
+        log: StoredLog,
+        options: ReplicaOptions,
         now: Now,
     ) -> Self {
+        let StoredLog {
+            mut index,
+            producers,
+            earlier_producers,
+            voters,
+            snapshot,
+        } = log;
+        let tail_bytes_max = options.tail_bytes_max;
         let end = raft.log_end_offset();
         let tail = Tail::new(end, tail_bytes_max);
         let mut replica = Self {
             raft,
             outputs,
-            effects: Vec::new(),
+            emitted: Vec::new(),
             tail,
             cleaner: Cleaner::new(now, index.take_ages()),
             index,
@@ -171,9 +181,9 @@ impl Replica {
             fetched: Vec::new(),
             metas: Vec::new(),
             producers: Producers::new(now, producers, end, tail_bytes_max),
-            log_bytes_max: None,
+            log_bytes_max: options.log_bytes_max,
             last_election: LastElection::default(),
-            catch_up: CatchUp::new(),
+            catch_up: CatchUp::new(options.catch_up_bytes_per_s),
             voter_details: VoterDetails::default(),
             snapshots: Snapshots::default(),
             damage: Damage::default(),
@@ -185,6 +195,15 @@ impl Replica {
             unreadable: None,
         };
         replica.carry_out(now);
+        replica.take_voters(&options.listener, &voters);
+        if let Some(id) = &options.cluster_id {
+            replica.take_cluster_id(id);
+        }
+        if let Some(earlier) = earlier_producers {
+            replica.take_earlier_producers(now, earlier);
+        }
+        replica.take_snapshot(snapshot, options.producer_limits);
+        replica.snapshots.interval_bytes = options.snapshot_interval_bytes;
         replica
     }
 
@@ -192,12 +211,6 @@ impl Replica {
     #[must_use]
     pub fn raft(&self) -> &Raft {
         &self.raft
-    }
-
-    /// Takes what is to be done, in order. `into` is cleared first and swapped in.
-    pub fn take_effects(&mut self, into: &mut Vec<Effect>) {
-        into.clear();
-        std::mem::swap(&mut self.effects, into);
     }
 
     /// Bytes that are appended and not flushed: above a bound, senders have to wait.
@@ -250,7 +263,7 @@ impl Replica {
         self.on_stamped_request(now, token, sender, None, request);
     }
 
-    /// The process that answers for `peer` introduced itself.
+    /// The process that responds for `peer` introduced itself.
     pub fn on_introduced(&mut self, now: Now, peer: NodeId, process: &Introduction) {
         self.raft.on_introduced(now.instant, peer, process);
     }
@@ -273,7 +286,7 @@ impl Replica {
             | PendingRead::Piece { token: waiting, .. } => *waiting != token,
             PendingRead::Consumer
             | PendingRead::Compacted { .. }
-            | PendingRead::Look
+            | PendingRead::Scrub
             | PendingRead::SnapshotCheck
             | PendingRead::Producers => true,
         });
@@ -281,7 +294,7 @@ impl Replica {
         self.catch_up.retain(|(id, _)| reads.contains_key(id));
     }
 
-    /// A peer answered; `records` are those behind a Fetch answer.
+    /// A peer answered; `records` are those behind a Fetch response.
     ///
     /// The first broken batch and all after it are ignored, as if they had not arrived, and that is
     /// reported. If the first batch of all is broken, the response counts as an error.
@@ -346,7 +359,7 @@ impl Replica {
         if is_damaged || has_none {
             let what = "the leader's response contains damaged records";
             let from = Some(from);
-            self.effects.push(Effect::Conflict { what, from });
+            self.emit(Work::Conflict(what, from));
         }
         let damaged = match response {
             Response::Fetch(answer) if has_none => Some(Response::Fetch(FetchResponse {
@@ -363,18 +376,18 @@ impl Replica {
         self.fetched.clear();
     }
 
-    /// A part of an answer has arrived.
+    /// A part of a response has arrived.
     pub fn on_response_arriving(&mut self, now: Now, from: NodeId, bytes: usize) {
         self.raft.on_response_arriving(now.instant, from, bytes);
     }
 
-    /// A part of the answers on this connection has reached the peer.
+    /// A part of the responses on this connection has reached the peer.
     pub fn on_response_leaving(&mut self, now: Now, connection: u64, bytes: usize) {
         self.raft
             .on_response_leaving(now.instant, connection, bytes);
     }
 
-    /// A request could not be delivered or was not answered.
+    /// A request could not be delivered or got no response.
     pub fn on_request_failed(
         &mut self,
         now: Now,
@@ -423,60 +436,6 @@ impl Replica {
         self.carry_out(now);
     }
 
-    /// A read of the disk ended. If the log was cut meanwhile, whatever came of it, the asker asks
-    /// again; else an error is a fault of the log.
-    pub fn on_read(&mut self, id: ReadId, result: Result<Bytes, ReadError>) {
-        let Some((generation, read)) = self.reads.remove(&id) else {
-            return;
-        };
-        let read = match read {
-            PendingRead::Compacted { below, bytes_max } => {
-                return self.on_compacted_read(id, below, bytes_max, result);
-            }
-            PendingRead::Piece { token, response } => {
-                return self.on_piece_read(token, response, result);
-            }
-            PendingRead::SnapshotCheck => return self.on_snapshot_checked(id, result.err()),
-            other => other,
-        };
-        let is_current = generation == self.raft.generation() && self.may_read_disk();
-        let mut damaged = None;
-        let records = match result {
-            Ok(records) if is_current => Ok(records),
-            Err(error) if self.was_removed(&error) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
-            Err(error) if is_current => {
-                let unreadable = self.index.unreadable(&error);
-                // A sound voter is about to lead: whoever asked looks for it and asks again.
-                let code = match unreadable.is_some() && self.raft.has_sounder_voter() {
-                    true => ErrorCode::KAFKA_STORAGE_ERROR,
-                    false => told_of(&error),
-                };
-                damaged = unreadable;
-                self.unreadable = self.unreadable.or(unreadable);
-                self.effects.push(Effect::ReadFault(error));
-                Err(code)
-            }
-            _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
-        };
-        match read {
-            PendingRead::Consumer => self.effects.push(Effect::ConsumerRead { id, records }),
-            PendingRead::Look => self.on_looked(records.as_ref().ok(), damaged),
-            PendingRead::Producers => self.producers.on_read(id, records.ok()),
-            PendingRead::Compacted { .. }
-            | PendingRead::Piece { .. }
-            | PendingRead::SnapshotCheck => {
-                unreachable!("it was handled")
-            }
-            PendingRead::Replica {
-                token,
-                response,
-                tell_end,
-            } => {
-                self.answer_from_disk(token, response, tell_end, records);
-            }
-        }
-    }
-
     /// Fires the timers that are due.
     pub fn on_tick(&mut self, now: Now) {
         self.save_election_again(now);
@@ -498,7 +457,7 @@ impl Replica {
             if self.outputs.is_empty() {
                 break;
             }
-            // Of a session the next Fetch may take what did not fit into this answer.
+            // Of a session the next Fetch may take what did not fit into this response.
             self.carry_out(now);
         }
         self.follow_log(now);
@@ -526,9 +485,13 @@ impl Replica {
         self.index.generation() == self.raft.generation()
     }
 
+    fn emit(&mut self, work: Work) {
+        self.emitted.push(Emitted::Work(work));
+    }
+
     fn start_read(&mut self, plan: ReadPlan, read: PendingRead) -> ReadId {
         let id = self.note_read(read);
-        self.effects.push(Effect::Read { id, plan });
+        self.emit(Work::Read(id, plan));
         id
     }
 
@@ -547,10 +510,10 @@ impl Replica {
         }
         self.producers.on_append(now, &batch.bytes);
         self.tail.push(batch.clone());
-        self.effects.push(Effect::Append(batch));
+        self.emit(Work::Log(LogCommand::Append(batch)));
     }
 
-    /// Turns the core's outputs into effects, in order.
+    /// Turns the core's outputs into work, in order.
     fn carry_out(&mut self, now: Now) {
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
@@ -563,11 +526,7 @@ impl Replica {
         match output {
             Output::Send { to, id, request } => self.send(now, to, id, request),
             Output::Respond { token, response } => {
-                self.effects.push(Effect::Respond {
-                    token,
-                    response,
-                    records: Vec::new(),
-                });
+                self.emit(Work::Respond(token, response, Vec::new()));
             }
             Output::RespondFetch {
                 token,
@@ -621,10 +580,10 @@ impl Replica {
                 self.snapshots.on_truncate(end_offset);
                 let log_start = self.raft.log_start_offset();
                 self.producers.on_truncate(log_start, end_offset);
-                self.effects.push(Effect::Truncate {
+                self.emit(Work::Log(LogCommand::Truncate {
                     end_offset,
                     generation,
-                });
+                }));
             }
             Output::RespondSnapshot {
                 token,
@@ -644,7 +603,7 @@ impl Replica {
             }
             Output::Commit { high_watermark } => {
                 self.producers.on_commit(high_watermark);
-                self.effects.push(Effect::Committed(high_watermark));
+                self.emit(Work::Committed(high_watermark));
             }
             Output::Become {
                 role,
@@ -652,15 +611,10 @@ impl Replica {
                 leader_id,
                 reason,
             } => {
-                self.effects.push(Effect::Became {
-                    role,
-                    epoch,
-                    leader_id,
-                    reason,
-                });
+                self.emit(Work::Became(role, epoch, leader_id, reason));
             }
-            Output::Conflict { what, from } => self.effects.push(Effect::Conflict { what, from }),
-            Output::ShutdownComplete => self.effects.push(Effect::ShutdownComplete),
+            Output::Conflict { what, from } => self.emit(Work::Conflict(what, from)),
+            Output::ShutdownComplete => self.emitted.push(Emitted::ShutdownComplete),
         }
     }
 

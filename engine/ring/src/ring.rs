@@ -81,7 +81,7 @@ impl Ring {
     /// Receives into `buf` behind its length, at most up to its capacity.
     ///
     /// # Panics
-    /// If `buf` has no spare capacity: the answer could not be told from the end of the stream.
+    /// If `buf` has no spare capacity: the response could not be told from the end of the stream.
     pub fn recv(&mut self, socket: &Arc<OwnedFd>, buf: Vec<u8>, user: u64) {
         assert!(buf.capacity() > buf.len(), "no room to receive into");
         self.push(

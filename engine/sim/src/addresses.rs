@@ -9,8 +9,8 @@ use crate::queue::{MS, S};
 use crate::rng::Rng;
 use crate::setup::{NAMES_HOST, id_of};
 use crate::world::{Sequel, World};
+use quorate_format::LoggedVoters;
 use quorate_raft::Endpoint;
-use quorate_storage::format::LoggedVoters;
 
 /// A move adds this to the port. The remainder is the id of the node.
 const PORTS_PER_MOVE: u16 = 100;

@@ -1,19 +1,19 @@
 //! The changes that the operator can ask for, as requests and responses of the client service.
 
 use crate::setup::TOPIC;
-use quorate_net::wire::add_raft_voter::AddRaftVoterRequest;
-use quorate_net::wire::alter_partition_reassignments::{
+use quorate_format::CleanupPolicy;
+use quorate_raft::{NodeId, ReplicaKey};
+use quorate_wire::add_raft_voter::AddRaftVoterRequest;
+use quorate_wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignedPartition, ReassignedTopic,
 };
-use quorate_net::wire::describe_configs::TOPIC_RESOURCE;
-use quorate_net::wire::incremental_alter_configs::{
+use quorate_wire::describe_configs::TOPIC_RESOURCE;
+use quorate_wire::incremental_alter_configs::{
     AlteredConfig, AlteredResource, IncrementalAlterConfigsRequest,
 };
-use quorate_net::wire::remove_raft_voter::RemoveRaftVoterRequest;
-use quorate_net::wire::update_features::{FeatureUpdate, UpdateFeaturesRequest};
-use quorate_net::{ApiKey, ApiRequest, ApiResponse, KRAFT_VERSION_FEATURE};
-use quorate_raft::{NodeId, ReplicaKey};
-use quorate_storage::format::CleanupPolicy;
+use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
+use quorate_wire::update_features::{FeatureUpdate, UpdateFeaturesRequest};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, KRAFT_VERSION_FEATURE};
 
 /// How long the leader may hold a request that has a timeout.
 const TIMEOUT_MS: i32 = 2_000;

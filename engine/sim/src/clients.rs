@@ -1,7 +1,7 @@
 //! Lets producers act: they ask whom they believe to lead, over links that are never cut, and look
 //! elsewhere when they are refused or not answered.
 //!
-//! What they send arrives at once, and so does the answer: the way there and back is part of the
+//! What they send arrives at once, and so does the response: the way there and back is part of the
 //! pause before they send again.
 
 use crate::checkers::OpId;
@@ -98,7 +98,7 @@ impl World {
         self.idempotent.iter_mut().for_each(Idempotent::stop);
     }
 
-    /// Clients whose answer got lost on the way do something else.
+    /// Clients whose response got lost on the way do something else.
     pub(crate) fn sweep(&mut self) {
         for client in 0..self.clients.len() {
             let Client {
@@ -147,7 +147,7 @@ impl World {
         }
     }
 
-    /// A producer is answered, and decides when to send again.
+    /// A producer gets a response, and decides when to send again.
     pub(crate) fn tell_client(&mut self, client: usize, op: OpId, told: Told) {
         if client == self.nobody() {
             return;

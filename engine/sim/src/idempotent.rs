@@ -1,6 +1,6 @@
 //! Idempotent producers that send blindly: up to five batches under way, in an order that the
-//! network does not keep, and all of them again, to whomever, whenever one is refused or no answer
-//! comes. Each must be in the log once, in the order in which they were made.
+//! network does not keep, and all of them again, to whomever, whenever one is refused or no
+//! response comes. Each must be in the log once, in the order in which they were made.
 
 use crate::checkers::OpId;
 use crate::mutant::Mutant;
@@ -12,7 +12,7 @@ use crate::world::{Event, World};
 use quorate_storage::{BATCHES_KEPT, sequence_after};
 use std::collections::VecDeque;
 
-/// How long it waits for answers before it sends everything again.
+/// How long it waits for responses before it sends everything again.
 const PATIENCE: Nanos = 300 * MS;
 /// Of 1000 times that it sends, those when the network changes the order.
 const SHUFFLED_PER_MILLE: u64 = 50;

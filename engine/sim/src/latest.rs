@@ -6,11 +6,11 @@ use crate::node::{Input, Running};
 use crate::service::CONSUMERS;
 use crate::setup::{TOPIC, id_of, origin};
 use crate::world::World;
-use quorate_net::wire::list_offsets::{
+use quorate_raft::{ErrorCode, Role};
+use quorate_wire::list_offsets::{
     LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopic,
 };
-use quorate_raft::{ErrorCode, Role};
 
 /// Of 1000 sweeps, those with a request to the newest leader, and to a node that does not lead.
 const LEADER_PER_MILLE: u64 = 300;
@@ -56,12 +56,12 @@ impl World {
             ..Default::default()
         };
         let now = self.nodes[node].clocks(self.now);
-        let origin = origin(question, quorate_net::ApiKey::ListOffsets, VERSION, now);
+        let origin = origin(question, quorate_wire::ApiKey::ListOffsets, VERSION, now);
         let member = &mut running.member;
         member.on_client_request(now, CONSUMERS, origin, request.into());
     }
 
-    pub(crate) fn on_latest_answer(
+    pub(crate) fn on_latest_response(
         &mut self,
         node: usize,
         running: &mut Running,

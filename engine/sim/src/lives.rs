@@ -138,7 +138,7 @@ impl World {
         self.undo_damage(node);
         self.stats.rolls += running.writer.stats().rolls;
         self.checkers.committed.on_stopped(id_of(node));
-        self.checkers.offices.on_stopped(id_of(node));
+        self.checkers.leaderships.on_stopped(id_of(node));
         self.break_connections(node);
         self.network.forget_connections(node);
         if !self.is_stray(node) && self.nodes[node].claim.replica == self.stray_replica() {
@@ -329,7 +329,7 @@ impl World {
             return false;
         };
         let now = self.nodes[leader].clocks(self.now).instant;
-        // One that stands still does not answer, and one that answers has read what came before.
+        // One that stands still does not respond, and one that answers has read what came before.
         let place = &self.nodes[leader];
         let is_paused = place.paused_until > self.now || place.outage.is_some();
         let running = self.nodes[leader].running.as_ref();

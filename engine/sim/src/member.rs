@@ -5,16 +5,14 @@
 
 use crate::setup::TOPIC;
 use bytes::Bytes;
-use quorate_net::ApiRequest;
-use quorate_net::wire::delete_groups::DeleteGroupsRequest;
-use quorate_net::wire::heartbeat::HeartbeatRequest;
-use quorate_net::wire::join_group::{JoinGroupProtocol, JoinGroupRequest};
-use quorate_net::wire::leave_group::LeaveGroupRequest;
-use quorate_net::wire::offset_commit::{
-    OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic,
-};
-use quorate_net::wire::sync_group::{MemberAssignment, SyncGroupRequest};
 use quorate_raft::{Epoch, Offset};
+use quorate_wire::ApiRequest;
+use quorate_wire::delete_groups::DeleteGroupsRequest;
+use quorate_wire::heartbeat::HeartbeatRequest;
+use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupRequest};
+use quorate_wire::leave_group::LeaveGroupRequest;
+use quorate_wire::offset_commit::{OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic};
+use quorate_wire::sync_group::{MemberAssignment, SyncGroupRequest};
 
 /// Only a long jump of a clock lets such a session end.
 const SESSION_MS: i32 = 1_800_000;

@@ -4,9 +4,9 @@ use crate::checkers::Violation;
 use crate::node::Running;
 use crate::setup::{id_of, origin};
 use crate::world::World;
-use quorate_net::ApiResponse;
 use quorate_raft::ErrorCode;
 use quorate_replica::client_service::Lane;
+use quorate_wire::ApiResponse;
 
 /// The connections of the consumer and of the outsider.
 pub(crate) const MEMBERS: Lane = Lane::Loop(1);
@@ -30,7 +30,7 @@ impl World {
         (running.member).on_client_request(now, MEMBERS, origin, request);
     }
 
-    pub(crate) fn on_member_answer(
+    pub(crate) fn on_member_response(
         &mut self,
         node: usize,
         running: &Running,

@@ -298,7 +298,7 @@ impl World {
         }
     }
 
-    /// The node that took a request learns that nobody waits for its answer.
+    /// The node that took a request learns that nobody waits for its response.
     pub(crate) fn forget_at(&mut self, node: usize, life: Option<u64>, token: ExchangeId) {
         if life.is_some() {
             let at = self.now + self.network.delay();

@@ -25,7 +25,7 @@ pub enum Mutant {
     CutsCommitted,
     /// A segment begins, after a truncation, with the bytes that were cut off behind its end.
     CutWithoutZeroing,
-    /// The answer to a Fetch that diverges names the leader's epoch, not the last one in common.
+    /// The response to a Fetch that diverges names the leader's epoch, not the last one in common.
     WrongDivergingEpoch,
     /// A restarted leader stands for election in the epoch that it led.
     RestartedLeaderKeepsEpoch,

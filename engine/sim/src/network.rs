@@ -1,8 +1,8 @@
 //! Connections between nodes: requests that arrive late, twice, never, or at a node that is down;
-//! answers that come after the asker has asked something else; links that are cut or slow in one
-//! direction or both; connections that are gone without either end knowing.
+//! answers that come after the requester has asked something else; links that are cut or slow in
+//! one direction or both; connections that are gone without either end knowing.
 //!
-//! A request and its answer keep their order on a connection, and so do the Fetches of a session;
+//! A request and its response keep their order on a connection, and so do the Fetches of a session;
 //! everything else overtakes.
 
 use crate::mutant::Mutant;
@@ -17,10 +17,10 @@ use std::sync::Arc;
 /// Names an exchange; also the token under which its receiver answers.
 pub(crate) type ExchangeId = u64;
 
-/// Names none: an answer to it is heard by nobody.
+/// Names none: a response to it is heard by nobody.
 pub(crate) const NOBODY: ExchangeId = 0;
 
-/// One request and its answer, on one connection.
+/// One request and its response, on one connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Exchange {
     /// Index of the node that asks, and which of its lives it is in.
@@ -35,7 +35,7 @@ pub(crate) struct Exchange {
     pub(crate) id: RequestId,
     /// The process that asks.
     pub(crate) sender: Option<Arc<Introduction>>,
-    /// The process that answers.
+    /// The process that responds.
     pub(crate) answering: Option<Arc<Introduction>>,
     /// The stamp of the request, and then that of the response.
     pub(crate) stamp: Option<Stamp>,
@@ -139,14 +139,14 @@ impl Network {
         }
     }
 
-    /// Sends a request from `asker` to `asked`.
-    pub(crate) fn cross(&mut self, now: Nanos, asker: usize, asked: usize) -> Crossing {
-        self.cross_on(now, self.is_half_open[asker][asked], asker, asked)
+    /// Sends a request from `requester` to `asked`.
+    pub(crate) fn cross(&mut self, now: Nanos, requester: usize, asked: usize) -> Crossing {
+        self.cross_on(now, self.is_half_open[requester][asked], requester, asked)
     }
 
-    /// Sends an answer back, or the news that there is none.
-    pub(crate) fn cross_back(&mut self, now: Nanos, asked: usize, asker: usize) -> Crossing {
-        self.cross_on(now, self.is_half_open[asker][asked], asked, asker)
+    /// Sends a response back, or the news that there is none.
+    pub(crate) fn cross_back(&mut self, now: Nanos, asked: usize, requester: usize) -> Crossing {
+        self.cross_on(now, self.is_half_open[requester][asked], asked, requester)
     }
 
     fn cross_on(&mut self, now: Nanos, is_half_open: bool, from: usize, to: usize) -> Crossing {
@@ -163,13 +163,13 @@ impl Network {
     }
 
     /// When a request of a session arrives that by itself would do so `at`: behind those before it.
-    pub(crate) fn in_order(&mut self, asker: usize, asked: usize, at: Nanos) -> Nanos {
-        behind(&mut self.last_in_order[asker][asked][0], at)
+    pub(crate) fn in_order(&mut self, requester: usize, asked: usize, at: Nanos) -> Nanos {
+        behind(&mut self.last_in_order[requester][asked][0], at)
     }
 
-    /// The same for an answer.
-    pub(crate) fn in_order_back(&mut self, asked: usize, asker: usize, at: Nanos) -> Nanos {
-        behind(&mut self.last_in_order[asker][asked][1], at)
+    /// The same for a response.
+    pub(crate) fn in_order_back(&mut self, asked: usize, requester: usize, at: Nanos) -> Nanos {
+        behind(&mut self.last_in_order[requester][asked][1], at)
     }
 
     /// Whether what arrives comes a second time, and when.
@@ -246,15 +246,15 @@ impl Network {
         self.is_calm = false;
     }
 
-    /// Names the connection on which `asker` asks now. It has the answers to all that it asked on
-    /// it before.
-    pub(crate) fn connection(&self, asker: usize, asked: usize, addressed: NodeId) -> u64 {
-        self.made[asker][asked] * 2 + u64::from(addressed < 0)
+    /// Names the connection on which `requester` asks now. It has the responses to all that it
+    /// asked on it before.
+    pub(crate) fn connection(&self, requester: usize, asked: usize, addressed: NodeId) -> u64 {
+        self.made[requester][asked] * 2 + u64::from(addressed < 0)
     }
 
     /// The next request goes on a new connection.
-    pub(crate) fn renew(&mut self, asker: usize, asked: usize) {
-        self.made[asker][asked] += 1;
+    pub(crate) fn renew(&mut self, requester: usize, asked: usize) {
+        self.made[requester][asked] += 1;
     }
 
     /// Begins an exchange.
@@ -273,24 +273,25 @@ impl Network {
         self.exchanges.remove(&id)
     }
 
-    /// `asker` asks `asked` something new: what it has asked it before is obsolete, and so is the
-    /// connection. Some of that is dropped at once; the rest may still be answered, for nobody.
+    /// `requester` asks `asked` something new: what it has asked it before is obsolete, and so is
+    /// the connection. Some of that is dropped at once; the rest may still get a response, for
+    /// nobody.
     pub(crate) fn drop_obsolete(
         &mut self,
-        asker: usize,
+        requester: usize,
         asked: usize,
         addressed: NodeId,
     ) -> Vec<(ExchangeId, Box<Exchange>)> {
         // Bootstrap servers and probes have connections of their own, without sessions.
         if addressed >= 0 {
-            self.last_in_order[asker][asked] = [0; 2];
+            self.last_in_order[requester][asked] = [0; 2];
         }
-        let ids = self.ids_where(|e| e.from == asker && e.addressed == addressed && !e.is_copy);
+        let ids = self.ids_where(|e| e.from == requester && e.addressed == addressed && !e.is_copy);
         if ids.is_empty() {
             return Vec::new();
         }
-        self.is_half_open[asker][asked] = false;
-        self.renew(asker, asked);
+        self.is_half_open[requester][asked] = false;
+        self.renew(requester, asked);
         let dropped: Vec<_> = ids.into_iter().filter(|_| self.rng.chance(500)).collect();
         self.take(dropped)
     }
@@ -302,7 +303,7 @@ impl Network {
         self.take(ids)
     }
 
-    /// The exchanges that `node` took and has not answered.
+    /// The exchanges that `node` took and has not responded.
     pub(crate) fn taken_by(&self, node: usize) -> Vec<ExchangeId> {
         self.ids_where(|e| e.to == node && e.to_life.is_some() && e.answer.is_none())
     }
@@ -347,9 +348,9 @@ mod tests {
         Network::new(Rng::new(1), &scenario)
     }
 
-    fn ask(network: &mut Network, asker: usize, asked: usize) {
+    fn ask(network: &mut Network, requester: usize, asked: usize) {
         network.open(Exchange {
-            from: asker,
+            from: requester,
             from_life: 0,
             to: asked,
             to_life: None,

@@ -24,6 +24,7 @@ use quorate_replica::member::{Member, Stage};
 use quorate_replica::replica::{
     ReadId, Replica, SnapshotDone, SnapshotTask, WholeSnapshot, voters_record,
 };
+use quorate_replica::replica::{ReplicaOptions, StoredLog};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     GroupIo, Job, JobDone, LogWriter, OpenedLog, ReadError, ReadPlan, RecoveryError, Repaired,
@@ -245,12 +246,12 @@ pub(crate) enum Input {
         token: ExchangeId,
     },
     Answer(Box<Exchange>),
-    /// A part of an answer of `from` came.
+    /// A part of a response of `from` came.
     Arriving {
         from: NodeId,
         bytes: usize,
     },
-    /// A part of an answer to a node has reached it.
+    /// A part of a response to a node has reached it.
     Leaving {
         to: usize,
         connection: u64,
@@ -484,15 +485,23 @@ impl Node {
         if let Some(mutant) = scenario.mutant.and_then(Mutant::in_core) {
             raft.mutate(mutant);
         }
-        let mut replica = Replica::new(raft, outputs, index, producers, scenario.tail_bytes, now);
+        let stored = StoredLog {
+            index,
+            producers,
+            earlier_producers,
+            voters,
+            snapshot,
+        };
+        let options = ReplicaOptions {
+            tail_bytes_max: scenario.tail_bytes,
+            listener: LISTENER.to_owned(),
+            producer_limits: limits,
+            snapshot_interval_bytes: scenario.snapshot_interval,
+            ..ReplicaOptions::default()
+        };
+        let mut replica = Replica::start(raft, outputs, stored, options, now);
         if let Some(mutant) = scenario.mutant.and_then(Mutant::in_cleanup) {
             replica.make_cleanup_mistake(mutant);
-        }
-        replica.know_voters(LISTENER, &voters);
-        replica.know_snapshot(snapshot, limits);
-        replica.set_snapshot_interval(scenario.snapshot_interval);
-        if let Some(earlier) = earlier_producers {
-            replica.know_earlier_producers(now, earlier);
         }
         let member = Member::new(replica, client_service(scenario, self.id, seed));
         self.running = Some(Box::new(Running::new(member, writer)));

@@ -7,7 +7,7 @@ use crate::releases::FIXED_VOTERS_ONLY;
 use crate::service::OPERATOR;
 use crate::setup::origin;
 use crate::world::World;
-use quorate_net::ApiResponse;
+use quorate_wire::ApiResponse;
 
 impl World {
     /// Sends a request to the leader, if there is one. Gives up earlier requests of the same kind.
@@ -44,7 +44,7 @@ impl World {
         member.on_client_request(now, OPERATOR, origin, request);
     }
 
-    pub(crate) fn on_change_answer(
+    pub(crate) fn on_change_response(
         &mut self,
         node: usize,
         running: &mut Running,

@@ -7,7 +7,7 @@ use crate::queue::{MS, S};
 use crate::rng::Rng;
 use crate::voters::place_of_id;
 use crate::world::{Sequel, World};
-use quorate_storage::format::{BatchHeader, Cleanup, CleanupPolicy};
+use quorate_format::{BatchHeader, Cleanup, CleanupPolicy};
 
 /// A leader's clock may be so far ahead of the majority's and still count.
 const CLOCK_TOLERANCE_MS: i64 = 2_000;
@@ -29,7 +29,7 @@ impl World {
         let (retention_bytes, retention_ms) = self.rng.pick(&limits);
         CleanupPolicy {
             cleanup,
-            delete_retention_ms: self.scenario.deletions_ms,
+            delete_retention_ms: self.scenario.tombstones_ms,
             retention_bytes,
             retention_ms,
         }

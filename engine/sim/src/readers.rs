@@ -7,12 +7,11 @@ use crate::queue::{MS, Nanos};
 use crate::service::CONSUMERS;
 use crate::setup::id_of;
 use crate::slow_reader::SLOW_READER;
-use crate::workload::Reader;
-use crate::workload::ReaderTold;
+use crate::workload::{Reader, ReaderTold};
 use crate::world::{Event, World};
 use bytes::Bytes;
+use quorate_format::batches;
 use quorate_raft::Offset;
-use quorate_storage::format::batches;
 
 /// A reader that hears nothing for so long asks somebody else.
 const PATIENCE: Nanos = 800 * MS;
@@ -104,7 +103,7 @@ impl World {
         Ok(())
     }
 
-    /// A reader is answered, unless it has given up waiting.
+    /// A reader gets a response, unless it has given up waiting.
     pub(crate) fn tell_reader(&mut self, reader: usize, question: u64, told: ReaderTold) {
         if !self.is_waiting(reader, question) {
             return;

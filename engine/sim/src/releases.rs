@@ -11,7 +11,7 @@ use crate::rng::Rng;
 use crate::setup::{id_of, log_dir};
 use crate::voters::place_of_id;
 use crate::world::{Sequel, World};
-use quorate_storage::format::LoggedVoters;
+use quorate_format::LoggedVoters;
 use quorate_storage::{Disk, read_log_version};
 
 /// The log version of a release that knows only fixed voters.

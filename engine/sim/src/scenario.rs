@@ -8,8 +8,8 @@ use crate::rng::Rng;
 use quorate_raft::{HandOver, NodeId, SlowDisk};
 use std::fmt;
 
-/// Bytes a second from which on an answer counts as arriving, for the nodes of a run. Their batches
-/// are small, and so is this.
+/// Bytes a second from which on a response counts as arriving, for the nodes of a run. Their
+/// batches are small, and so is this.
 pub(crate) const RATE_MIN: u64 = 4_000;
 
 /// Everything about a run that its seed decides at once.
@@ -58,14 +58,14 @@ pub struct Scenario {
     pub has_slow_votes: bool,
     /// How long a loop takes to look at its inbox.
     pub turn: Delays,
-    /// Bytes of records in an answer to a Fetch.
+    /// Bytes of records in a response to a Fetch.
     pub fetch_max_bytes: i32,
     /// Bytes of a segment.
     pub segment_bytes: u64,
     /// Log between two snapshots, at least.
     pub snapshot_interval: u64,
     /// How long snapshots keep records that delete a key.
-    pub deletions_ms: i64,
+    pub tombstones_ms: i64,
     /// Bytes of a group.
     pub group_bytes_max: usize,
     /// Bytes of flushed batches that a replica keeps in memory.
@@ -185,7 +185,7 @@ impl Scenario {
             has_slow_votes: rng.chance(200),
             voters_change_at: Some(rng.between(1, 20) * S),
             snapshot_interval: rng.pick(&[8, 32, 128]) * 1024,
-            deletions_ms: rng.pick(&[0, 2_000, 5_000, 60_000]),
+            tombstones_ms: rng.pick(&[0, 2_000, 5_000, 60_000]),
             first_command: rng.pick(&[
                 FirstCommand::FixedVoters,
                 FirstCommand::FixedVoters,
@@ -283,8 +283,8 @@ impl Scenario {
     }
 
     /// How long tombstones must stay in true time. Clocks run fast by up to a hundredth.
-    pub(crate) fn promised_deletions_ms(&self) -> i64 {
-        self.deletions_ms * 98 / 100
+    pub(crate) fn promised_tombstones_ms(&self) -> i64 {
+        self.tombstones_ms * 98 / 100
     }
 
     /// Whether only ids count, not even directories. There are no strays then.

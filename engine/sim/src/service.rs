@@ -1,30 +1,27 @@
-//! What clients ask of a node and hear from it. The service that answers them is the one that a
-//! node runs; here its requests are made, and its answers are taken apart and judged.
+//! What clients ask of a node and hear from it. The service that responds to them is the one that a
+//! node runs; here its requests are made, and its responses are taken apart and judged.
 
 use crate::checkers::{OpId, Violation};
 use crate::member_steps::MEMBERS;
 use crate::mutant::Mutant;
-use crate::node::Asked;
-use crate::node::Reading;
-use crate::node::Running;
+use crate::node::{Asked, Reading, Running};
 use crate::setup::{TOPIC_ID, id_of, origin};
 use crate::slow_reader::SLOW_READER;
 use crate::trace::Who;
 use crate::workload::{Produced, ReaderTold, Told};
 use crate::world::World;
 use bytes::Bytes;
+use quorate_format::CommittedOffset;
 use quorate_net::connection_set::{AnswerRoom, ConnectionId};
-use quorate_net::wire::Uuid;
-use quorate_net::wire::fetch::{
-    FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
-};
-use quorate_net::wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
-use quorate_net::{ApiKey, ApiRequest, ApiResponse};
 use quorate_raft::{ErrorCode, NodeId, Offset, Role};
 use quorate_replica::Now;
 use quorate_replica::client_service::{Answer, Lane, Reply};
 use quorate_replica::replica::Replica;
-use quorate_storage::format::CommittedOffset;
+use quorate_wire::fetch::{
+    FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
+};
+use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, Uuid};
 
 /// Producers' connections; each batch has one of its own, which is named after it.
 pub(crate) const PRODUCERS: Lane = Lane::Clients;
@@ -199,7 +196,7 @@ impl World {
         Ok(())
     }
 
-    /// What readers may be given in a turn: now and then nothing, as if others left their answers
+    /// What readers may be given in a turn: now and then nothing, as if others left their responses
     /// unread.
     pub(crate) fn some_room(&mut self) -> AnswerRoom {
         let bytes = if self.rng.chance(2) { 0 } else { usize::MAX };
@@ -220,7 +217,7 @@ impl World {
         running.member.service.forget(lane, &gone);
     }
 
-    /// Gives a client the answer of a node.
+    /// Gives a client the response of a node.
     pub(crate) fn on_answer(
         &mut self,
         node: usize,
@@ -230,26 +227,26 @@ impl World {
         let number = answer.origin.connection.number();
         match answer.reply {
             Reply::Response(response) if answer.lane == MEMBERS => {
-                self.on_member_answer(node, running, (number, response))
+                self.on_member_response(node, running, (number, response))
             }
             Reply::Response(ApiResponse::Produce(response)) => {
-                self.on_produce_answer(node, running, OpId(number), &response)
+                self.on_produce_response(node, running, OpId(number), &response)
             }
             Reply::Response(ApiResponse::Fetch(response)) => {
-                self.on_fetch_answer(node, running, number, response)
+                self.on_fetch_response(node, running, number, response)
             }
             Reply::Response(ApiResponse::ListOffsets(response)) => {
-                self.on_latest_answer(node, running, number, &response)
+                self.on_latest_response(node, running, number, &response)
             }
             Reply::Response(response) => {
-                self.on_change_answer(node, running, number, &response);
+                self.on_change_response(node, running, number, &response);
                 Ok(())
             }
             reply => unreachable!("never asked for: {reply:?}"),
         }
     }
 
-    fn on_produce_answer(
+    fn on_produce_response(
         &mut self,
         node: usize,
         running: &mut Running,
@@ -337,7 +334,7 @@ impl World {
         self.checkers.reads.on_known(end);
     }
 
-    fn on_fetch_answer(
+    fn on_fetch_response(
         &mut self,
         node: usize,
         running: &mut Running,
@@ -388,9 +385,9 @@ impl World {
         &self,
         node: usize,
         reading: Reading,
-        answer: &FetchPartitionResponse,
+        response: &FetchPartitionResponse,
     ) -> Result<(), Violation> {
-        let end = answer.high_watermark;
+        let end = response.high_watermark;
         if end >= reading.known || !self.do_leases_hold() {
             return Ok(());
         }

@@ -2,22 +2,24 @@
 //! the core and the log.
 
 use crate::scenario::{FirstCommand, RATE_MIN, Scenario};
+use quorate_format::{
+    BatchHeader, LoggedVoter, LoggedVoters, VoterListener, snapshot_footer_batch,
+    snapshot_header_batch, stamp, voters_batch,
+};
+use quorate_net::Slot;
 use quorate_net::connection_set::{ConnectionId, Origin};
+use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
-use quorate_net::{ApiKey, Slot};
 use quorate_raft::{
     Config, DirectoryId, Endpoint, Epoch, Introduction, NodeId, Offset, Peer, ReplicaKey, Voter,
     VoterSet,
 };
 use quorate_replica::Now;
+use quorate_replica::client_service::ServiceOptions;
 use quorate_replica::client_service::{BatchRules, ClientService, ProducerIds};
-use quorate_replica::directory::Directory;
-use quorate_storage::format::{
-    BatchHeader, LoggedVoter, LoggedVoters, VoterListener, snapshot_footer_batch,
-    snapshot_header_batch, stamp, voters_batch,
-};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, LogConfig, ProducerLimits, open_log, read_quorum_state};
+use quorate_wire::ApiKey;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -277,7 +279,12 @@ pub(crate) fn client_service(scenario: &Scenario, id: NodeId, seed: u64) -> Clie
         bytes_max: 1 << 20,
         for_kraft: false,
     };
-    ClientService::new(Arc::new(identity), directory, ProducerIds::new(seed), rules)
+    ClientService::start(
+        Arc::new(identity),
+        directory,
+        ProducerIds::new(seed),
+        ServiceOptions::with_rules(rules),
+    )
 }
 
 /// Where a simulated request comes from.

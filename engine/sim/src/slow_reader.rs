@@ -5,8 +5,8 @@ use crate::checkers::{ReaderMap, Violation};
 use crate::queue::{MS, Nanos, S};
 use crate::workload::Pass;
 use crate::world::World;
+use quorate_format::batches;
 use quorate_raft::Offset;
-use quorate_storage::format::batches;
 
 /// Index of the slow reader among the readers.
 pub(crate) const SLOW_READER: usize = 0;
@@ -47,7 +47,7 @@ impl World {
         }
         let stalls = pass.before_stall == 1;
         pass.before_stall = pass.before_stall.saturating_sub(1);
-        let longest = self.scenario.deletions_ms.unsigned_abs() * MS;
+        let longest = self.scenario.tombstones_ms.unsigned_abs() * MS;
         Some(match stalls {
             true => self.rng.below(longest.clamp(S, 5 * S)),
             false => self.rng.between(MS, 20 * MS),
@@ -67,7 +67,7 @@ impl World {
             return Ok(());
         }
         self.checkers.states.follow(self.checkers.committed.log());
-        let promised = self.scenario.promised_deletions_ms().unsigned_abs() * MS;
+        let promised = self.scenario.promised_tombstones_ms().unsigned_abs() * MS;
         let states = &self.checkers.states;
         pass.map.on_finished(self.now, position, states, promised)?;
         self.stats.maps += 1;

@@ -85,10 +85,10 @@ impl World {
             return Ok(());
         };
         let found = States::state_in(&bytes);
-        let (id, deletions_ms) = (id_of(node), self.scenario.promised_deletions_ms());
+        let (id, tombstones_ms) = (id_of(node), self.scenario.promised_tombstones_ms());
         let states = &self.checkers.states;
         let first = info.readable_from.unwrap_or(end);
-        states.check_snapshot(id, (first, end), &found, made_ms, deletions_ms)
+        states.check_snapshot(id, (first, end), &found, made_ms, tombstones_ms)
     }
 
     /// What a node has in the end: its snapshot and its log stand for what all records do.

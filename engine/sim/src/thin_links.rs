@@ -1,5 +1,5 @@
-//! Links that let few bytes through: the records of an answer arrive little by little, and both
-//! ends see it. An answer on its way takes the speed that the link has at each moment.
+//! Links that let few bytes through: the records of a response arrive little by little, and both
+//! ends see it. A response on its way takes the speed that the link has at each moment.
 //!
 //! Only answers that come by themselves are slow. Those of a session would have to queue.
 
@@ -30,7 +30,7 @@ impl World {
         }
     }
 
-    /// Some more of an answer gets through; `left` bytes are still to come.
+    /// Some more of a response gets through; `left` bytes are still to come.
     pub(crate) fn on_packet(&mut self, token: ExchangeId, left: u64) {
         let Some(exchange) = self.network.get_mut(token) else {
             return;

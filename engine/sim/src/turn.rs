@@ -9,9 +9,10 @@ use crate::queue::{MS, Nanos};
 use crate::setup::id_of;
 use crate::voters::place_of_id;
 use crate::world::{NEVER, Sequel, World};
+use quorate_format::BatchHeader;
 use quorate_raft::{Epoch, NodeId, Offset, ReplicaKey, Request, RequestToken, Role};
-use quorate_replica::member::{Action, Stage};
-use quorate_storage::format::BatchHeader;
+use quorate_replica::Work;
+use quorate_replica::member::Stage;
 use quorate_storage::{LogCommand, LogEvent, StampedBatch, StorageError, voters_in};
 
 impl World {
@@ -55,8 +56,8 @@ impl World {
             running.member.replica.on_round_trip(round_trip_us);
         }
         running.member.finish_turn(now);
-        while let Some(action) = running.member.next_action(now) {
-            self.carry_out(node, running, action)?;
+        while let Some(work) = running.member.next_work(now) {
+            self.carry_out(node, running, work)?;
         }
         if let Some(write) = running.member.replica.next_history_write(now) {
             running
@@ -68,7 +69,7 @@ impl World {
         if self.scenario.mutant.is_none() {
             running.member.replica.raft().check_invariants();
         }
-        self.check_office(node, running)?;
+        self.check_leadership(node, running)?;
         if running.goes_on() {
             self.start_io(node, running);
         }
@@ -98,7 +99,7 @@ impl World {
         Ok(())
     }
 
-    fn check_office(&mut self, node: usize, running: &Running) -> Result<(), Violation> {
+    fn check_leadership(&mut self, node: usize, running: &Running) -> Result<(), Violation> {
         let raft = running.member.replica.raft();
         let others_needed = raft.voters().majority() - 1;
         if raft.role() != Role::Leader || others_needed == 0 || self.is_stray(node) {
@@ -108,7 +109,7 @@ impl World {
         let patience_ms = self.scenario.fetch_timeout_ms() * 3 / 2;
         let (leader, epoch) = (id_of(node), raft.epoch());
         self.checkers
-            .offices
+            .leaderships
             .on_leads(now, leader, epoch, others_needed, patience_ms)
     }
 
@@ -140,8 +141,8 @@ impl World {
                 if let Request::Fetch(fetch) = &request
                     && fetch.current_leader_epoch > Epoch(0)
                 {
-                    let offices = &mut self.checkers.offices;
-                    offices.on_fetch(now.instant, id_of(node), fetch.replica.id);
+                    let leaderships = &mut self.checkers.leaderships;
+                    leaderships.on_fetch(now.instant, id_of(node), fetch.replica.id);
                 }
                 let fetching = match &request {
                     Request::Fetch(fetch) if request.continues_session() => Some(fetch.replica.id),
@@ -171,8 +172,8 @@ impl World {
                 connection,
                 bytes,
             } => {
-                let offices = &mut self.checkers.offices;
-                offices.on_fetch(now.instant, id_of(node), id_of(to));
+                let leaderships = &mut self.checkers.leaderships;
+                leaderships.on_fetch(now.instant, id_of(node), id_of(to));
                 replica.on_response_leaving(now, connection, bytes);
             }
             Input::Failed { from, id, failure } => {
@@ -296,16 +297,16 @@ impl World {
         &mut self,
         node: usize,
         running: &mut Running,
-        action: Action,
+        work: Work,
     ) -> Result<(), Violation> {
         let stamp = || running.member.replica.raft().stamp();
-        match action {
-            Action::Send(to, id, request) => self.send(node, to, id, request, stamp())?,
-            Action::Respond(token, response, records) => {
+        match work {
+            Work::Send(to, id, request) => self.send(node, to, id, request, stamp())?,
+            Work::Respond(token, response, records) => {
                 self.respond(node, token.0, response, &records, stamp())?;
             }
-            Action::Answer(answer) => self.on_answer(node, running, answer)?,
-            Action::Log(command) => {
+            Work::Answer(answer) => self.on_answer(node, running, answer)?,
+            Work::Log(command) => {
                 match &command {
                     LogCommand::Append(batch) => self.on_append(node, running, batch)?,
                     LogCommand::Truncate {
@@ -319,7 +320,7 @@ impl World {
                 }
                 running.writer.on_command(command);
             }
-            Action::PersistElection(seq, election) => {
+            Work::PersistElection(seq, election) => {
                 let are_logged = running.member.replica.raft().has_voters_in_log();
                 running
                     .background
@@ -329,36 +330,36 @@ impl World {
                     running.inbox.push_back(Input::Persisted { seq, result });
                 }
             }
-            Action::StoreHolders(version, _, holders) => {
+            Work::StoreHolders(version, _, holders) => {
                 let task = Task::StoreHolders { version, holders };
                 running.background.tasks.push_back(task);
             }
-            Action::Read(id, plan) => {
+            Work::Read(id, plan) => {
                 running.background.tasks.push_back(Task::Read { id, plan });
             }
-            Action::ReadSnapshot(id, read) => {
+            Work::ReadSnapshot(id, read) => {
                 let task = Task::ReadSnapshot { id, read };
                 running.background.tasks.push_back(task);
             }
-            Action::Snapshot(task) => {
+            Work::Snapshot(task) => {
                 self.follow_policy(node);
                 running.background.tasks.push_back(Task::Snapshot(task));
             }
-            Action::Repair(repair, _) => {
+            Work::Repair(repair, _) => {
                 running.background.tasks.push_back(Task::Repair(repair));
             }
-            Action::Check(_) | Action::AskLeader(_) | Action::Forward(_) => {
+            Work::Check(_) | Work::AskLeader(_) | Work::Forward(_) => {
                 unreachable!("no client needs it")
             }
-            Action::ReadFault(error) => {
+            Work::ReadFault(error) => {
                 self.read_fault_at = Some(self.now);
                 // It may make a damaged snapshot again, with other bytes.
                 self.checkers.states.forget_files(id_of(node));
                 self.trace
                     .say(self.now, node, format_args!("cannot read its log: {error}"));
             }
-            Action::Committed(high_watermark) => self.on_commit(node, running, high_watermark)?,
-            Action::Became(role, epoch, leader_id, reason) => {
+            Work::Committed(high_watermark) => self.on_commit(node, running, high_watermark)?,
+            Work::Became(role, epoch, leader_id, reason) => {
                 let text = format_args!(
                     "becomes {role:?} in epoch {epoch} (leader {leader_id:?}): {reason}"
                 );
@@ -370,7 +371,7 @@ impl World {
                     self.on_leader(node, epoch)?;
                 }
             }
-            Action::Conflict(what, from) => {
+            Work::Conflict(what, from) => {
                 self.trace.say(
                     self.now,
                     node,

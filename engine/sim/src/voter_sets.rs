@@ -1,8 +1,8 @@
 //! The voters that each log names, for the checkers and the operator.
 
 use crate::checkers::Entry;
+use quorate_format::LoggedVoters;
 use quorate_raft::{Offset, ReplicaKey};
-use quorate_storage::format::LoggedVoters;
 use std::collections::BTreeMap;
 
 /// A set of voters that some log names.

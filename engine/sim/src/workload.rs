@@ -1,6 +1,6 @@
 //! Producers and consumers: what they ask, whom they believe to lead, what they were told.
 //!
-//! A producer has one batch under way, sends it once, and waits for the answer or gives up. It
+//! A producer has one batch under way, sends it once, and waits for the response or gives up. It
 //! wants to send at a certain pace, and catches up with it when it was held up. A consumer reads on
 //! from where it was, and starts again at a random place now and then.
 
@@ -8,8 +8,8 @@ use crate::checkers::{OpId, ReaderMap, content_of};
 use crate::queue::{MS, Nanos, US};
 use crate::rng::Rng;
 use bytes::Bytes;
+use quorate_format::{BatchBuilder, BatchHeader, NewRecord};
 use quorate_raft::{NodeId, Offset};
-use quorate_storage::format::{BatchBuilder, BatchHeader, NewRecord};
 use std::collections::VecDeque;
 
 /// A batch on its way to a node.
@@ -58,7 +58,7 @@ pub(crate) struct Idempotent {
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
     pub(crate) next_sequence: i32,
-    /// Batches without an answer that counts, in order; at most [`BATCHES_KEPT`].
+    /// Batches without a response that counts, in order; at most [`BATCHES_KEPT`].
     pub(crate) under_way: VecDeque<Produced>,
     /// When it sent them last.
     pub(crate) asked_at: Nanos,
@@ -121,9 +121,9 @@ pub(crate) struct Reader {
     pub(crate) target: usize,
     /// The next offset that it wants.
     pub(crate) position: Offset,
-    /// Its last question: an answer to another one comes too late.
+    /// Its last question: a response to another one comes too late.
     pub(crate) question: u64,
-    /// When it asked that, while it waits for an answer.
+    /// When it asked that, while it waits for a response.
     pub(crate) asked_at: Option<Nanos>,
 }
 
@@ -242,7 +242,7 @@ impl Batches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_storage::format::check_produced;
+    use quorate_format::check_produced;
 
     #[test]
     fn batches_are_what_a_node_accepts_and_never_alike() {

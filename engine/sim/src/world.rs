@@ -7,8 +7,8 @@
 
 use crate::change::Change;
 use crate::checkers::{
-    Acknowledged, Committed, Contents, DurableLog, History, Kept, Leaders, Offices, OpId, Reads,
-    States, Violation, Votes,
+    Acknowledged, Committed, Contents, DurableLog, History, Kept, Leaders, Leaderships, OpId,
+    Reads, States, Violation, Votes,
 };
 use crate::clocks::Clocks;
 use crate::network::{ExchangeId, Network};
@@ -29,11 +29,11 @@ use std::collections::BTreeMap;
 pub(crate) enum Event {
     /// A request arrives.
     Request(ExchangeId),
-    /// An answer arrives.
+    /// A response arrives.
     Answer(ExchangeId),
-    /// A part of an answer arrives, and so many bytes of it are still to come.
+    /// A part of a response arrives, and so many bytes of it are still to come.
     Packet(ExchangeId, u64),
-    /// Whoever asked learns that no answer will come.
+    /// Whoever asked learns that no response will come.
     Broken(ExchangeId, RequestFailure),
     /// Something of a client, or of a broken connection, arrives.
     Arrives {
@@ -110,7 +110,7 @@ pub(crate) struct Checkers {
     pub(crate) committed: Committed,
     pub(crate) acknowledged: Acknowledged,
     pub(crate) history: History,
-    pub(crate) offices: Offices,
+    pub(crate) leaderships: Leaderships,
     pub(crate) states: States,
     pub(crate) reads: Reads,
     pub(crate) kept: Kept,
@@ -190,7 +190,7 @@ impl World {
             committed: Committed::default(),
             acknowledged: Acknowledged::default(),
             history: History::default(),
-            offices: Offices::default(),
+            leaderships: Leaderships::default(),
             states: States::default(),
             reads: Reads::default(),
             kept: Kept::default(),

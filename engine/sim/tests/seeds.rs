@@ -188,7 +188,7 @@ fn each_fault_shows_its_mistake_to_the_right_checker() {
                 mutant: Some(mutant),
                 voters: 3,
                 observers: 1,
-                deletions_ms: 5_000,
+                tombstones_ms: 5_000,
                 snapshot_interval: 8 * 1024,
                 ..Scenario::of(*seed)
             };

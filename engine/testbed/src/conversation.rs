@@ -1,10 +1,11 @@
 //! What is said on one connection between voters, frame by frame, for somebody who listens.
 
 use bytes::Bytes;
-use quorate_net::frame::{FRAME_BYTES_MAX, FrameReader};
-use quorate_net::wire::{ApiKey, DecodeError, Reader, RequestHeader, ResponseHeader};
-use quorate_net::{ApiRequest, ApiResponse};
 use quorate_raft::NodeId;
+use quorate_wire::frame::{FRAME_BYTES_MAX, FrameReader};
+use quorate_wire::{
+    ApiKey, ApiRequest, ApiResponse, DecodeError, Reader, RequestHeader, ResponseHeader,
+};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -21,9 +22,9 @@ pub trait Witness: Send + Sync {
     fn on_nonsense(&self, from: NodeId, to: NodeId, error: DecodeError);
 }
 
-/// One connection, from `asker` to `asked`.
+/// One connection, from `requester` to `asked`.
 pub(crate) struct Conversation {
-    asker: NodeId,
+    requester: NodeId,
     asked: NodeId,
     witness: Arc<dyn Witness>,
     /// Not answered yet, with their versions, by correlation id.
@@ -33,22 +34,22 @@ pub(crate) struct Conversation {
 /// One direction of a conversation.
 pub(crate) struct Ear {
     conversation: Arc<Conversation>,
-    hears_answers: bool,
+    hears_responses: bool,
     frames: FrameReader,
 }
 
 impl Conversation {
-    /// The ears for requests and for answers.
-    pub(crate) fn between(asker: NodeId, asked: NodeId, witness: Arc<dyn Witness>) -> [Ear; 2] {
+    /// The ears for requests and for responses.
+    pub(crate) fn between(requester: NodeId, asked: NodeId, witness: Arc<dyn Witness>) -> [Ear; 2] {
         let conversation = Arc::new(Self {
-            asker,
+            requester,
             asked,
             witness,
             open: Mutex::default(),
         });
-        [false, true].map(|hears_answers| Ear {
+        [false, true].map(|hears_responses| Ear {
             conversation: Arc::clone(&conversation),
-            hears_answers,
+            hears_responses,
             frames: FrameReader::new(FRAME_BYTES_MAX),
         })
     }
@@ -61,7 +62,8 @@ impl Conversation {
         };
         header.decode_rest(api, &mut reader)?;
         let request = ApiRequest::decode(api, header.api_version, &mut reader)?;
-        self.witness.on_request(self.asker, self.asked, &request);
+        self.witness
+            .on_request(self.requester, self.asked, &request);
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         open.insert(header.correlation_id, (header.api_version, request));
         Ok(())
@@ -80,9 +82,9 @@ impl Conversation {
         let api = request.api();
         let mut reader = Reader::new(frame);
         ResponseHeader::decode(api, version, &mut reader)?;
-        let answer = ApiResponse::decode(api, version, &mut reader)?;
+        let response = ApiResponse::decode(api, version, &mut reader)?;
         self.witness
-            .on_answer(self.asked, self.asker, &request, &answer);
+            .on_answer(self.asked, self.requester, &request, &response);
         Ok(())
     }
 }
@@ -92,12 +94,12 @@ impl Ear {
     pub(crate) fn hear(&mut self, bytes: &[u8]) {
         self.frames.received(bytes);
         let conversation = &self.conversation;
-        let (from, to) = match self.hears_answers {
-            true => (conversation.asked, conversation.asker),
-            false => (conversation.asker, conversation.asked),
+        let (from, to) = match self.hears_responses {
+            true => (conversation.asked, conversation.requester),
+            false => (conversation.requester, conversation.asked),
         };
         while let Ok(Some(frame)) = self.frames.next_frame() {
-            let heard = match self.hears_answers {
+            let heard = match self.hears_responses {
                 true => conversation.on_answer(&frame),
                 false => conversation.on_request(&frame),
             };

@@ -207,12 +207,12 @@ impl Shared {
 
     fn connect(
         self: &Arc<Self>,
-        mut asker: TcpStream,
+        mut requester: TcpStream,
         voter: NodeId,
         target: u16,
     ) -> io::Result<()> {
         let mut first = vec![0; 4096];
-        let count = asker.read(&mut first)?;
+        let count = requester.read(&mut first)?;
         first.truncate(count);
         let peer = peer_of(&first).unwrap_or(NOBODY);
         let ears = self.witness.clone().filter(|_| peer != NOBODY);
@@ -224,15 +224,15 @@ impl Shared {
         self.wait_while_cut(peer, voter);
         let mut listener = TcpStream::connect(("127.0.0.1", target))?;
         listener.set_nodelay(true)?;
-        asker.set_nodelay(true)?;
+        requester.set_nodelay(true)?;
         listener.write_all(&first)?;
         let ends = [peer, voter];
-        let number = self.remember(ends, [asker.try_clone()?, listener.try_clone()?]);
-        let (back, answers) = (listener.try_clone()?, asker.try_clone()?);
+        let number = self.remember(ends, [requester.try_clone()?, listener.try_clone()?]);
+        let (back, responses) = (listener.try_clone()?, requester.try_clone()?);
         let shared = Arc::clone(self);
         let answering =
-            thread::spawn(move || shared.pass_on(back, answers, [voter, peer], to_answers));
-        self.pass_on(asker, listener, ends, to_requests);
+            thread::spawn(move || shared.pass_on(back, responses, [voter, peer], to_answers));
+        self.pass_on(requester, listener, ends, to_requests);
         let _ = answering.join();
         self.state().connections.remove(&number);
         Ok(())
@@ -408,8 +408,8 @@ mod tests {
         let (network, listener, address) = relayed();
         network.cut_off(2, [3]);
         let request = first_request("raft-client-3");
-        let mut asker = TcpStream::connect(address).unwrap();
-        asker.write_all(&request).unwrap();
+        let mut requester = TcpStream::connect(address).unwrap();
+        requester.write_all(&request).unwrap();
         listener.set_nonblocking(true).unwrap();
         thread::sleep(20 * PAUSE);
         assert!(listener.accept().is_err(), "it is cut off");
@@ -425,8 +425,8 @@ mod tests {
         let delay = Duration::from_millis(20);
         let (network, listener, address) = relayed();
         let request = first_request("raft-client-3");
-        let mut asker = TcpStream::connect(address).unwrap();
-        asker.write_all(&request).unwrap();
+        let mut requester = TcpStream::connect(address).unwrap();
+        requester.write_all(&request).unwrap();
         let mut heard = listener.accept().unwrap().0;
         heard.read_exact(&mut vec![0; request.len()]).unwrap();
         let way = Way {
@@ -436,7 +436,7 @@ mod tests {
         network.set_way(3, 2, way);
         let start = Instant::now();
         for byte in 1..=5 {
-            asker.write_all(&[byte]).unwrap();
+            requester.write_all(&[byte]).unwrap();
             thread::sleep(PAUSE);
         }
         let mut bytes = [0; 5];

@@ -3,11 +3,10 @@
 use crate::machine::{MachineLock, PortBlock};
 use crate::network::Network;
 use crate::settings::Settings;
-use quorate_net::client::describe_client::DescribeClient;
-use quorate_net::wire::describe_quorum::DescribeQuorumPartitionResponse;
+use quorate_client::describe_client::DescribeClient;
 use quorate_raft::{Endpoint, Epoch, NodeId};
+use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use rustix::process::{Pid, Signal, kill_process};
-use std::env;
 use std::error::Error;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -15,15 +14,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::{env, thread};
 use tempfile::TempDir;
 
 /// Name of the log's topic.
 pub const TOPIC: &str = "__cluster_metadata";
 
 /// How long a voter may take to answer a question.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The longest wait. A busy machine needs much more time for an election than a free one.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -474,7 +473,11 @@ impl Voters {
         let address = self.node(id).settings.listener("CLIENT")?;
         let (host, port) = address.rsplit_once(':')?;
         let (host, port) = (host.trim_matches(['[', ']']).into(), port.parse().ok()?);
-        let client = DescribeClient::open(&Endpoint { host, port }, ANSWER_TIMEOUT);
+        let client = DescribeClient::connect(
+            &Endpoint { host, port },
+            RESPONSE_TIMEOUT,
+            &Default::default(),
+        );
         client.ok()?.ask(TOPIC).ok()?
     }
 
@@ -482,10 +485,10 @@ impl Voters {
     #[must_use]
     pub fn try_leader(&self) -> Option<DescribeQuorumPartitionResponse> {
         let running = self.ids().filter(|id| self.process(*id).is_some());
-        let answers = running.filter_map(|id| self.describe(id));
-        answers
-            .filter(|answer| answer.high_watermark.0 > 0)
-            .max_by_key(|answer| answer.leader_epoch)
+        let responses = running.filter_map(|id| self.describe(id));
+        responses
+            .filter(|response| response.high_watermark.0 > 0)
+            .max_by_key(|response| response.leader_epoch)
     }
 
     /// The same, once there is one.

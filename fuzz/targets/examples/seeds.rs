@@ -2,20 +2,19 @@
 //! `cargo run -p quorate-fuzz --example seeds -- fuzz/corpus`.
 
 use bytes::Bytes;
-use quorate_fuzz::apis;
-use quorate_net::apis::{api_versions_response, api_versions_unsupported};
-use quorate_net::wire::{
-    LeaderIdAndEpoch, Uuid, alter_user_scram_credentials as scram, api_versions,
-    begin_quorum_epoch as begin, create_acls, delete_acls, describe_cluster, describe_quorum,
-    end_quorum_epoch as end, fetch, fetch_snapshot, join_group, list_offsets, metadata,
-    offset_commit, produce, vote,
-};
-use quorate_net::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Writer};
-use quorate_raft::{ElectionState, Epoch, EpochStart, Offset};
-use quorate_storage::format::{
+use quorate_format::{
     BatchBuilder, LeaderChange, LogIdentity, MARK_BYTES, Mark, NewRecord, encode_epoch_checkpoint,
     encode_log_identity, encode_partition_metadata, encode_quorum_state_v0, encode_quorum_state_v1,
     leader_change_batch,
+};
+use quorate_fuzz::apis;
+use quorate_raft::{ElectionState, Epoch, EpochStart, Offset};
+use quorate_wire::apis::{api_versions_response, api_versions_unsupported};
+use quorate_wire::{
+    ApiKey, ApiRequest, ApiResponse, LeaderIdAndEpoch, ListenerKind, Uuid, Writer,
+    alter_user_scram_credentials as scram, api_versions, begin_quorum_epoch as begin, create_acls,
+    delete_acls, describe_cluster, describe_quorum, end_quorum_epoch as end, fetch, fetch_snapshot,
+    join_group, list_offsets, metadata, offset_commit, produce, vote,
 };
 use std::path::PathBuf;
 
@@ -399,7 +398,7 @@ fn messages(out: &mut Out) {
 }
 
 fn framed(api: ApiKey, version: i16, body: &[u8]) -> Vec<u8> {
-    let header = quorate_net::RequestHeader {
+    let header = quorate_wire::RequestHeader {
         api_key: api.code(),
         api_version: version,
         correlation_id: 1,

@@ -2,11 +2,11 @@
 
 use crate::signs::{sign_all, sign_mark};
 use crate::source::Source;
-use quorate_raft::Offset;
-use quorate_storage::format::{
+use quorate_format::{
     BatchHeader, Codec, Decompressor, LogIdentity, MARK_BYTES, Mark, batches as walk,
     check_produced, decode_control_record, records,
 };
+use quorate_raft::Offset;
 
 /// So that an input takes no more than some milliseconds.
 const DECOMPRESSED_BYTES_MAX: u64 = 1024 * 1024;

@@ -3,13 +3,14 @@
 
 use crate::frames::{pieces, requests_of, requests_over};
 use crate::source::Source;
-use quorate_net::problems::Problems;
-use quorate_net::security::{
-    Channel, ClientSecurity, Files, Gate, Guard, ListenerSettings, NodeSettings, Protocol, Speaker,
-    Visitor,
-};
-use quorate_net::{Connection, Limits, ListenerKind};
+use quorate_net::{Connection, Limits};
+use quorate_problems::Problems;
 use quorate_raft::Endpoint;
+use quorate_security::{
+    Channel, ClientSecurity, ConnectionSecurity, Files, Gate, Guard, ListenerSettings,
+    NodeSettings, Protocol, Speaker,
+};
+use quorate_wire::ListenerKind;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::OnceLock;
@@ -57,7 +58,7 @@ fn ends() -> &'static Ends {
             allows_without_rule: false,
             takes_plain_peers: false,
         };
-        let guard = Guard::open(settings, Problems::default()).expect("a certificate");
+        let guard = Guard::load(settings, Problems::default(), None).expect("a certificate");
         Ends {
             gate: guard.gates(ListenerKind::Client).remove(0),
             client: client.expect("a certificate"),
@@ -67,8 +68,8 @@ fn ends() -> &'static Ends {
 
 fn enter() -> Channel {
     let host = IpAddr::V4(Ipv4Addr::LOCALHOST);
-    let (visitor, _) = Visitor::enter(&ends().gate, host).expect("a channel");
-    visitor.channel
+    let (security, _) = ConnectionSecurity::enter(&ends().gate, host).expect("a channel");
+    security.channel
 }
 
 /// Bytes that the client sends as they are.

@@ -1,8 +1,10 @@
 //! Streams cut anywhere: what comes out of a connection must not depend on how its bytes arrived.
 
 use crate::source::Source;
-use quorate_net::security::Channel;
-use quorate_net::{ApiKey, ApiResponse, Connection, Inbound, Limits, ListenerKind, Outbound};
+use quorate_client::outbound::Outbound;
+use quorate_net::{Connection, Inbound, Limits};
+use quorate_security::Channel;
+use quorate_wire::{ApiKey, ApiResponse, ListenerKind};
 
 /// Small, so that inputs reach it.
 const FRAME_BYTES_MAX: usize = 4096;
@@ -40,7 +42,7 @@ pub(crate) fn pieces<'s>(mut stream: &'s [u8], cuts: &[u8]) -> Vec<&'s [u8]> {
     pieces
 }
 
-/// All that a server hears and says: its requests, its answers, and how the connection ended.
+/// All that a server hears and says: its requests, its responses, and how the connection ended.
 pub(crate) fn requests_of(
     kind: ListenerKind,
     stream: &[u8],
@@ -79,7 +81,7 @@ pub(crate) fn requests_over(
     (heard, said, end)
 }
 
-/// Takes and answers all whole requests. Why the connection must be closed, if it must.
+/// Takes and responds to all whole requests. Why the connection must be closed, if it must.
 fn hear(connection: &mut Connection, heard: &mut Vec<String>) -> Option<String> {
     loop {
         match connection.next_request() {
@@ -90,7 +92,7 @@ fn hear(connection: &mut Connection, heard: &mut Vec<String>) -> Option<String> 
     }
 }
 
-/// Every second request is answered, the others have no answer.
+/// Every second request gets a response, the others have no response.
 fn answer(connection: &mut Connection, inbound: Inbound, heard: &mut Vec<String>) {
     let Inbound {
         slot,
@@ -117,7 +119,7 @@ fn answers_of(stream: &[u8], cuts: &[u8]) -> (Vec<String>, bool, String) {
         outbound.received(piece);
         loop {
             match outbound.next_response() {
-                Ok(Some(answer)) => heard.push(format!("{answer:?}")),
+                Ok(Some(response)) => heard.push(format!("{response:?}")),
                 Ok(None) => break,
                 Err(error) => return (heard, outbound.is_ready(), error.to_string()),
             }

@@ -3,12 +3,10 @@
 
 use crate::source::Source;
 use bytes::Bytes;
-use quorate_net::apis::ServedApi;
-use quorate_net::frame::{FRAME_BYTES_MAX, LENGTH_SIZE};
-use quorate_net::{
-    ApiKey, ApiRequest, ApiResponse, Connection, ConnectionError, Limits, ListenerKind, Reader,
-    RequestHeader, Writer,
-};
+use quorate_net::{Connection, ConnectionError, Limits};
+use quorate_wire::apis::ServedApi;
+use quorate_wire::frame::{FRAME_BYTES_MAX, LENGTH_SIZE};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Reader, RequestHeader, Writer};
 
 /// The listener kind, an API that it serves, and one of its versions.
 pub(crate) fn choose_api(source: &mut Source<'_>) -> (ListenerKind, ApiKey, i16) {

@@ -1,31 +1,35 @@
 //! A whole node without sockets: hostile clients, hostile peers and an honest disk around the very
 //! [`Member`] that a real node runs.
 //!
-//! Must hold: nothing panics, every answer can be written in the version that was asked in, and the
-//! core's own invariants stand after every step.
+//! Must hold: nothing panics, every response can be written in the version that was asked in, and
+//! the core's own invariants stand after every step.
 
 use crate::messages::{choose_api_of, frame};
 use crate::recovery::{dir, log_config};
 use crate::source::Source;
 use bytes::Bytes;
+use quorate_format::Decompressor;
 use quorate_net::connection_set::{ConnectionId, Origin};
+use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::{self, FromWire, Identity};
-use quorate_net::wire::{begin_quorum_epoch, end_quorum_epoch, fetch, fetch_snapshot, vote};
-use quorate_net::{
-    ApiKey, ApiRequest, ApiResponse, Connection, Limits, ListenerKind, Reader, Slot,
-};
+use quorate_net::{Connection, Limits, Slot};
 use quorate_raft::{
     DirectoryId, ElectionState, Endpoint, Epoch, ErrorCode, Instant, LogState, Outputs, Peer, Raft,
     ReplicaKey, Request, RequestFailure, RequestId, RequestToken, Role, Voter, VoterSet,
 };
 use quorate_replica::Now;
+use quorate_replica::Work;
+use quorate_replica::client_service::ServiceOptions;
 use quorate_replica::client_service::{BatchRules, ClientService, Lane, ProducerIds, Reply};
-use quorate_replica::directory::Directory;
-use quorate_replica::member::{Action, Member};
+use quorate_replica::member::Member;
 use quorate_replica::replica::Replica;
-use quorate_storage::format::Decompressor;
+use quorate_replica::replica::{ReplicaOptions, StoredLog};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, Io, LogEvent, LogWriter, open_log};
+use quorate_wire::{
+    ApiKey, ApiRequest, ApiResponse, ListenerKind, Reader, begin_quorum_epoch, end_quorum_epoch,
+    fetch, fetch_snapshot, vote,
+};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
@@ -33,7 +37,7 @@ const TOPIC: &str = "__cluster_metadata";
 /// Steps of one input, at most.
 const STEPS_MAX: usize = 64;
 
-/// Input: 1 or 3 voters, then steps: a request to one of the two listeners, an answer to something
+/// Input: 1 or 3 voters, then steps: a request to one of the two listeners, a response to something
 /// that the node asked, time that passes, the disk that gets its work done.
 pub fn node(data: &[u8]) {
     let mut source = Source::new(data);
@@ -108,7 +112,7 @@ struct Node {
     clients: Connection,
     controllers: Connection,
     next_correlation: i32,
-    /// Requests that are not answered. Their correlation ids, so also their slots, all differ.
+    /// Requests that get no response. Their correlation ids, so also their slots, all differ.
     open: HashMap<Slot, Lane>,
     /// Raft requests among them, by the token that the core knows them by.
     tokens: HashMap<RequestToken, Origin>,
@@ -183,9 +187,20 @@ impl Node {
             bytes_max: 1024 * 1024,
             for_kraft: false,
         };
-        let replica = Replica::new(raft, outputs, log.index, log.producers, 1 << 20, now);
+        let replica = Replica::start(
+            raft,
+            outputs,
+            StoredLog::plain(log.index, log.producers),
+            ReplicaOptions::default(),
+            now,
+        );
         let ids = ProducerIds::new(1);
-        let service = ClientService::new(Arc::clone(&identity), directory, ids, rules);
+        let service = ClientService::start(
+            Arc::clone(&identity),
+            directory,
+            ids,
+            ServiceOptions::with_rules(rules),
+        );
         let mut node = Self {
             now,
             member: Member::new(replica, service),
@@ -287,7 +302,7 @@ impl Node {
         self.member.on_client_request(self.now, lane, origin, other);
     }
 
-    /// Whatever is answered must be possible to write.
+    /// Whatever gets a response must be possible to write.
     fn respond(&mut self, lane: Lane, origin: Origin, reply: Reply) {
         if self.open.remove(&origin.slot).is_none() {
             return;
@@ -306,7 +321,7 @@ impl Node {
         }
     }
 
-    /// A peer's answer with any body.
+    /// A peer's response with any body.
     fn answer_badly(&mut self, source: &mut Source<'_>) {
         let Some((to, id, request)) = self.asked.pop_front() else {
             return;
@@ -317,18 +332,18 @@ impl Node {
         let version = *source.choose(&versions);
         let count = source.word();
         let body = Bytes::copy_from_slice(source.take(count));
-        if let Ok(answer) = ApiResponse::decode(api, version, &mut Reader::new(&body)) {
-            self.hear(&to, id, answer);
+        if let Ok(response) = ApiResponse::decode(api, version, &mut Reader::new(&body)) {
+            self.hear(&to, id, response);
         }
     }
 
-    /// A peer's answer as this node would like it: its vote, or nothing new.
+    /// A peer's response as this node would like it: its vote, or nothing new.
     fn answer_well(&mut self) {
         let Some((to, id, request)) = self.asked.pop_front() else {
             return;
         };
         let epoch = self.member.replica.raft().epoch();
-        let answer = match request {
+        let response = match request {
             Request::Vote(request) => granted(request.epoch),
             Request::Fetch(_) => nothing_new(to.id, epoch),
             Request::FetchSnapshot(_) => {
@@ -351,7 +366,7 @@ impl Node {
                 ApiResponse::EndQuorumEpoch(end_quorum_epoch::EndQuorumEpochResponse::default())
             }
         };
-        self.hear(&to, id, answer);
+        self.hear(&to, id, response);
     }
 
     fn hear(&mut self, from: &Peer, id: RequestId, answer: ApiResponse) {
@@ -383,40 +398,40 @@ impl Node {
 
     fn finish_turn(&mut self) {
         self.member.finish_turn(self.now);
-        while let Some(action) = self.member.next_action(self.now) {
-            self.carry_out(action);
+        while let Some(work) = self.member.next_work(self.now) {
+            self.carry_out(work);
         }
         self.member.replica.raft().check_invariants();
     }
 
-    fn carry_out(&mut self, action: Action) {
-        match action {
-            Action::Send(to, id, request) => {
+    fn carry_out(&mut self, work: Work) {
+        match work {
+            Work::Send(to, id, request) => {
                 self.asked.retain(|(peer, ..)| peer.id != to.id);
                 self.asked.push_back((to, id, request));
             }
-            Action::Respond(token, response, records) => {
+            Work::Respond(token, response, records) => {
                 let origin = self.tokens.remove(&token).expect("answered once");
                 let version = origin.version;
                 let wire = raft_wire::response_to_wire(&self.identity, version, response, records);
                 self.respond(Lane::Controllers, origin, Reply::Response(wire));
             }
-            Action::Answer(answer) => self.respond(answer.lane, answer.origin, answer.reply),
-            Action::Log(command) => self.writer.on_command(command),
-            Action::PersistElection(seq, _) => self.tasks.push_back(Task::Persist(seq)),
-            Action::Read(id, plan) => self.tasks.push_back(Task::Read(id, plan)),
-            Action::ReadSnapshot(id, read) => self.tasks.push_back(Task::ReadSnapshot(id, read)),
-            Action::Snapshot(task) => self.tasks.push_back(Task::Snapshot(task)),
-            Action::Check(check) => {
+            Work::Answer(answer) => self.respond(answer.lane, answer.origin, answer.reply),
+            Work::Log(command) => self.writer.on_command(command),
+            Work::PersistElection(seq, _) => self.tasks.push_back(Task::Persist(seq)),
+            Work::Read(id, plan) => self.tasks.push_back(Task::Read(id, plan)),
+            Work::ReadSnapshot(id, read) => self.tasks.push_back(Task::ReadSnapshot(id, read)),
+            Work::Snapshot(task) => self.tasks.push_back(Task::Snapshot(task)),
+            Work::Check(check) => {
                 let checked = check.run(&mut Decompressor::new());
                 self.member.on_checked(self.now, checked);
             }
-            Action::AskLeader(_) => self.member.on_leader_said(self.now, None),
-            Action::Forward(forward) => self.member.on_forwarded(forward.id, None),
-            Action::ReadFault(error) => panic!("{error}"),
-            Action::Repair(..) => unreachable!("nothing is damaged"),
-            Action::StoreHolders(..) => unreachable!("this node has no identity"),
-            Action::Committed(_) | Action::Became(..) | Action::Conflict(..) => {}
+            Work::AskLeader(_) => self.member.on_leader_said(self.now, None),
+            Work::Forward(forward) => self.member.on_forwarded(forward.id, None),
+            Work::ReadFault(error) => panic!("{error}"),
+            Work::Repair(..) => unreachable!("nothing is damaged"),
+            Work::StoreHolders(..) => unreachable!("this node has no identity"),
+            Work::Committed(_) | Work::Became(..) | Work::Conflict(..) => {}
         }
     }
 
@@ -478,7 +493,7 @@ fn nothing_new(leader_id: i32, leader_epoch: Epoch) -> ApiResponse {
     ApiResponse::Fetch(fetch::FetchResponse {
         responses: vec![fetch::FetchTopicResponse {
             partitions: vec![fetch::FetchPartitionResponse {
-                current_leader: quorate_net::wire::LeaderIdAndEpoch {
+                current_leader: quorate_wire::LeaderIdAndEpoch {
                     leader_id,
                     leader_epoch,
                 },

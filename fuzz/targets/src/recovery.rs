@@ -4,8 +4,8 @@
 use crate::signs::{sign_all, sign_mark};
 use crate::source::Source;
 use bytes::Bytes;
+use quorate_format::{BatchBuilder, BatchHeader, MARK_BYTES, NewRecord, batches};
 use quorate_raft::{Epoch, Offset};
-use quorate_storage::format::{BatchBuilder, BatchHeader, MARK_BYTES, NewRecord, batches};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     Disk, Io, LogConfig, LogWriter, OpenedLog, ReadError, RecoveryError, StampedBatch, open_log,

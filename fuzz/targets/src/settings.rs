@@ -1,7 +1,7 @@
 //! A configuration file: Java's properties, and the settings in them.
 
 use quorate_config::ServerConfig;
-use quorate_config::properties;
+use quorate_properties as properties;
 use std::path::Path;
 
 /// Input: the text of the file.

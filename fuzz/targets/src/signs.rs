@@ -1,6 +1,6 @@
 //! Gives changed bytes the checksums of their content, so that they get past them.
 
-use quorate_storage::format::{BATCH_HEADER_BYTES, MARK_BYTES, crc32c};
+use quorate_format::{BATCH_HEADER_BYTES, MARK_BYTES, crc32c};
 
 /// Where the CRC stands in a batch, and where what it covers begins.
 const CRC_AT: usize = 17;

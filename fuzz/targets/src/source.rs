@@ -1,4 +1,4 @@
-//! Decisions from the bytes of an input. At its end every answer is the same, so that each input
+//! Decisions from the bytes of an input. At its end every response is the same, so that each input
 //! means something.
 
 /// The bytes not used yet.

@@ -2,7 +2,7 @@
 
 use crate::source::Source;
 use quorate_config::meta_properties::Meta;
-use quorate_storage::format::{
+use quorate_format::{
     decode_epoch_checkpoint, decode_log_identity, decode_partition_metadata, decode_quorum_state,
     encode_epoch_checkpoint, encode_log_identity, encode_partition_metadata,
     encode_quorum_state_v0, encode_quorum_state_v1,

@@ -1,8 +1,8 @@
 //! Ten thousand random and damaged requests of every API and version, to a whole node without
-//! sockets: nothing panics, every answer can be written, and no client moves the leader.
+//! sockets: nothing panics, every response can be written, and no client moves the leader.
 
 use quorate_fuzz::{corpus, storm};
-use quorate_net::{ApiKey, ListenerKind};
+use quorate_wire::{ApiKey, ListenerKind};
 
 const REQUESTS_EACH: usize = 10_000;
 

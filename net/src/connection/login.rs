@@ -1,13 +1,12 @@
 //! The messages of a login on the server's side of a connection.
 
 use super::{Connection, ConnectionError, Slot};
-use crate::apis::ApiResponse;
-use crate::frame::write_frame;
-use crate::security::{LoginAnswer, SecurityError};
-use crate::wire::sasl_authenticate::SaslAuthenticateResponse;
-use crate::wire::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-use crate::wire::{ApiKey, EncodeError, Writer};
 use quorate_raft::ErrorCode;
+use quorate_security::{LoginAnswer, SecurityError};
+use quorate_wire::frame::write_frame;
+use quorate_wire::sasl_authenticate::SaslAuthenticateResponse;
+use quorate_wire::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use quorate_wire::{ApiKey, ApiResponse, EncodeError, Writer};
 
 impl Connection {
     /// Has another thread hash passwords. While [`Self::is_checking_password`], the caller must ask
@@ -62,18 +61,18 @@ impl Connection {
             return Ok(());
         }
         let outcome = login.on_message(message);
-        self.answer_login(slot, outcome)
+        self.respond_to_login(slot, outcome)
     }
 
     /// Responds to a password that another thread has checked.
     pub(super) fn finish_check(&mut self) -> Result<(), ConnectionError> {
         match self.login.as_mut().and_then(|login| login.take_checked()) {
-            Some(outcome) => self.answer_login(self.login_slot, outcome),
+            Some(outcome) => self.respond_to_login(self.login_slot, outcome),
             None => Ok(()),
         }
     }
 
-    fn answer_login(
+    fn respond_to_login(
         &mut self,
         slot: Option<Slot>,
         outcome: Result<LoginAnswer, SecurityError>,

@@ -2,10 +2,9 @@
 //! all commits, for tens of milliseconds.
 
 use super::{Connection, Slot};
-use crate::apis::{ApiResponse, ListenerKind};
-use crate::frame::LENGTH_SIZE;
-use crate::wire::{ResponseHeader, Writer};
 use bytes::{Buf, Bytes};
+use quorate_wire::frame::LENGTH_SIZE;
+use quorate_wire::{ApiResponse, ListenerKind, ResponseHeader, Writer};
 use std::collections::VecDeque;
 
 /// It is more than one send of a ring takes. So the end of a piece always wakes the loop.
@@ -103,8 +102,9 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::fetch::{FetchPartitionResponse, FetchResponse, FetchTopicResponse};
-    use crate::{ApiKey, Limits};
+    use crate::Limits;
+    use quorate_wire::ApiKey;
+    use quorate_wire::fetch::{FetchPartitionResponse, FetchResponse, FetchTopicResponse};
 
     #[test]
     fn pieces_add_up_to_the_whole_responses_in_their_order() {

@@ -1,16 +1,16 @@
-//! Answers a Produce above the limit with MESSAGE_TOO_LARGE, without keeping it in memory. After a
-//! closed connection, a producer would send the same request again until its time is over.
+//! Responds to a Produce above the limit with MESSAGE_TOO_LARGE, without keeping it in memory.
+//! After a closed connection, a producer would send the same request again until its time is over.
 //!
 //! The batch of an idempotent producer has sequence numbers, so only the leader may refuse it. Such
 //! a request is passed on with the header of its batch.
 
 use super::{Connection, ConnectionError, Inbound};
-use crate::apis::{ApiRequest, ApiResponse, ListenerKind, check_served, refusals};
-use crate::frame::FrameError;
-use crate::wire::produce::ProduceRequest;
-use crate::wire::{ApiKey, Reader, RequestHeader};
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
+use quorate_wire::apis::{check_served, refusals};
+use quorate_wire::frame::FrameError;
+use quorate_wire::produce::ProduceRequest;
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Reader, RequestHeader};
 
 /// A larger frame ends its connection. Kafka's default limit is the same.
 const DISCARDED_BYTES_MAX: usize = 100 << 20;

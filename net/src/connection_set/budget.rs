@@ -1,9 +1,9 @@
 //! What the connections of all loops share: how many there are, and how much memory their requests
-//! take, and the answers that their clients have not read.
+//! take, and the responses that their clients have not read.
 //!
 //! Counters only; who waits and who is closed because of them is decided in `connections`.
 
-use crate::ApiResponse;
+use quorate_wire::ApiResponse;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -87,10 +87,10 @@ impl RequestBudget {
     }
 }
 
-/// Bytes of answers that are made and not yet taken by the kernel, over all connections of one
+/// Bytes of responses that are made and not yet taken by the kernel, over all connections of one
 /// kind.
 ///
-/// Above `max` it is tight: a connection that has unread answers is not served further, and
+/// Above `max` it is tight: a connection that has unread responses is not served further, and
 /// consumers are given little at a time. Above one and a half times `max` it is exhausted: nobody
 /// is served, and connections that do not read what they asked for are closed.
 #[derive(Debug)]
@@ -131,14 +131,14 @@ impl AnswerBudget {
         }
     }
 
-    /// Counts an answer that is on its way to another loop; that loop takes it off again.
-    pub fn charge(&self, answer: &ApiResponse) {
-        self.add(answer.record_bytes());
+    /// Counts a response that is on its way to another loop; that loop takes it off again.
+    pub fn charge(&self, response: &ApiResponse) {
+        self.add(response.record_bytes());
     }
 
-    /// The answer is where it belongs, and counted there.
-    pub fn discharge(&self, answer: &ApiResponse) {
-        self.sub(answer.record_bytes());
+    /// The response is where it belongs, and counted there.
+    pub fn discharge(&self, response: &ApiResponse) {
+        self.sub(response.record_bytes());
     }
 
     pub(super) fn add(&self, bytes: usize) {

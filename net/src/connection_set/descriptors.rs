@@ -1,10 +1,5 @@
 //! Shares out the process's file descriptors, so that clients can't take those that the log and the
 //! peers need.
-//!
-//! The soft limit is raised to the hard one first; that needs no right. It is about numbers only:
-//! sockets are accepted and closed in `connections`.
-
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// For the log's files, rings, peer links, the admin listener and standard streams. A node uses
 /// some thirty; a connection that is refused needs one for a moment.
@@ -23,10 +18,9 @@ pub struct ConnectionShares {
 }
 
 impl ConnectionShares {
-    /// What can be had of `clients_wanted`, with a warning if that is less.
+    /// What so many `descriptors` allow of `clients_wanted`, with a warning if that is less.
     #[must_use]
-    pub fn of_process(clients_wanted: usize) -> Self {
-        let descriptors = raise_limit();
+    pub fn within(descriptors: usize, clients_wanted: usize) -> Self {
         let shares = Self::of(descriptors, clients_wanted);
         if shares.clients < clients_wanted {
             tracing::warn!(
@@ -53,21 +47,6 @@ impl ConnectionShares {
             controllers,
         }
     }
-}
-
-/// Raises the soft limit of open files as far as it goes. What it is then.
-fn raise_limit() -> usize {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: limit.maximum,
-        maximum: limit.maximum,
-    };
-    let now = match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => limit.maximum,
-        Err(_) => limit.current,
-    };
-    // None: without limit.
-    now.map_or(usize::MAX, |now| usize::try_from(now).unwrap_or(usize::MAX))
 }
 
 #[cfg(test)]

@@ -1,14 +1,14 @@
-//! How far large answers to peers have got. The kernel takes some megabytes at once and sends them
-//! as fast as the link allows, so only what the other end has acknowledged counts.
+//! How far large responses to peers have got. The kernel takes some megabytes at once and sends
+//! them as fast as the link allows, so only what the other end has acknowledged counts.
 
 use super::{ConnectionId, ConnectionSet};
 use quorate_raft::Instant;
 use quorate_ring::delivered;
 
-/// Between two looks at a connection that has a large answer on its way.
+/// Between two looks at a connection that has a large response on its way.
 const LOOK_MS: u64 = 100;
 
-/// Connections with large answers on their way.
+/// Connections with large responses on their way.
 #[derive(Default)]
 pub(super) struct Leaving {
     /// Each with the bytes that had reached its other end at the last look.
@@ -25,7 +25,7 @@ impl Leaving {
 }
 
 impl ConnectionSet {
-    /// A large answer begins to leave on a connection of a peer.
+    /// A large response begins to leave on a connection of a peer.
     pub(super) fn watch_leaving(&mut self, index: u32) {
         let entry = &self.slots[index as usize];
         let id = ConnectionId {
@@ -46,7 +46,7 @@ impl ConnectionSet {
         }
     }
 
-    /// Looks how far the large answers are, if it is time.
+    /// Looks how far the large responses are, if it is time.
     pub(super) fn look_at_leaving(&mut self, now: Instant) {
         if self.leaving.next_deadline().is_none_or(|due| due > now) {
             return;
@@ -73,7 +73,7 @@ impl ConnectionSet {
         });
     }
 
-    /// How many bytes of large answers have reached their peers since this was asked last.
+    /// How many bytes of large responses have reached their peers since this was asked last.
     pub fn take_progress(&mut self) -> Vec<(ConnectionId, usize)> {
         std::mem::take(&mut self.leaving.progress)
     }

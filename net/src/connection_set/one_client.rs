@@ -1,10 +1,11 @@
 //! For tests: a set with one client, under a clock that only the test moves.
 
 use super::{ConnectionSet, Origin};
+use crate::Limits;
 use crate::connection_set::{AnswerBudget, ConnectionCount, RequestBudget, SetLimits};
-use crate::{Limits, ListenerKind};
 use quorate_raft::Instant;
 use quorate_ring::{Ring, RingConfig, Wait};
+use quorate_wire::ListenerKind;
 use std::net::{TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -29,7 +30,7 @@ impl One {
             connection: Limits::default(),
         };
         let listeners = vec![Arc::new(OwnedFd::from(listener))];
-        let set = ConnectionSet::new(ListenerKind::Client, 1, listeners, limits);
+        let set = ConnectionSet::listen(ListenerKind::Client, 1, listeners, Vec::new(), limits);
         let ring = Ring::new(&RingConfig::default()).unwrap();
         let now = Instant(0).plus_ms(1);
         let mut one = Self {

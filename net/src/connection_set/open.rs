@@ -2,9 +2,10 @@
 
 use super::told::host_of;
 use super::{RECEIVE_BYTES_MIN, SHARE_BYTES};
-use crate::security::Visitor;
-use crate::{ApiRequest, Connection, Inbound};
+use crate::{Connection, Inbound};
 use quorate_raft::Instant;
+use quorate_security::ConnectionSecurity;
+use quorate_wire::ApiRequest;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ pub(super) struct Entry {
 pub(super) struct Open {
     pub(super) socket: Arc<OwnedFd>,
     /// Who is at the other end, and how his bytes come.
-    pub(super) visitor: Visitor,
+    pub(super) security: ConnectionSecurity,
     pub(super) protocol: Connection,
     /// For the next receive; none while one is under way.
     pub(super) spare: Option<Vec<u8>>,
@@ -48,7 +49,7 @@ pub(super) struct Open {
     pub(super) counted: Account,
     /// When bytes last came or went.
     pub(super) active: Instant,
-    /// When the kernel last took some of the answers.
+    /// When the kernel last took some of the responses.
     pub(super) sent_at: Instant,
     /// When the receive under way, or the last one, began.
     pub(super) asked_at: Instant,
@@ -74,13 +75,13 @@ impl Account {
 impl Open {
     pub(super) fn new(
         socket: OwnedFd,
-        visitor: Visitor,
+        security: ConnectionSecurity,
         protocol: Connection,
         now: Instant,
     ) -> Self {
         Self {
             socket: Arc::new(socket),
-            visitor,
+            security,
             protocol,
             since: now,
             spare: Some(Vec::with_capacity(RECEIVE_BYTES_MIN)),
@@ -121,7 +122,7 @@ impl Open {
 
     /// Whether somebody has still to prove who he is.
     pub(super) fn is_entering(&self) -> bool {
-        !self.visitor.channel.is_open() || self.protocol.waits_for_login()
+        !self.security.channel.is_open() || self.protocol.waits_for_login()
     }
 
     /// How long the request that is arriving has been waited for.

@@ -1,7 +1,8 @@
-//! Where a request came from: the name of its connection, and its place among the answers.
+//! Where a request came from: the name of its connection, and its place among the responses.
 
-use crate::{ApiRequest, Slot};
+use crate::Slot;
 use quorate_raft::Instant;
+use quorate_wire::ApiRequest;
 
 /// Names a connection; never the same for two connections of a set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -27,16 +28,16 @@ impl ConnectionId {
     }
 }
 
-/// Where a request came from, for its answer.
+/// Where a request came from, for its response.
 #[derive(Clone, Copy, Debug)]
 pub struct Origin {
     /// The connection.
     pub connection: ConnectionId,
-    /// The place in its order of answers.
+    /// The place in its order of responses.
     pub slot: Slot,
     /// Version of the API that was asked in.
     pub version: i16,
-    /// Bytes of the frame, in flight until it is answered.
+    /// Bytes of the frame, in flight until it gets a response.
     pub frame_bytes: usize,
     /// When its connection last received something.
     pub received: Instant,

@@ -103,7 +103,7 @@ impl Open {
     /// which also waits for a full socket and reports errors.
     fn send_piece(&mut self, now: Instant) -> bool {
         let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-        let is_possible = !self.sending && !self.closing && !self.visitor.channel.is_encrypted();
+        let is_possible = !self.sending && !self.closing && !self.security.channel.is_encrypted();
         let send = |piece: &[u8]| send(&self.socket, piece, flags).unwrap_or(0);
         let is_sent = is_possible && self.protocol.lend_piece(send);
         if is_sent {
@@ -117,12 +117,12 @@ impl Open {
 mod tests {
     use crate::connection_set::Origin;
     use crate::connection_set::one_client::One;
-    use crate::frame::write_frame;
-    use crate::wire::fetch::{
+    use quorate_wire::fetch::{
         FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopicResponse,
     };
-    use crate::wire::produce::ProduceRequest;
-    use crate::{ApiKey, ApiRequest, RequestHeader, Writer};
+    use quorate_wire::frame::write_frame;
+    use quorate_wire::produce::ProduceRequest;
+    use quorate_wire::{ApiKey, ApiRequest, RequestHeader, Writer};
     use std::io::{Read, Write};
 
     fn records() -> Vec<u8> {

@@ -4,8 +4,8 @@
 //! Nothing is closed silently: each is counted, and a closing under pressure is a warning.
 
 use super::{ConnectionSet, Open};
-use crate::security::SecurityError;
 use quorate_raft::Instant;
+use quorate_security::SecurityError;
 
 /// When memory is short: how long answers may lie unread, and a large frame may not go on.
 const STALLED_MS: u64 = 5_000;

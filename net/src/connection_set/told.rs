@@ -2,9 +2,9 @@
 //! as much as they like, and the rest at level debug. All of it is counted.
 
 use crate::ConnectionError;
-use crate::problems::throttle::Throttle;
-use crate::security::SecurityError;
+use quorate_problems::throttle::Throttle;
 use quorate_raft::Instant;
+use quorate_security::SecurityError;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
 

@@ -2,10 +2,11 @@
 //! users or rules to be written, or for the pause after a failed login.
 
 use super::{ConnectionId, ConnectionSet};
-use crate::apis::refusals::with_error;
-use crate::security::{SecurityError, Written};
-use crate::{ApiResponse, Inbound};
+use crate::Inbound;
 use quorate_raft::{ErrorCode, Instant};
+use quorate_security::{SecurityError, Written};
+use quorate_wire::ApiResponse;
+use quorate_wire::apis::refusals::with_error;
 use std::sync::mpsc::TryRecvError;
 
 /// The response to a failed login waits this long. It is Kafka's default.
@@ -49,7 +50,7 @@ impl ConnectionSet {
     pub(super) fn refuse_login(&mut self, index: u32, error: SecurityError) {
         if let Some(open) = self.slots[index as usize].open.as_mut() {
             open.is_held = true;
-            open.visitor.on_login_failed();
+            open.security.on_login_failed();
         }
         let until = self.now.plus_ms(FAILED_LOGIN_MS);
         self.wait(index, Wait::Refusal(until, error));
@@ -65,7 +66,7 @@ impl ConnectionSet {
         let Some(open) = self.slots[index as usize].open.as_mut() else {
             return;
         };
-        if let Some(written) = open.visitor.take_written() {
+        if let Some(written) = open.security.take_written() {
             return self.wait(index, Wait::Change(Box::new((inbound, response)), written));
         }
         let said = open.protocol.respond_with(inbound.slot, &response);
@@ -85,7 +86,7 @@ impl ConnectionSet {
         };
         self.stats.broken += 1;
         self.told.refused_entry(self.now, &*open.socket, error);
-        if let Some(last) = open.visitor.channel.take_output(&mut open.protocol) {
+        if let Some(last) = open.security.channel.take_output(&mut open.protocol) {
             // It is short, and the kernel has room for it: nothing large was sent before.
             let flags = rustix::net::SendFlags::DONTWAIT | rustix::net::SendFlags::NOSIGNAL;
             let _ = rustix::net::send(&open.socket, &last, flags);

@@ -3,10 +3,9 @@
 
 use super::{Link, Peers};
 
-use crate::wire::LeaderEndpoint;
-use crate::wire::update_raft_voter::{SupportedRange, UpdateRaftVoterRequest};
-use crate::{ApiRequest, ApiResponse, KRAFT_VERSIONS};
 use quorate_raft::{Epoch, ErrorCode, Instant, NodeId, Request};
+use quorate_wire::update_raft_voter::{SupportedRange, UpdateRaftVoterRequest};
+use quorate_wire::{ApiRequest, ApiResponse, KRAFT_VERSIONS, LeaderEndpoint};
 
 /// A leader that refuses for the moment is told again after this long.
 const RETRY_MS: u64 = 2_000;
@@ -71,7 +70,7 @@ impl Peers {
         }
     }
 
-    /// Whether this is the answer to the announcement.
+    /// Whether this is the response to the announcement.
     pub(super) fn is_announced(
         &mut self,
         from: NodeId,

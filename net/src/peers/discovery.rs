@@ -4,10 +4,9 @@
 
 use super::Peers;
 use crate::raft_wire::{self, ENDPOINT_TYPE_CONTROLLER, Identity};
-use crate::wire::ApiKey;
-use crate::wire::describe_cluster::DescribeClusterRequest;
-use crate::{ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use quorate_raft::{Endpoint, Instant, NodeId, RequestFailure, is_probe};
+use quorate_wire::describe_cluster::DescribeClusterRequest;
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use std::sync::Arc;
 
 impl Peers {

@@ -12,9 +12,9 @@ pub enum PeerEvent {
         from: NodeId,
         /// The request.
         id: RequestId,
-        /// Its answer.
+        /// Its response.
         response: Response,
-        /// Records behind a Fetch answer.
+        /// Records behind a Fetch response.
         records: Bytes,
     },
     /// The request failed.
@@ -26,7 +26,7 @@ pub enum PeerEvent {
         /// How.
         failure: RequestFailure,
     },
-    /// Some bytes of an answer came, and not all of it.
+    /// Some bytes of a response came, and not all of it.
     Arriving {
         /// The id the request was sent to.
         from: NodeId,

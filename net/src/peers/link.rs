@@ -1,8 +1,9 @@
 //! One link to another node, and what is sent on it.
 
-use crate::security::Channel;
-use crate::{Outbound, QUORATE_PEER_FEATURE};
+use quorate_client::outbound::Outbound;
 use quorate_raft::{DiskTrouble, Instant, Peer, Request, RequestFailure, RequestId};
+use quorate_security::Channel;
+use quorate_wire::QUORATE_PEER_FEATURE;
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;

@@ -1,21 +1,21 @@
 //! Names the peers that cannot be reached, and why.
 
 use super::{Link, LinkState, OPEN_PATIENCE_MS};
-use crate::apis::ApiResponse;
-use crate::problems::{Problem, ProblemKind, Problems};
+use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{ErrorCode, Instant, NodeId, Peer, is_probe};
+use quorate_wire::ApiResponse;
 use std::collections::HashMap;
 use std::io;
 
 /// A peer that is away for less than this is being restarted, or not up yet.
 const GRACE_MS: u64 = 1_000;
 
-/// A peer that says nothing for this long does not answer. Longer than a leader holds a Fetch.
+/// A peer that says nothing for this long does not respond. Longer than a leader holds a Fetch.
 const SILENT_MS: u64 = 1_500;
 
 /// Peers that cannot be reached, and since when.
 #[derive(Default)]
-pub(super) struct Reach {
+pub(crate) struct Reach {
     problems: Problems,
     away_since: HashMap<NodeId, Instant>,
     /// Peers that refuse what voters ask for.
@@ -38,7 +38,7 @@ fn is_denial(response: &ApiResponse) -> bool {
 }
 
 impl Reach {
-    pub(super) fn new(problems: Problems) -> Self {
+    pub(crate) fn new(problems: Problems) -> Self {
         Self {
             problems,
             away_since: HashMap::new(),
@@ -129,7 +129,7 @@ impl Reach {
         }
     }
 
-    /// A connection ended. That matters if the peer owed an answer.
+    /// A connection ended. That matters if the peer owed a response.
     pub(super) fn on_broken(&mut self, now: Instant, link: &Link, result: io::Result<usize>) {
         let owes = !link.on_the_wire.is_empty() || !link.outbound.is_ready();
         if owes {
@@ -141,7 +141,7 @@ impl Reach {
         }
     }
 
-    /// A link is dropped for another. If its peer had time to answer, it does not.
+    /// A link is dropped for another. If its peer had time to respond, it does not.
     pub(super) fn on_given_up(&mut self, now: Instant, link: &Link) {
         let waited_ms = now.ms_since(link.waiting_since);
         let is_silent = match link.outbound.is_ready() {

@@ -3,8 +3,8 @@
 //! Queues and busy loops only ever add time. So the shortest round trip of a period counts.
 
 use super::Peers;
-use crate::ApiResponse;
 use quorate_raft::Instant;
+use quorate_wire::ApiResponse;
 
 /// A period has at least this duration, and this many responses.
 const PERIOD_MS: u64 = 1_000;
@@ -15,7 +15,7 @@ const RESPONSES_MIN: u32 = 16;
 const BYTES_PER_US: u64 = 50;
 
 #[derive(Default)]
-pub(super) struct RoundTrip {
+pub(crate) struct RoundTrip {
     since: Instant,
     responses: u32,
     shortest_us: u64,
@@ -39,11 +39,6 @@ impl RoundTrip {
 }
 
 impl Peers {
-    /// Starts the measurements for [`Self::take_round_trip_us`].
-    pub fn measure_round_trips(&mut self) {
-        self.round_trip = Some(RoundTrip::default());
-    }
-
     /// The round trip to the leader, once for each period.
     pub fn take_round_trip_us(&mut self) -> Option<u64> {
         let period = self.round_trip.as_mut()?;

@@ -34,7 +34,7 @@ impl Bench {
         };
         Self {
             ring: Ring::new(&config).unwrap(),
-            peers: Peers::new(TAG, Arc::new(identity)),
+            peers: Peers::start(TAG, Arc::new(identity), PeerOptions::default()),
             next_id: 0,
         }
     }

@@ -1,26 +1,23 @@
 //! Raft requests, from the wire and to it.
 
 use super::Identity;
-use crate::wire::begin_quorum_epoch as begin;
-use crate::wire::end_quorum_epoch as end;
-use crate::wire::fetch;
-use crate::wire::fetch_snapshot as snapshot;
-use crate::wire::vote;
-use crate::wire::{LeaderEndpoint, Uuid};
-use crate::{ApiRequest, ApiResponse};
 use quorate_raft::{
     BeginQuorumEpochRequest, CleanupReport, DirectoryId, DiskTrouble, EndQuorumEpochRequest,
     Endpoint, ErrorCode, FetchRequest, FetchSession, FetchSnapshotRequest, Holder, NodeId, Offset,
     OffsetAndEpoch, OffsetRange, Peer, ReplicaKey, Request, VoteRequest,
 };
+use quorate_wire::{
+    ApiRequest, ApiResponse, LeaderEndpoint, Uuid, begin_quorum_epoch as begin,
+    end_quorum_epoch as end, fetch, fetch_snapshot as snapshot, vote,
+};
 
 /// The longest that a replica's Fetch is held, whatever it asks for; Kafka's ask for 500 ms.
 const FETCH_WAIT_MAX_MS: i32 = 5_000;
 
-/// Records in one answer to a replica, at most; one batch is always sent whole.
+/// Records in one response to a replica, at most; one batch is always sent whole.
 const FETCH_BYTES_MAX: i32 = 8 * 1024 * 1024;
 
-/// Bytes of a snapshot in one answer, at most.
+/// Bytes of a snapshot in one response, at most.
 const SNAPSHOT_BYTES_MAX: i32 = 1024 * 1024;
 
 /// What a request on a controller listener is to the raft core.
@@ -28,7 +25,7 @@ const SNAPSHOT_BYTES_MAX: i32 = 1024 * 1024;
 pub enum FromWire {
     /// A request for the core.
     Raft(Request),
-    /// Refused, with this answer, before it reached the core.
+    /// Refused, with this response, before it reached the core.
     Refused(ApiResponse),
     /// Not a raft request.
     Other(ApiRequest),

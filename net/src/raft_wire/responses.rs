@@ -1,21 +1,18 @@
 //! Raft responses, from the wire and to it.
 
 use super::Identity;
-use crate::ApiResponse;
-use crate::wire::begin_quorum_epoch as begin;
-use crate::wire::end_quorum_epoch as end;
-use crate::wire::fetch;
-use crate::wire::fetch_snapshot as snapshot;
-use crate::wire::vote;
-use crate::wire::{BrokerEndpoint, LeaderIdAndEpoch, NodeEndpoint, Uuid};
 use bytes::Bytes;
 use quorate_raft::{
     CleanupProgress, Endpoint, Epoch, EpochResponse, ErrorCode, FetchResponse,
     FetchSnapshotResponse, Lag, LeaderInfo, NodeId, Offset, OffsetAndEpoch, Response, VoteResponse,
 };
+use quorate_wire::{
+    ApiResponse, BrokerEndpoint, LeaderIdAndEpoch, NodeEndpoint, Uuid, begin_quorum_epoch as begin,
+    end_quorum_epoch as end, fetch, fetch_snapshot as snapshot, vote,
+};
 
-/// The raft response in an answer of the wire, with the records behind a Fetch; `None` if it is no
-/// answer to a raft request, or does not speak of exactly one partition.
+/// The raft response in a response of the wire, with the records behind a Fetch; `None` if it is no
+/// response to a raft request, or does not speak of exactly one partition.
 #[must_use]
 pub fn response_from_wire(response: ApiResponse) -> Option<(Response, Bytes)> {
     match response {
@@ -148,7 +145,7 @@ fn fetch_response(mut response: fetch::FetchResponse) -> Option<(Response, Bytes
             CleanupProgress::new(
                 partition.earliest,
                 partition.compacted_end,
-                partition.deletions_end,
+                partition.tombstones_end,
             )
         }),
         lag: (partition.leader_end.0 >= 0).then_some(Lag {
@@ -156,7 +153,7 @@ fn fetch_response(mut response: fetch::FetchResponse) -> Option<(Response, Bytes
             caught_up_ms_ago: u64::try_from(partition.caught_up_ms_ago).ok(),
         }),
         next_offset: (partition.next_offset.0 >= 0).then_some(partition.next_offset),
-        // With half an id it is an impossible one, and no answer without a snapshot.
+        // With half an id it is an impossible one, and no response without a snapshot.
         snapshot: (named.end_offset.0 >= 0 || named.epoch.0 >= 0).then_some(OffsetAndEpoch {
             offset: named.end_offset,
             epoch: named.epoch,
@@ -210,7 +207,7 @@ fn snapshot_response(mut response: snapshot::FetchSnapshotResponse) -> Option<(R
     Some((Response::FetchSnapshot(message), bytes))
 }
 
-/// The wire's form of an answer, with `records` behind a Fetch.
+/// The wire's form of a response, with `records` behind a Fetch.
 ///
 /// `version` is the request's: the leader's endpoint goes into Fetch answers from 17 on, as Kafka's
 /// raft nodes do it.
@@ -362,9 +359,9 @@ fn fetch_response_to_wire(
                 compacted_end: response
                     .cleanup
                     .map_or(Offset(0), |told| told.compacted_end),
-                deletions_end: response
+                tombstones_end: response
                     .cleanup
-                    .map_or(Offset(0), |told| told.deletions_end),
+                    .map_or(Offset(0), |told| told.tombstones_end),
                 leader_end: response.lag.map_or(Offset(-1), |lag| lag.leader_end),
                 caught_up_ms_ago: caught_up_ms_ago.unwrap_or(-1),
                 next_offset: response.next_offset.unwrap_or(Offset(-1)),

@@ -1,10 +1,9 @@
 //! The stamp of a raft message, from the wire and to it.
 
-use crate::outbound::SOFTWARE_NAME;
-use crate::wire::NodeStamp;
-use crate::wire::api_versions::ApiVersionsRequest;
-use crate::{ApiRequest, ApiResponse};
+use quorate_client::outbound::SOFTWARE_NAME;
 use quorate_raft::{Epoch, FirstBatch, HistoryId, Landmarks, Offset, Stamp};
+use quorate_wire::api_versions::ApiVersionsRequest;
+use quorate_wire::{ApiRequest, ApiResponse, NodeStamp};
 
 /// Releases whose nodes may open a connection without an introduction.
 const FIRST_RELEASES: [&str; 2] = ["0.1.", "0.2."];

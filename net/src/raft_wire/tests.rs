@@ -1,14 +1,13 @@
 //! Requests and responses survive the way to the wire and back, and foreign ones are refused.
 
 use super::*;
-use crate::wire::fetch;
-use crate::{ApiRequest, ApiResponse};
 use bytes::Bytes;
 use quorate_raft::{
     BeginQuorumEpochRequest, DiskTrouble, EndQuorumEpochRequest, Epoch, FetchRequest,
     FetchResponse, FetchSession, FetchSnapshotRequest, FetchSnapshotResponse, Lag, LeaderInfo,
     Offset, OffsetAndEpoch, OffsetRange, Peer, Request, Response, VoteRequest,
 };
+use quorate_wire::{ApiRequest, ApiResponse, fetch};
 
 fn identity() -> Identity {
     Identity {
@@ -236,8 +235,8 @@ fn a_snapshot_of_another_topic_is_unknown() {
     let FromWire::Refused(refused) = request_from_wire(&other, wire) else {
         panic!("not refused")
     };
-    let (answer, _) = response_from_wire(refused).expect("an answer");
-    assert_eq!(answer.error(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let (response, _) = response_from_wire(refused).expect("an answer");
+    assert_eq!(response.error(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
 #[test]

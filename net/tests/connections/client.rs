@@ -5,9 +5,9 @@ use crate::scripted::{
     Port, Reply, TOPIC_ID, cluster, fetched, impatient, listed, metadata, options, produced, quorum,
 };
 use bytes::Bytes;
-use quorate_net::client::{Client, ClientError, ClientOptions, OffsetSpec, ProduceAck, run};
-use quorate_net::{ApiRequest, ListenerKind};
+use quorate_client::{Client, ClientError, ClientOptions, OffsetSpec, ProduceAck, run};
 use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::{ApiRequest, ListenerKind};
 use std::time::Duration;
 
 /// Runs `work` with a connected client.
@@ -17,7 +17,10 @@ fn with_client<T>(
     work: impl AsyncFnOnce(&mut Client) -> T,
 ) -> T {
     run(async {
-        let client = Client::connect_with(bootstrap, ListenerKind::Client, options).await;
+        let client = Client::builder(bootstrap, ListenerKind::Client)
+            .options(options)
+            .connect()
+            .await;
         work(&mut client.expect("there is a leader")).await
     })
     .expect("io_uring works")
@@ -224,7 +227,9 @@ fn controllers_are_found_by_describe_cluster_and_take_no_records() {
     second.serve(ListenerKind::Controller, |_| quorum(2));
     run(async {
         let kind = ListenerKind::Controller;
-        let mut client = Client::connect_with(&bootstrap, kind, options())
+        let mut client = Client::builder(&bootstrap, kind)
+            .options(options())
+            .connect()
             .await
             .expect("found");
         let quorum = client.describe_quorum().await.expect("the leader knows");
@@ -244,7 +249,9 @@ fn giving_up_names_the_address_and_the_last_failure() {
     let bootstrap = [gone.address()];
     let port = gone.number();
     drop(gone);
-    let connecting = Client::connect_with(&bootstrap, ListenerKind::Client, impatient());
+    let connecting = Client::builder(&bootstrap, ListenerKind::Client)
+        .options(impatient())
+        .connect();
     let error = run(connecting)
         .expect("io_uring works")
         .err()
@@ -263,7 +270,9 @@ fn election_without_end_is_told_as_such() {
     let port = node.number();
     let bootstrap = [node.address()];
     node.serve(ListenerKind::Client, move |_| metadata(&[port], -1));
-    let connecting = Client::connect_with(&bootstrap, ListenerKind::Client, impatient());
+    let connecting = Client::builder(&bootstrap, ListenerKind::Client)
+        .options(impatient())
+        .connect();
     let error = run(connecting)
         .expect("io_uring works")
         .err()
@@ -275,13 +284,15 @@ fn election_without_end_is_told_as_such() {
 fn silent_server_costs_no_more_than_the_time_allowed() {
     let node = Port::open();
     let bootstrap = [node.address()];
-    // Nobody accepts; the kernel takes the connection, and no answer comes.
+    // Nobody accepts; the kernel takes the connection, and no response comes.
     let options = ClientOptions {
         answer_timeout: Duration::from_millis(30),
         deadline: Duration::from_millis(20),
         ..options()
     };
-    let connecting = Client::connect_with(&bootstrap, ListenerKind::Client, options);
+    let connecting = Client::builder(&bootstrap, ListenerKind::Client)
+        .options(options)
+        .connect();
     let error = run(connecting)
         .expect("io_uring works")
         .err()

@@ -3,9 +3,9 @@
 
 use crate::scripted::{Port, Reply, fetched, listed, metadata, options, produced};
 use bytes::Bytes;
-use quorate_net::client::{Client, ClientError, ClientOptions, OffsetSpec, run};
-use quorate_net::{ApiRequest, ListenerKind};
+use quorate_client::{Client, ClientError, ClientOptions, OffsetSpec, run};
 use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::{ApiRequest, ListenerKind};
 use std::fs;
 use std::net::TcpStream;
 use std::time::Duration;
@@ -35,7 +35,10 @@ fn serve(port: Port, is_lost: fn(&ApiRequest) -> bool) {
 }
 
 async fn connect(bootstrap: &[(String, u16)]) -> Client {
-    let client = Client::connect_with(bootstrap, ListenerKind::Client, options()).await;
+    let client = Client::builder(bootstrap, ListenerKind::Client)
+        .options(options())
+        .connect()
+        .await;
     client.expect("a leader")
 }
 
@@ -86,8 +89,8 @@ fn task_of_a_tokio_uring_loop_uses_a_client_although_it_is_not_local() {
     assert_eq!(spawned.expect("a loop").expect("an answer"), Offset(7));
 }
 
-/// The node serves one connection at a time: it answers the next call only if that of the cancelled
-/// one is closed.
+/// The node serves one connection at a time: it responds to the next call only if that of the
+/// cancelled one is closed.
 #[test]
 fn call_after_a_cancelled_one_gets_its_own_answer_on_a_new_connection() {
     on_each_loop(async || {
@@ -147,7 +150,10 @@ fn connection_attempt_that_times_out_is_given_up_by_the_kernel_as_well() {
             deadline: Duration::from_millis(100),
             ..options()
         };
-        let connecting = Client::connect_with(&bootstrap, ListenerKind::Client, options).await;
+        let connecting = Client::builder(&bootstrap, ListenerKind::Client)
+            .options(options)
+            .connect()
+            .await;
         let error = connecting.err().expect("there is no room").to_string();
         assert!(error.contains("gave up"), "{error}");
         assert_eq!(attempts_at(port.number()), 0, "{error}");

@@ -2,19 +2,19 @@
 //! what costs a client its connection.
 
 use bytes::Bytes;
-use quorate_net::apis::{QUORATE_PEER_FEATURE, api_versions_response};
-use quorate_net::frame::{FrameError, write_frame};
-use quorate_net::wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use quorate_net::wire::fetch::{FetchRequest, FetchResponse};
-use quorate_net::wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopic};
-use quorate_net::wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
-use quorate_net::wire::vote::VoteRequest;
-use quorate_net::wire::{EncodeError, ResponseHeader};
-use quorate_net::{
-    ApiKey, ApiRequest, ApiResponse, Connection, ConnectionError, Inbound, Limits, ListenerKind,
-    Reader, RequestHeader, Slot, Writer,
-};
+use quorate_net::{Connection, ConnectionError, Inbound, Limits, Slot};
 use quorate_raft::ErrorCode;
+use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use quorate_wire::apis::api_versions_response;
+use quorate_wire::fetch::{FetchRequest, FetchResponse};
+use quorate_wire::frame::{FrameError, write_frame};
+use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopic};
+use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
+use quorate_wire::vote::VoteRequest;
+use quorate_wire::{
+    ApiKey, ApiRequest, ApiResponse, EncodeError, ListenerKind, QUORATE_PEER_FEATURE, Reader,
+    RequestHeader, ResponseHeader, Writer,
+};
 
 const METADATA_VERSION: i16 = 12;
 
@@ -86,7 +86,7 @@ fn answer(connection: &mut Connection, slot: Slot, cluster_id: &str) {
 
 /// Correlation id and body of each response that is ready to leave.
 fn output_of(connection: &mut Connection, api: ApiKey, version: i16) -> Vec<(i32, ApiResponse)> {
-    let mut input = quorate_net::frame::FrameReader::new(1 << 20);
+    let mut input = quorate_wire::frame::FrameReader::new(1 << 20);
     while let Some(output) = connection.take_output() {
         input.received(&output);
         connection.recycle(output);

@@ -3,6 +3,7 @@
 
 mod client;
 mod client_loops;
+#[allow(deprecated)] // written for release 0.2.0
 mod client_released;
 mod connection;
 mod outbound;

@@ -1,16 +1,17 @@
 //! The client's side of a connection against the server's, and against peers that are not ours.
 
-use quorate_net::apis::{QUORATE_PEER_FEATURE, api_versions_response};
-use quorate_net::frame::write_frame;
-use quorate_net::wire::api_versions::{ApiVersion, ApiVersionsResponse};
-use quorate_net::wire::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
-use quorate_net::wire::vote::{VotePartition, VoteRequest, VoteResponse, VoteTopic};
-use quorate_net::wire::{EncodeError, ResponseHeader};
-use quorate_net::{
-    ApiKey, ApiRequest, ApiResponse, Connection, Inbound, Limits, ListenerKind, Outbound,
-    OutboundError, UnsupportedVersion, Writer,
-};
+use quorate_client::outbound::{Outbound, OutboundError, UnsupportedVersion};
+use quorate_net::{Connection, Inbound, Limits};
 use quorate_raft::ErrorCode;
+use quorate_wire::api_versions::{ApiVersion, ApiVersionsResponse};
+use quorate_wire::apis::api_versions_response;
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
+use quorate_wire::frame::write_frame;
+use quorate_wire::vote::{VotePartition, VoteRequest, VoteResponse, VoteTopic};
+use quorate_wire::{
+    ApiKey, ApiRequest, ApiResponse, EncodeError, ListenerKind, QUORATE_PEER_FEATURE,
+    ResponseHeader, Writer,
+};
 
 fn controller() -> Connection {
     Connection::new(ListenerKind::Controller, Limits::default())

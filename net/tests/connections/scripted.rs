@@ -1,26 +1,24 @@
 //! Nodes that follow a script, on loopback ports.
 
 use bytes::Bytes;
-use quorate_net::apis::api_versions_response;
-use quorate_net::client::ClientOptions;
-use quorate_net::wire::Uuid;
-use quorate_net::wire::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
-use quorate_net::wire::describe_quorum::{
+use quorate_client::ClientOptions;
+use quorate_net::{Connection, Limits};
+use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::apis::api_versions_response;
+use quorate_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
+use quorate_wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribeQuorumResponse, DescribeQuorumTopicResponse,
 };
-use quorate_net::wire::end_quorum_epoch::{
+use quorate_wire::end_quorum_epoch::{
     EndQuorumEpochPartitionResponse, EndQuorumEpochResponse, EndQuorumEpochTopicResponse,
 };
-use quorate_net::wire::fetch::{FetchPartitionResponse, FetchResponse, FetchTopicResponse};
-use quorate_net::wire::list_offsets::{
+use quorate_wire::fetch::{FetchPartitionResponse, FetchResponse, FetchTopicResponse};
+use quorate_wire::list_offsets::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
-use quorate_net::wire::metadata::{
-    MetadataBroker, MetadataPartition, MetadataResponse, MetadataTopic,
-};
-use quorate_net::wire::produce::{ProducePartitionResponse, ProduceResponse, ProduceTopicResponse};
-use quorate_net::{ApiRequest, ApiResponse, Connection, Limits, ListenerKind};
-use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::metadata::{MetadataBroker, MetadataPartition, MetadataResponse, MetadataTopic};
+use quorate_wire::produce::{ProducePartitionResponse, ProduceResponse, ProduceTopicResponse};
+use quorate_wire::{ApiRequest, ApiResponse, ListenerKind, Uuid};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, channel};
@@ -146,7 +144,7 @@ pub fn metadata(ports: &[u16], leader_id: i32) -> Reply {
     Reply::Answer(response.into())
 }
 
-/// The answer to a Produce.
+/// The response to a Produce.
 pub fn produced(error_code: ErrorCode, base_offset: i64) -> Reply {
     let partition = ProducePartitionResponse {
         error_code,
@@ -165,7 +163,7 @@ pub fn produced(error_code: ErrorCode, base_offset: i64) -> Reply {
     Reply::Answer(response.into())
 }
 
-/// The answer to a Fetch: `records` in parts, and a log from 2 to 8.
+/// The response to a Fetch: `records` in parts, and a log from 2 to 8.
 pub fn fetched(records: &[&'static str]) -> Reply {
     let records = records
         .iter()
@@ -187,7 +185,7 @@ pub fn fetched(records: &[&'static str]) -> Reply {
     Reply::Answer(response.into())
 }
 
-/// The answer to a ListOffsets.
+/// The response to a ListOffsets.
 pub fn listed(offset: i64) -> Reply {
     let partition = ListOffsetsPartitionResponse {
         offset: Offset(offset),
@@ -237,7 +235,7 @@ pub fn quorum(leader_id: i32) -> Reply {
     Reply::Answer(response.into())
 }
 
-/// The answer to an EndQuorumEpoch that is followed.
+/// The response to an EndQuorumEpoch that is followed.
 pub fn epoch_ended() -> Reply {
     let topic = EndQuorumEpochTopicResponse {
         partitions: vec![EndQuorumEpochPartitionResponse::default()],

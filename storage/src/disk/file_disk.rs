@@ -5,7 +5,7 @@ use crate::disk::{Disk, DiskFile, OpenMode};
 use rustix::fs::FallocateFlags;
 use rustix::io::{Errno, retry_on_intr};
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read};
+use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -104,7 +104,7 @@ impl Disk for FileDisk {
 
     fn unique_id(&self) -> io::Result<[u8; 16]> {
         let mut id = [0; 16];
-        File::open("/dev/urandom")?.read_exact(&mut id)?;
+        getrandom::fill(&mut id)?;
         Ok(id)
     }
 }

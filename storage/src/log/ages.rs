@@ -13,8 +13,8 @@
 
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, read_file};
-use crate::format::crc32c;
 use bytes::{Buf, BufMut};
+use quorate_format::crc32c;
 use quorate_raft::Offset;
 use std::io;
 use std::path::Path;

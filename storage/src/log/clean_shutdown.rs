@@ -13,8 +13,8 @@
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
 use crate::error::{Context, Operation, StateFileError, StorageError};
-use crate::format::{crc32c, encode_epoch_checkpoint};
 use bytes::BufMut;
+use quorate_format::{crc32c, encode_epoch_checkpoint};
 use quorate_raft::{Epoch, EpochStart, Offset};
 use serde::{Deserialize, Serialize};
 use std::path::Path;

@@ -5,13 +5,12 @@
 
 use crate::disk::file_disk::FileDisk;
 use crate::log::events::GroupTimes;
-use crate::log::group::GroupIo;
+use crate::log::write_group::GroupIo;
 use quorate_raft::Instant;
 use quorate_ring::{AlignedBuf, CompletionKind, Ring};
-use std::fmt;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+use std::{fmt, io};
 
 /// How often a group may be written again before the disk counts as failed.
 const REWRITES_MAX: u32 = 16;

@@ -1,7 +1,7 @@
 //! What the log writer tells its owner: what is durable, and what it counts.
 
 use crate::error::StorageError;
-use crate::log::group::GroupLocation;
+use crate::log::write_group::GroupLocation;
 use quorate_raft::{Epoch, Generation, Instant, Offset, OffsetAndEpoch};
 
 /// What the disk has done.

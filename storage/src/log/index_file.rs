@@ -7,7 +7,7 @@
 //! offset of that batch less the base offset (Kafka's `LogSegment.append`).
 
 use crate::disk::{DiskFile, read_full};
-use crate::format::BatchHeader;
+use quorate_format::BatchHeader;
 use quorate_raft::Offset;
 use std::io;
 
@@ -187,7 +187,7 @@ fn entry(file: &impl DiskFile, base: Offset, number: u64) -> io::Result<IndexEnt
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::{BatchBuilder, NewRecord};
+    use quorate_format::{BatchBuilder, NewRecord};
     use quorate_raft::Epoch;
 
     #[test]

@@ -5,12 +5,11 @@
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Operation, StorageError};
-use crate::format::LogIdentity;
 use crate::log::clean_shutdown::{CleanShutdown, manifest, write_clean_shutdown};
 use crate::log::index_file::{IndexBuilder, IndexFiles};
 use crate::log::known_end::KnownEnd;
 use crate::log::producers::ProducerSnapshot;
-use crate::log::proof::{ProofPlan, segment_lengths};
+use crate::log::recovery_point::{RecoveryPointPlan, segment_lengths};
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::seal::{
     STEP_BYTES_MAX, SealAt, Spare, SpareInProgress, Unfinished, activate, seal, unlink_behind,
@@ -20,6 +19,7 @@ use crate::log::shorten::{Replace, Trim};
 use crate::log::state_file::{PRODUCERS_NAME, write_epoch_checkpoint, write_log_names_voters};
 use crate::log::voter_sets::{VOTER_SETS_NAME, read_voter_sets};
 use crate::segment::{SegmentFile, segment_path};
+use quorate_format::LogIdentity;
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetAndEpoch};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -51,7 +51,7 @@ pub(crate) enum Kind<D: Disk> {
     /// Note how far the log is.
     NoteEnd(KnownEnd),
     /// Note what the next start need not read.
-    Prove(ProofPlan),
+    Prove(RecoveryPointPlan),
     /// Remove segments that a snapshot has made needless.
     Trim(Trim),
     /// Replace the log by a snapshot.

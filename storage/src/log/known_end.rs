@@ -24,7 +24,7 @@
 use crate::disk::reserve::overwrite_file;
 use crate::disk::{Disk, DiskFile, found, read_file};
 use crate::error::{Context, Operation, StorageError};
-use crate::format::crc32c;
+use quorate_format::crc32c;
 use quorate_raft::Offset;
 use std::io;
 use std::path::Path;

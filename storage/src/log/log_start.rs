@@ -11,7 +11,7 @@
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
 use crate::error::{Context, Operation, StateFileError, StorageError};
-use crate::format::crc32c;
+use quorate_format::crc32c;
 use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
 use std::path::Path;
 

@@ -13,23 +13,22 @@ mod shortened;
 
 use crate::disk::Disk;
 use crate::error::{Operation, StorageError};
-use crate::format::{BATCH_BYTES_LIMIT, BATCH_HEADER_BYTES, BatchHeader, LogIdentity};
 use crate::log::command::{LogCommand, StampedBatch};
 use crate::log::config::LogConfig;
 use crate::log::events::{Flushed, LogEvent, WriterStats};
-use crate::log::group::GroupIo;
 use crate::log::job::Job;
 use crate::log::producers::ProducerSnapshot;
 use crate::log::seal::{Spare, SpareInProgress, Unfinished};
 use crate::log::voter_sets::VoterSets;
+use crate::log::write_group::GroupIo;
 use crate::segment::{Layout, SegmentFile, segment_path};
 use bytes::Bytes;
 use grouping::{Active, Filling, GroupBuffers};
+use quorate_format::{BATCH_BYTES_LIMIT, BATCH_HEADER_BYTES, BatchHeader, LogIdentity};
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetAndEpoch};
 use quorate_ring::AlignedBuf;
 use std::collections::VecDeque;
-use std::io;
-use std::mem;
+use std::{io, mem};
 
 /// The next I/O to start.
 #[derive(Debug)]
@@ -187,7 +186,7 @@ pub struct LogWriter<D: Disk> {
     /// It is to be noted how far the log is by now.
     wants_note: bool,
     /// To be noted for the next start.
-    wanted_proof: Option<ProducerSnapshot>,
+    wanted_recovery_point: Option<ProducerSnapshot>,
     is_noting: bool,
     /// Where the log is to begin.
     wanted_start: Option<OffsetAndEpoch>,
@@ -234,7 +233,7 @@ impl<D: Disk> LogWriter<D> {
             stats: WriterStats::default(),
             noted_end: end.offset,
             wants_note: false,
-            wanted_proof: None,
+            wanted_recovery_point: None,
             is_noting: false,
             wanted_start: None,
             is_trimming: false,
@@ -256,7 +255,7 @@ impl<D: Disk> LogWriter<D> {
                 generation,
                 names_voters,
             } => self.replace(at, generation, names_voters),
-            LogCommand::Prove(producers) => self.wanted_proof = Some(producers),
+            LogCommand::Prove(producers) => self.wanted_recovery_point = Some(producers),
             LogCommand::Close(producers) => self.close(producers),
         }
     }

@@ -10,10 +10,10 @@
 //! was forgotten, a producer that is not known may go on at any sequence number, as in Kafka;
 //! before that it must begin at 0, since what is missing is then known to be missing.
 
-use crate::format::{BatchHeader, ends_memberships, group_members_in, group_offset_in};
-use crate::log::group_bytes::GroupBytes;
-use crate::log::group_members::GroupMembers;
-use crate::log::group_offsets::GroupOffsets;
+use crate::log::consumer_groups::bytes::GroupBytes;
+use crate::log::consumer_groups::members::GroupMembers;
+use crate::log::consumer_groups::offsets::GroupOffsets;
+use quorate_format::{BatchHeader, ends_memberships, group_members_in, group_offset_in};
 use quorate_raft::{ErrorCode, Instant, Offset};
 use std::collections::HashMap;
 

@@ -3,13 +3,13 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
-use crate::format::BatchHeader;
 use crate::log::index_file::find_entry;
 use crate::log::read_buffer::ReadBuffer;
 use crate::log::read_history::ReadHistory;
 use crate::log::scan::{ScanError, Scanned, Scanner, WINDOW_BYTES};
 use crate::segment::{BLOCK_BYTES, SegmentFile, segment_path};
 use bytes::Bytes;
+use quorate_format::BatchHeader;
 use quorate_raft::{EpochStart, Generation, Offset};
 use quorate_ring::AlignedBuf;
 use std::io;

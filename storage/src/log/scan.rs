@@ -2,8 +2,8 @@
 //! truncation, verify and dump; decides nothing about what it finds.
 
 use crate::disk::{DiskFile, is_retriable};
-use crate::format::{BATCH_HEADER_BYTES, BatchError, BatchHeader};
 use crate::segment::{BLOCK_BYTES, block_floor};
+use quorate_format::{BATCH_HEADER_BYTES, BatchError, BatchHeader};
 use quorate_ring::AlignedBuf;
 use std::io;
 use std::ops::Deref;
@@ -221,8 +221,8 @@ pub(crate) fn read_blocks(
 mod tests {
     use super::*;
     use crate::disk::{Disk, OpenMode};
-    use crate::format::snapshot_header_batch;
     use crate::sim_disk::SimDisk;
+    use quorate_format::snapshot_header_batch;
     use std::path::Path;
 
     #[test]

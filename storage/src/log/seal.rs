@@ -22,11 +22,11 @@
 use crate::disk::reserve::{self, RESERVE_NAME, is_no_room};
 use crate::disk::{Disk, DiskFile, OpenMode, found, read_full, write_all, write_blocks};
 use crate::error::{Context, Operation, StorageError};
-use crate::format::{GROUP_BLOCKS_MAX, LogIdentity, Mark};
 use crate::log::index_file::IndexFiles;
 use crate::segment::{
     BLOCK, Layout, SPARE_NAME, SPARE_UNFINISHED_NAME, SegmentFile, block_ceil, segment_path,
 };
+use quorate_format::{GROUP_BLOCKS_MAX, LogIdentity, Mark};
 use quorate_raft::Offset;
 use quorate_ring::AlignedBuf;
 use std::path::{Path, PathBuf};

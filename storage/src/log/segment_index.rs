@@ -6,8 +6,8 @@
 use crate::error::ReadError;
 use crate::log::ages::Ages;
 use crate::log::events::{Flushed, LogEvent};
-use crate::log::heal::SegmentRepair;
 use crate::log::read::{ReadPlan, Start};
+use crate::log::segment_repair::SegmentRepair;
 use crate::segment::parse_segment_name;
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetRange, epochs_from};
 use std::path::{Path, PathBuf};

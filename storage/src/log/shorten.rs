@@ -2,12 +2,12 @@
 
 use crate::disk::{Disk, found};
 use crate::error::{Context, Operation, StorageError};
-use crate::format::LogIdentity;
 use crate::log::known_end::KnownEnd;
 use crate::log::log_start::LogStart;
 use crate::log::seal::{Spare, SpareInProgress, activate, unlink_behind};
 use crate::log::state_file::{write_epoch_checkpoint, write_log_names_voters};
 use crate::segment::{SegmentFile, segment_path};
+use quorate_format::LogIdentity;
 use quorate_raft::{Generation, Offset, OffsetAndEpoch};
 use std::path::Path;
 

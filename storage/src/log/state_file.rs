@@ -6,13 +6,12 @@ use crate::StorageError;
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
 use crate::error::{Context, Operation, StateFileError};
-use crate::format::{
-    FileFormatError, LogIdentity, decode_epoch_checkpoint, decode_log_identity,
+use quorate_format::{
+    FileFormatError, LogFormat, LogIdentity, crc32c, decode_epoch_checkpoint, decode_log_identity,
     decode_names_voters, decode_partition_metadata, decode_quorum_state,
-    decode_quorum_state_voters, decode_voter_holders, encode_quorum_state_v0,
-    encode_quorum_state_v1, encode_voter_holders,
+    decode_quorum_state_voters, decode_voter_holders, encode_epoch_checkpoint,
+    encode_quorum_state_v0, encode_quorum_state_v1, encode_voter_holders,
 };
-use crate::format::{LogFormat, crc32c, encode_epoch_checkpoint};
 use quorate_raft::{DirectoryId, ElectionState, EpochStart, Holder, NodeId};
 use std::io;
 use std::path::Path;

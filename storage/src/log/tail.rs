@@ -1,4 +1,4 @@
-//! The newest batches in memory: what parked Fetches are answered from.
+//! The newest batches in memory: what parked Fetches get their responses from.
 //!
 //! Holds every batch that is not flushed yet, and flushed ones up to a bound in bytes. It never
 //! reads the disk; what it no longer has is read through the segment index.
@@ -46,7 +46,7 @@ impl Tail {
         }
         self.chunk.extend_from_slice(batch);
         let mut stamped = self.chunk.split();
-        crate::format::stamp(&mut stamped, base_offset, epoch);
+        quorate_format::stamp(&mut stamped, base_offset, epoch);
         stamped.freeze()
     }
 

@@ -4,10 +4,10 @@
 
 use crate::disk::{Disk, OpenMode, found, read_file};
 use crate::error::{Context, Operation, StorageError};
-use crate::format::{BatchHeader, LoggedVoters, batches, decode_voters, records};
 use crate::log::scan::Scanner;
 use crate::segment::{is_first_snapshot, parse_snapshot_name};
 use bytes::Bytes;
+use quorate_format::{BatchHeader, LoggedVoters, batches, decode_voters, records};
 use quorate_raft::Offset;
 use std::path::Path;
 
@@ -148,7 +148,7 @@ pub(crate) fn voters_of_snapshot<D: Disk>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::voters_batch;
+    use quorate_format::voters_batch;
     use quorate_raft::Epoch;
 
     fn batch(offset: i64) -> Vec<u8> {

@@ -2,13 +2,13 @@
 //! fill and that `repair.rs` and `log verify` use.
 
 use crate::error::RecoveryError;
-use crate::format::LogIdentity;
 use crate::log::clean_shutdown::CleanShutdown;
 use crate::log::index_file::IndexFiles;
 use crate::log::producers::{ProducerLimits, ProducerStates};
 use crate::log::segment_index::IndexedSegment;
 use crate::log::voter_sets::{LoggedSet, VoterSets};
 use crate::snapshot::info::SnapshotInfo;
+use quorate_format::LogIdentity;
 use quorate_raft::{Epoch, EpochStart, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 

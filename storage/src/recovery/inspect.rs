@@ -25,21 +25,17 @@
 
 use crate::disk::{Disk, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::format::LogIdentity;
 use crate::log::clean_shutdown::{CleanShutdown, read_clean_shutdown};
 use crate::log::known_end::{KNOWN_END_NAME, KnownEnd};
 use crate::log::log_start::LogStart;
 use crate::log::producers::ProducerStates;
-use crate::log::proof::PROOF_NAME;
+use crate::log::recovery_point::RECOVERY_POINT_NAME;
 use crate::log::state_file::{
     PARTITION_METADATA_NAME, log_names_voters, read_epoch_checkpoint, read_log_identity,
     read_partition_metadata,
 };
 use crate::log::voter_sets::{LoggedSet, voters_of_snapshot};
-use crate::recovery::found::Found;
-use crate::recovery::found::Inspection;
-use crate::recovery::found::Progress;
-use crate::recovery::found::Tail;
+use crate::recovery::found::{Found, Inspection, Progress, Tail};
 use crate::recovery::read_ahead::{CHUNK_BYTES, ReadAhead};
 use crate::recovery::snapshot::{is_damaged_snapshot, newest_within, sound_snapshots};
 use crate::recovery::walk::{Place, Proven, Walk};
@@ -49,6 +45,7 @@ use crate::segment::{
 };
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::make::snapshot_producers;
+use quorate_format::LogIdentity;
 use quorate_raft::{Epoch, EpochStart, Offset, OffsetAndEpoch, epochs_from};
 use std::path::{Path, PathBuf};
 
@@ -311,7 +308,7 @@ fn check_first_segment(
 pub(crate) fn strays(dir: &Path, names: &[String], segments: &[Offset]) -> Vec<PathBuf> {
     let is_stray = |name: &&String| match parse_segment_name(name) {
         Some((base, _)) => segments.binary_search(&base).is_err(),
-        None if *name == KNOWN_END_NAME || *name == PROOF_NAME => false,
+        None if *name == KNOWN_END_NAME || *name == RECOVERY_POINT_NAME => false,
         // An unfinished spare, or a state file whose replacement was cut short.
         // Kafka's producer states would be older than the log by the time that it reads them.
         None => {

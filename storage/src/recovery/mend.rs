@@ -11,10 +11,9 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode, found, read_full, write_all};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::format::{LogIdentity, Mark};
 use crate::log::clean_shutdown::read_clean_shutdown;
 use crate::log::log_start::LogStart;
-use crate::log::proof::Proof;
+use crate::log::recovery_point::RecoveryPoint;
 use crate::log::scan::Scanner;
 use crate::log::segment_index::{IndexedSegment, SegmentIndex};
 use crate::log::state_file::{
@@ -33,6 +32,7 @@ use crate::snapshot::check::check_snapshot;
 use crate::snapshot::download::{Download, DownloadError};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot};
 use bytes::Bytes;
+use quorate_format::{LogIdentity, Mark};
 use quorate_raft::{ElectionState, Epoch, EpochStart, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
@@ -114,9 +114,9 @@ pub fn mend_log<D: Disk>(
 #[doc(hidden)]
 pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
     let names = disk.list(dir).unwrap_or_default();
-    let proof = Proof::read(disk, dir);
-    let proven = proof.as_ref().map_or(0, |proof| proof.segments.len());
-    let stored = [read_voter_sets(disk, dir).ok(), proof.map(|one| one.voters)];
+    let point = RecoveryPoint::read(disk, dir);
+    let proven = point.as_ref().map_or(0, |point| point.segments.len());
+    let stored = [read_voter_sets(disk, dir).ok(), point.map(|one| one.voters)];
     let stored = stored.into_iter().flatten();
     let stored = stored.filter_map(|content| VoterSets::decode(&content));
     let mut sets: Vec<LoggedSet> = stored.flat_map(|sets| sets.sets()).collect();

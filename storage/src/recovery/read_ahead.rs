@@ -3,9 +3,9 @@
 //! everything; whoever reads little uses `Scanner` alone. Decides nothing about what it finds.
 
 use crate::disk::{Disk, OpenMode};
-use crate::format::{BATCH_HEADER_BYTES, BatchError, BatchHeader};
 use crate::log::scan::{ScanError, read_blocks};
 use crate::segment::BLOCK_BYTES;
+use quorate_format::{BATCH_HEADER_BYTES, BatchError, BatchHeader};
 use quorate_ring::AlignedBuf;
 use std::io;
 use std::ops::Range;
@@ -284,8 +284,8 @@ fn read_files<D: Disk>(
 mod tests {
     use super::*;
     use crate::disk::sim_disk::SimDisk;
-    use crate::format::{BatchBuilder, NewRecord};
     use crate::log::scan::Scanner;
+    use quorate_format::{BatchBuilder, NewRecord};
     use quorate_raft::{Epoch, Offset};
 
     /// Batches of many sizes, some larger than a chunk.

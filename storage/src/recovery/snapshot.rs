@@ -6,13 +6,13 @@
 
 use crate::disk::Disk;
 use crate::error::RecoveryError;
-use crate::format::LogIdentity;
 use crate::log::log_start::LogStart;
 use crate::log::state_file::{log_names_voters, write_log_names_voters};
 use crate::recovery::found::Found;
 use crate::segment::{is_first_snapshot, parse_snapshot_id};
 use crate::snapshot::check::check_snapshot;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot};
+use quorate_format::LogIdentity;
 use quorate_raft::Offset;
 use std::path::Path;
 

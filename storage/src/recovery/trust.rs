@@ -12,7 +12,7 @@ use crate::disk::{Disk, DiskFile, OpenMode, read_file};
 use crate::log::clean_shutdown::manifest;
 use crate::log::index_file::last_entry;
 use crate::log::producers::{PRODUCERS_FILE_BYTES_MAX, ProducerStates};
-use crate::log::proof::segment_lengths;
+use crate::log::recovery_point::segment_lengths;
 use crate::log::scan::Scanner;
 use crate::log::segment_index::IndexedSegment;
 use crate::log::state_file::PRODUCERS_NAME;

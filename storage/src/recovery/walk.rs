@@ -4,7 +4,6 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_file};
 use crate::error::{Context, Operation, RecoveryError, StateFileError, StorageError};
-use crate::format::{BatchHeader, LogIdentity, Mark};
 use crate::log::clean_shutdown::CleanShutdown;
 use crate::log::index_file::{IndexBuilder, IndexFiles};
 use crate::log::producers::ProducerStates;
@@ -16,6 +15,7 @@ use crate::recovery::found::{Fault, Inspection, Progress, Tail, Torn};
 use crate::recovery::marks::{Marks, any_byte, damage_in_group, read_marks};
 use crate::recovery::read_ahead::ReadAhead;
 use crate::segment::{Layout, SegmentFile, segment_path};
+use quorate_format::{BatchHeader, LogIdentity, Mark};
 use quorate_raft::{Epoch, EpochStart, Instant, Offset, OffsetAndEpoch};
 use quorate_ring::AlignedBuf;
 use std::mem;

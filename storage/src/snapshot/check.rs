@@ -3,9 +3,9 @@
 
 use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::format::{BatchError, BatchHeader, SnapshotFooter, SnapshotHeader, place_sum};
 use crate::log::scan::{ScanError, Scanner};
 use crate::snapshot::info::SnapshotInfo;
+use quorate_format::{BatchError, BatchHeader, SnapshotFooter, SnapshotHeader, place_sum};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::Path;
 

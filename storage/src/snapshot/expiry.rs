@@ -30,8 +30,8 @@ impl SnapshotPlan {
     /// With `compact`, only the tombstones before `end` go.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_deletions_end(mut self, end: Offset) -> Self {
-        self.deletions_end = Some(end);
+    pub fn with_tombstones_end(mut self, end: Offset) -> Self {
+        self.tombstones_end = Some(end);
         self
     }
 
@@ -75,11 +75,11 @@ impl SnapshotPlan {
     }
 
     /// Tombstones before this offset have expired.
-    pub(super) fn deletions_end(&self) -> Offset {
+    pub(super) fn tombstones_end(&self) -> Offset {
         if self.is_mutant(SnapshotMutant::DeletionsForgotten) {
             return Offset(i64::MAX);
         }
-        self.deletions_end.unwrap_or_else(|| {
+        self.tombstones_end.unwrap_or_else(|| {
             let earlier = self.previous.iter().flat_map(|previous| &previous.earlier);
             let old = earlier.filter(|(_, made_ms)| self.has_expired(*made_ms));
             old.map(|(end, _)| *end).max().unwrap_or_default()

@@ -2,10 +2,10 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_full};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::format::{BatchHeader, Cleanup, SnapshotFooter, SnapshotHeader};
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::voter_sets::LoggedSet;
 use crate::segment::{parse_snapshot_id, snapshot_name};
+use quorate_format::{BatchHeader, Cleanup, SnapshotFooter, SnapshotHeader};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -28,8 +28,8 @@ pub struct SnapshotInfo {
     pub voters: Option<LoggedSet>,
     /// Ends of earlier snapshots, ascending, and when they were made, in ms.
     pub(crate) earlier: Vec<(Offset, i64)>,
-    /// See [`SnapshotHeader::first_deletion`].
-    pub(crate) first_deletion: Option<Offset>,
+    /// See [`SnapshotHeader::first_tombstone`].
+    pub(crate) first_tombstone: Option<Offset>,
     /// Offsets of some batches, ascending, and where they stand.
     pub(crate) index: Arc<Vec<(Offset, u64)>>,
     /// Offsets, ascending, and the largest timestamp before each.
@@ -86,8 +86,8 @@ impl SnapshotInfo {
     /// No tombstone before this offset can expire.
     #[doc(hidden)]
     #[must_use]
-    pub fn first_deletion(&self) -> Offset {
-        let first = self.first_deletion.or(self.readable_from);
+    pub fn first_tombstone(&self) -> Offset {
+        let first = self.first_tombstone.or(self.readable_from);
         first.unwrap_or(Offset(i64::MAX))
     }
 
@@ -95,7 +95,7 @@ impl SnapshotInfo {
     #[doc(hidden)]
     #[must_use]
     pub fn may_repeat_keys(&self) -> bool {
-        self.first_deletion.is_none() && self.first_deletion() < self.id.offset
+        self.first_tombstone.is_none() && self.first_tombstone() < self.id.offset
     }
 
     /// Takes what the first batch says, for a file of `bytes` bytes.
@@ -116,7 +116,7 @@ impl SnapshotInfo {
             cluster_id: header.cluster_id,
             voters: voters.map(|voters| LoggedSet { offset, voters }),
             earlier: header.earlier,
-            first_deletion: header.first_deletion,
+            first_tombstone: header.first_tombstone,
             index: Arc::new(footer.index),
             times: Arc::new(footer.times),
             sums: Arc::new(footer.sums),

@@ -13,10 +13,6 @@ mod uncompacted;
 
 use crate::disk::{Disk, OpenMode, found};
 use crate::error::{Context, Operation, ReadError, StorageError};
-use crate::format::{
-    BatchError, BatchHeader, Cleanup, CleanupPolicy, KeyedRecord, LoggedVoters, Retainer,
-    SnapshotHeader, SnapshotPlace, batches,
-};
 use crate::log::ages::Ages;
 use crate::log::producers::{ProducerLimits, ProducerStates};
 use crate::log::scan::{ScanError, Scanner};
@@ -29,6 +25,10 @@ use crate::snapshot::latest::Latest;
 use crate::snapshot::mutant::SnapshotMutant;
 use crate::snapshot::scan::SnapshotScanner;
 use crate::snapshot::write::SnapshotWriter;
+use quorate_format::{
+    BatchError, BatchHeader, Cleanup, CleanupPolicy, KeyedRecord, LoggedVoters, Retainer,
+    SnapshotHeader, SnapshotPlace, batches,
+};
 use quorate_raft::{Instant, Offset, OffsetAndEpoch};
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -81,7 +81,7 @@ pub struct SnapshotPlan {
     pub(crate) keys_max: usize,
     /// `expiry.rs` sets and explains these four.
     pub(super) expired_end: Offset,
-    pub(super) deletions_end: Option<Offset>,
+    pub(super) tombstones_end: Option<Offset>,
     pub(super) ages: Option<Ages>,
     pub(super) stop: Arc<AtomicBool>,
     #[cfg(feature = "mutants")]
@@ -101,7 +101,7 @@ struct Since {
     /// Its last data record.
     last_record: Option<Offset>,
     /// Its first tombstone.
-    first_deletion: Offset,
+    first_tombstone: Offset,
 }
 
 impl SnapshotPlan {
@@ -126,7 +126,7 @@ impl SnapshotPlan {
             now_ms,
             keys_max: KEYS_MAX,
             expired_end: Offset(0),
-            deletions_end: None,
+            tombstones_end: None,
             ages: None,
             stop: Arc::default(),
             #[cfg(feature = "mutants")]
@@ -269,7 +269,7 @@ impl SnapshotPlan {
                 false => since.producers.snapshot_newest(since.end.offset),
             }),
             earlier: self.earlier(since.end.offset),
-            first_deletion: Some(Offset(i64::MAX)),
+            first_tombstone: Some(Offset(i64::MAX)),
             voters: since.voters.clone(),
         }
     }
@@ -303,7 +303,7 @@ impl SnapshotPlan {
             keys: KeyMap::new(start, keys.max(1)),
             latest: Latest::new(start),
             last_record: None,
-            first_deletion: Offset(i64::MAX),
+            first_tombstone: Offset(i64::MAX),
         };
         let mut retainer = Retainer::default();
         let surplus_end = self.surplus_end();
@@ -325,7 +325,7 @@ impl SnapshotPlan {
                 let (keys, latest) = (&mut since.keys, &mut since.latest);
                 retainer.look_at(header, batch, |record| {
                     if !record.has_value {
-                        since.first_deletion = since.first_deletion.min(record.offset);
+                        since.first_tombstone = since.first_tombstone.min(record.offset);
                     }
                     match record.key {
                         Some(key) => keys.insert(key, record.offset),
@@ -418,8 +418,8 @@ impl SnapshotPlan {
         };
         // Readers wait for the last record, so it stays even as a tombstone.
         let last_record = last_record.unwrap_or_default();
-        let deletions_end = self.deletions_end().min(last_record);
-        let first_deletion = Cell::new(Offset(i64::MAX));
+        let tombstones_end = self.tombstones_end().min(last_record);
+        let first_tombstone = Cell::new(Offset(i64::MAX));
         let mut retainer = Retainer::default();
         let mut failed = None;
         let mut keep = |header: &BatchHeader, batch: &[u8], is_new: bool| {
@@ -431,16 +431,16 @@ impl SnapshotPlan {
                     true => since.latest.has(record.offset),
                     false => since.keys.get(key).is_none(),
                 };
-                let stays = is_newest && (record.has_value || record.offset >= deletions_end);
+                let stays = is_newest && (record.has_value || record.offset >= tombstones_end);
                 if stays && !record.has_value && record.offset < last_record {
-                    first_deletion.set(first_deletion.get().min(record.offset));
+                    first_tombstone.set(first_tombstone.get().min(record.offset));
                 }
                 stays
             };
             // Most batches stay or go as a whole.
             let (base, end) = (header.base_offset, header.end_offset());
-            let may_have_first = since.first_deletion < end && base < first_deletion.get();
-            let count = match is_new && base >= deletions_end && !may_have_first {
+            let may_have_first = since.first_tombstone < end && base < first_tombstone.get();
+            let count = match is_new && base >= tombstones_end && !may_have_first {
                 true => Some(since.latest.count(base, end)),
                 false => None,
             };
@@ -484,7 +484,7 @@ impl SnapshotPlan {
             },
         )?;
         failed.map_or(Ok(()), Err)?;
-        Ok(writer.set_first_deletion(first_deletion.get())?)
+        Ok(writer.set_first_tombstone(first_tombstone.get())?)
     }
 
     /// The last data record of the snapshot before.

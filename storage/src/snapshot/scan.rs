@@ -5,9 +5,9 @@
 //! part before its first batch is returned. Kafka's snapshots have no index and are one part.
 
 use crate::disk::DiskFile;
-use crate::format::{BatchError, place_sum};
 use crate::log::scan::{ScanError, Scanned, Scanner};
 use crate::snapshot::info::SnapshotInfo;
+use quorate_format::{BatchError, place_sum};
 use quorate_raft::Offset;
 use std::io;
 use std::ops::Range;

@@ -11,13 +11,13 @@
 
 use crate::disk::{Disk, read_file};
 use crate::error::ReadError;
-use crate::format::{BatchHeader, Decompressor, batches};
 use crate::log::index_file::decode_times;
 use crate::log::segment_index::SegmentIndex;
 use crate::segment::{SegmentFile, segment_path};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::read::SnapshotRead;
 use bytes::Bytes;
+use quorate_format::{BatchHeader, Decompressor, batches};
 use quorate_raft::{Epoch, Offset};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

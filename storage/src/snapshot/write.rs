@@ -2,12 +2,12 @@
 
 use crate::disk::{Disk, DiskFile, found, write_all};
 use crate::error::{Context, Operation, StorageError};
-use crate::format::{
-    BatchHeader, SnapshotFooter, SnapshotHeader, place_sum, snapshot_footer, snapshot_header,
-};
 use crate::segment::{PART_SUFFIX, is_first_snapshot, parse_snapshot_name, snapshot_name};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::room::create_in_room;
+use quorate_format::{
+    BatchHeader, SnapshotFooter, SnapshotHeader, place_sum, snapshot_footer, snapshot_header,
+};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::mem;
 use std::path::{Path, PathBuf};
@@ -189,9 +189,9 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
     }
 
     /// Corrects the first tombstone in the header, once everything was added.
-    pub(crate) fn set_first_deletion(&mut self, offset: Offset) -> Result<(), StorageError> {
+    pub(crate) fn set_first_tombstone(&mut self, offset: Offset) -> Result<(), StorageError> {
         self.write()?;
-        self.header.first_deletion = Some(offset);
+        self.header.first_tombstone = Some(offset);
         let first = snapshot_header(&self.header, self.id.epoch);
         assert_eq!(first.len() as u64, self.header_bytes, "size of the header");
         write_all(&self.file, &first, 0).during(Operation::Write, &self.part)

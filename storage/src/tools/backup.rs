@@ -7,8 +7,7 @@
 use crate::disk::file_disk::FileDisk;
 use crate::disk::{Disk, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::format::{BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotPlace};
-use crate::log::group_offsets::GroupOffsets;
+use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::history_file::HISTORY_NAME;
 use crate::log::log_start::LOG_START_NAME;
 use crate::log::producers::{ProducerLimits, ProducerStates};
@@ -16,6 +15,7 @@ use crate::snapshot::check::{check_batches, data_end_in};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
 use crate::tools::fresh_start::{OFFSET_GAP, after_gap, begin_log};
+use quorate_format::{BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotPlace};
 use quorate_raft::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 

@@ -6,11 +6,11 @@
 
 use crate::disk::Disk;
 use crate::disk::file_disk::FileDisk;
-use crate::format::{
+use crate::segment::{TEMPORARY_SUFFIX, snapshot_name};
+use quorate_format::{
     BATCH_HEADER_BYTES, BatchHeader, LoggedVoters, snapshot_footer_batch, snapshot_header_batch,
     stamp, voters_batch,
 };
-use crate::segment::{TEMPORARY_SUFFIX, snapshot_name};
 use quorate_raft::{Epoch, Offset};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -138,8 +138,10 @@ impl Drop for CheckpointWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::{BatchBuilder, ControlRecord, NewRecord, batches, records};
-    use crate::format::{LeaderChange, decode_control_record, leader_change_batch};
+    use quorate_format::{
+        BatchBuilder, ControlRecord, LeaderChange, NewRecord, batches, decode_control_record,
+        leader_change_batch, records,
+    };
 
     fn data(offset: i64, count: usize) -> Vec<u8> {
         let mut builder = BatchBuilder::new(Offset(offset), Epoch(2));

@@ -3,12 +3,12 @@
 
 use crate::disk::file_disk::{FileDisk, LogFile};
 use crate::disk::{Disk, DiskFile, OpenMode};
-use crate::format::{
+use crate::log::scan::{ScanError, Scanner};
+use crate::segment::{SegmentFile, parse_segment_name};
+use quorate_format::{
     BatchError, BatchHeader, Codec, ControlRecord, Decompressor, MetadataRecord, Record,
     decode_control_record, decode_metadata_record, group_members_in, group_offset_in, records,
 };
-use crate::log::scan::{ScanError, Scanner};
-use crate::segment::{SegmentFile, parse_segment_name};
 use serde::{Serialize, Serializer};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -231,7 +231,7 @@ impl Dump {
 
 /// Whether a header's worth of zeros stands there: the unused part of an active segment.
 fn is_zeros(file: &LogFile, position: u64) -> io::Result<bool> {
-    let mut header = [0; crate::format::BATCH_HEADER_BYTES];
+    let mut header = [0; quorate_format::BATCH_HEADER_BYTES];
     let count = file.read_at(&mut header, position)?;
     Ok(count > 0 && header.iter().all(|&byte| byte == 0))
 }
@@ -351,7 +351,7 @@ mod tests {
 
     fn testdata(name: &str) -> PathBuf {
         Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("testdata")
+            .join("format/testdata")
             .join(name)
     }
 

@@ -4,7 +4,6 @@
 use crate::disk::Disk;
 use crate::disk::file_disk::FileDisk;
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::format::{LoggedVoter, LoggedVoters, voters_batch};
 use crate::log::command::StampedBatch;
 use crate::log::config::LogConfig;
 use crate::log::log_writer::{Io, LogWriter};
@@ -17,8 +16,9 @@ use crate::log::voter_sets::LoggedSet;
 use crate::recovery::found::{Found, Inspection};
 use crate::recovery::inspect::{inspect, read_directory};
 use crate::recovery::open::open_log;
-use crate::recovery::repair::newest_voters;
+use crate::recovery::resume::newest_voters;
 use crate::recovery::trust::trust;
+use quorate_format::{LoggedVoter, LoggedVoters, voters_batch};
 use quorate_raft::{ElectionState, Epoch, NodeId, Offset};
 use std::path::{Path, PathBuf};
 
@@ -143,7 +143,7 @@ fn settle<D: Disk>(writer: &mut LogWriter<D>) -> Result<(), StorageError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::VoterListener;
+    use quorate_format::VoterListener;
     use quorate_raft::{DirectoryId, Endpoint, ReplicaKey};
 
     #[test]

@@ -6,21 +6,20 @@
 use crate::disk::file_disk::FileDisk;
 use crate::disk::found;
 use crate::error::{Context, Operation, ReadError, RecoveryError, StorageError};
-use crate::format::{BatchHeader, batches};
 use crate::log::history_file::read_history;
 use crate::log::segment_index::SegmentIndex;
 use crate::log::state_file::read_voter_holders;
 use crate::log::voter_sets::LoggedSet;
 use crate::recovery::found::Found;
-use crate::recovery::repair::newest_voters;
+use crate::recovery::resume::newest_voters;
 use crate::snapshot::check::check_batches;
 use crate::tools::recover::{Survivor, read_survivor};
+use quorate_format::{BatchHeader, batches};
 use quorate_raft::{
     DirectoryId, Epoch, FIRST_LEADER_END, Holder, Offset, OffsetAndEpoch, StoredHistory,
 };
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 /// One line: the offset at which a recovered log began, and the folder of the log before it.
 pub(super) const RECOVERED_NAME: &str = "quorate-recovered";
@@ -191,7 +190,7 @@ impl Remains {
         };
         let mut is_used = sets.iter().any(is_changed);
         self.walk(|header, batch| {
-            is_used |= !header.is_control() || crate::format::group_offset_in(batch).is_some();
+            is_used |= !header.is_control() || quorate_format::group_offset_in(batch).is_some();
             Ok(!is_used)
         })?;
         Ok(is_used)

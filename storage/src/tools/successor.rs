@@ -5,18 +5,18 @@ use crate::disk::Disk;
 use crate::disk::file_disk::FileDisk;
 use crate::disk::reserve::write_file_atomically;
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::format::{
-    BatchHeader, LoggedVoter, LoggedVoters, SnapshotHeader, SnapshotPlace,
-    encode_partition_metadata, stamp,
-};
 use crate::log::state_file::{PARTITION_METADATA_NAME, read_partition_metadata};
-use crate::recovery::repair::newest_voters;
+use crate::recovery::resume::newest_voters;
 use crate::snapshot::check::{check_batches, data_end_in};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::write::SnapshotWriter;
 use crate::tools::fresh_start::begin_log;
 use crate::tools::remains::{RECOVERED_NAME, Remains};
 use crate::tools::swap::{give_up_swap, next_kept_name, prepare_swap, swap};
+use quorate_format::{
+    BatchHeader, LoggedVoter, LoggedVoters, SnapshotHeader, SnapshotPlace,
+    encode_partition_metadata, stamp,
+};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::io;
 use std::path::{Path, PathBuf};

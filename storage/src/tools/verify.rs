@@ -12,7 +12,7 @@ use crate::error::{Context, Operation, RecoveryError, StateFileError};
 use crate::log::clean_shutdown::{CLEAN_SHUTDOWN_NAME, manifest};
 use crate::log::history_file::read_history;
 use crate::log::producers::{ProducerLimits, ProducerStates};
-use crate::log::proof::segment_lengths;
+use crate::log::recovery_point::segment_lengths;
 use crate::log::state_file::{EPOCH_CHECKPOINT_NAME, PRODUCERS_NAME, read_quorum_state};
 use crate::log::voter_sets::{VOTER_SETS_NAME, read_voter_sets};
 use crate::recovery::found::{Found, Inspection, Tail, Torn};

@@ -2,8 +2,8 @@
 #![allow(dead_code)] // every test file uses a part
 
 use bytes::Bytes;
+use quorate_format::{BatchBuilder, BatchHeader, NewRecord, batches};
 use quorate_raft::{Epoch, Generation, Offset};
-use quorate_storage::format::{BatchBuilder, BatchHeader, NewRecord, batches};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     Disk, Io, LogConfig, LogEvent, LogWriter, OpenedLog, ProducerLimits, ProducerSnapshot,

@@ -5,8 +5,8 @@
 use crate::common::{Rng, dir};
 use crate::disk::{Mistake, TestDisk};
 use crate::model::Violation;
+use quorate_format::{LogIdentity, Mark, batches};
 use quorate_raft::{ElectionState, NodeId, Offset};
-use quorate_storage::format::{LogIdentity, Mark, batches};
 use quorate_storage::{
     Disk, DiskFile, GroupIo, Io, Job, JobDone, LogConfig, LogEvent, LogWriter, OpenedLog,
     ProducerLimits, ProducerStates, SegmentIndex, StorageError, open_log, open_quorum_state,

@@ -8,8 +8,8 @@ use crate::host::start;
 use crate::images::Budget;
 use crate::model::{Model, Violation, rng};
 use crate::script::{Script, check_found, run, small};
+use quorate_format::batches;
 use quorate_storage::Disk;
-use quorate_storage::format::batches;
 use std::path::PathBuf;
 
 /// What came of the damage, how often.

@@ -401,8 +401,8 @@ pub fn check_found(host: &Host, model: &Model) -> Result<Vec<Vec<u8>>, Violation
     let mut epochs: Vec<(i32, i64)> = Vec::new();
     let mut end = 0;
     for bytes in &found {
-        let header = quorate_storage::format::BatchHeader::parse_whole(bytes)
-            .map_err(|error| error.to_string())?;
+        let header =
+            quorate_format::BatchHeader::parse_whole(bytes).map_err(|error| error.to_string())?;
         if epochs.last().is_none_or(|last| last.0 < header.epoch.0) {
             epochs.push((header.epoch.0, header.base_offset.0));
         }

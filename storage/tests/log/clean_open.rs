@@ -4,17 +4,16 @@
 use crate::common;
 
 use common::{Driver, Rng, all_files, batch, bytes_of, config, dir, log_path, open, stamped};
+use quorate_format::{BatchBuilder, BatchHeader, NewRecord};
 use quorate_raft::{Epoch, Offset};
-use quorate_storage::format::{BatchBuilder, BatchHeader, NewRecord};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     Disk, DiskFile, LogEvent, OpenMode, ReadError, ReadFault, StampedBatch, open_log,
 };
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::{fmt, io};
 
 const SEGMENT: u64 = 64 * 1024;
 

@@ -2,14 +2,14 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use quorate_raft::{Epoch, Offset};
-use quorate_storage::format::{
+use quorate_format::{
     BatchBuilder, BatchHeader, LogIdentity, Mark, NewRecord, batches, check_produced, crc32c,
     decode_control_record, decode_epoch_checkpoint, decode_log_identity, decode_partition_metadata,
     decode_quorum_state, records,
 };
+use quorate_raft::{Epoch, Offset};
 
-const GOLDEN: &[u8] = include_bytes!("../../testdata/testraftserver-single-node.log");
+const GOLDEN: &[u8] = include_bytes!("../../format/testdata/testraftserver-single-node.log");
 
 fn decode_everything(bytes: &[u8]) {
     let walked: usize = batches(bytes).flatten().map(|(_, range)| range.len()).sum();
@@ -93,7 +93,7 @@ proptest! {
     #[test]
     fn a_stamp_never_touches_what_the_crc_covers(offset in 0_i64..1 << 62, epoch in 0_i32..) {
         let mut bytes = GOLDEN[..91].to_vec();
-        quorate_storage::format::stamp(&mut bytes, Offset(offset), Epoch(epoch));
+        quorate_format::stamp(&mut bytes, Offset(offset), Epoch(epoch));
         let header = BatchHeader::parse_whole(&bytes).unwrap();
         prop_assert_eq!((header.base_offset, header.epoch), (Offset(offset), Epoch(epoch)));
         prop_assert_eq!(&bytes[16..], &GOLDEN[16..91]);

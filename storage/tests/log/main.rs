@@ -11,6 +11,7 @@ mod full_disk;
 mod mending;
 mod reads;
 mod recovery;
+mod recovery_point;
 mod snapshots;
 mod verify;
 mod voter_sets;

@@ -2,8 +2,8 @@
 
 use crate::common::{Driver, all_files, config, dir, log_path, open};
 use bytes::Bytes;
+use quorate_format::{Cleanup, CleanupPolicy};
 use quorate_raft::{Offset, OffsetAndEpoch};
-use quorate_storage::format::{Cleanup, CleanupPolicy};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     Disk, Mended, OtherCopies, ProducerLimits, SnapshotInfo, SnapshotPlan, SnapshotRead, mend_log,

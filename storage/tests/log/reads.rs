@@ -3,8 +3,8 @@
 use crate::common;
 
 use common::{Driver, batch, bytes_of, config, config_in, dir, log_path, open, stamped};
+use quorate_format::{BatchBuilder, NewRecord, batches};
 use quorate_raft::{Epoch, Offset};
-use quorate_storage::format::{BatchBuilder, NewRecord, batches};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     FileDisk, Listed, ReadError, ReadState, StampedBatch, dump, read_quorum_state, verify_dir,

@@ -4,10 +4,10 @@
 use crate::common;
 
 use common::{TOPIC, all_files, batch, bytes_of, config, dir, log_path, open, stamped};
-use quorate_raft::{EPOCH_LEAP_MAX, Epoch, Offset};
-use quorate_storage::format::{
+use quorate_format::{
     BatchBuilder, NewRecord, snapshot_footer_batch, snapshot_header_batch, stamp,
 };
+use quorate_raft::{EPOCH_LEAP_MAX, Epoch, Offset};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, RecoveryError, StampedBatch, open_log};
 use std::io;
@@ -475,7 +475,7 @@ fn a_directory_of_another_topic_is_refused() {
         Err(RecoveryError::TopicIdMismatch { .. })
     ));
     let metadata = disk.content(&dir().join("partition.metadata")).unwrap();
-    let topic = quorate_storage::format::decode_partition_metadata(&metadata).unwrap();
+    let topic = quorate_format::decode_partition_metadata(&metadata).unwrap();
     assert_eq!(topic, TOPIC);
 }
 
@@ -511,7 +511,7 @@ fn a_log_that_lost_its_identity_is_not_taken_for_kafkas() {
     assert!(error.to_string().contains("quorate-log"), "{error}");
 }
 
-const GOLDEN_LOG: &[u8] = include_bytes!("../../testdata/testraftserver-single-node.log");
+const GOLDEN_LOG: &[u8] = include_bytes!("../../format/testdata/testraftserver-single-node.log");
 
 fn kafkas_directory() -> SimDisk {
     let disk = SimDisk::new();
@@ -522,11 +522,11 @@ fn kafkas_directory() -> SimDisk {
     put("00000000000000000000.timeindex", &[0; 10_485_756]);
     put(
         "leader-epoch-checkpoint",
-        include_bytes!("../../testdata/leader-epoch-checkpoint"),
+        include_bytes!("../../format/testdata/leader-epoch-checkpoint"),
     );
     put(
         "quorum-state",
-        include_bytes!("../../testdata/quorum-state"),
+        include_bytes!("../../format/testdata/quorum-state"),
     );
     disk
 }
@@ -554,7 +554,7 @@ fn a_directory_written_by_kafka_is_taken_over() {
     assert_eq!(driver.index.flushed_end(), Offset(end.0 + 1));
 }
 
-/// Kafka does not flush before it answers and cuts its last segment at the first bad batch; there,
+/// Kafka does not flush before it responds and cuts its last segment at the first bad batch; there,
 /// and only there, so do we.
 #[test]
 fn kafkas_last_segment_is_cut_at_its_first_bad_batch() {
@@ -645,14 +645,14 @@ fn a_log_of_ours_without_its_first_segment_is_refused_whatever_snapshot_there_is
 /// know the log's identity.
 #[test]
 fn a_record_that_looks_like_a_mark_makes_no_segment_active() {
-    use quorate_storage::format::{LogIdentity, Mark};
+    use quorate_format::{LogIdentity, Mark};
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     let mut mark = vec![0; 4096];
     Mark::of_spare().encode(LogIdentity([1; 16]), &mut mark);
     let mut base = batch(Offset(0), Epoch(1), 16_384, 5).bytes.to_vec();
     base[8192..12_288].copy_from_slice(&mark);
-    let crc = quorate_storage::format::crc32c(&base[21..]);
+    let crc = quorate_format::crc32c(&base[21..]);
     base[17..21].copy_from_slice(&crc.to_be_bytes());
     let poison = stamped(base);
     driver.writer.append(poison.clone());

@@ -2,11 +2,11 @@
 
 use crate::common::{Driver, Rng, all_files, config, dir, open};
 use bytes::Bytes;
-use quorate_raft::{Epoch, Generation, Offset, OffsetAndEpoch};
-use quorate_storage::format::{
+use quorate_format::{
     BatchBuilder, BatchHeader, Cleanup, CleanupPolicy, CommittedOffset, Decompressor, NewRecord,
     batches, group_offset_batch, stamp,
 };
+use quorate_raft::{Epoch, Generation, Offset, OffsetAndEpoch};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     Disk, Download, DownloadError, GroupOffsets, LogEvent, ProducerLimits, RecoveryError,
@@ -108,7 +108,7 @@ fn read(disk: &SimDisk, snapshot: &SnapshotInfo, below: Offset) -> State {
     }
 }
 
-fn without_deletions(state: &State) -> State {
+fn without_tombstones(state: &State) -> State {
     let mut live = state.clone();
     live.retain(|_, (value, _)| value.is_some());
     live
@@ -173,7 +173,7 @@ fn deletions_stay_for_as_long_as_the_policy_says() {
     let mut driver = open(&disk, config(64 * 1024)).unwrap();
     let mut state = State::new();
     update(&mut driver, &mut state, 1, 80, &mut rng);
-    let live = without_deletions(&state);
+    let live = without_tombstones(&state);
     assert!(live.len() < state.len());
     let first = make(&driver, None, compact(), 1000);
     // Another key, so that there is something new.

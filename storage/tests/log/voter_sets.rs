@@ -2,11 +2,11 @@
 //! after a crash, and a release that does not know such records refuses it.
 
 use crate::common::{Driver, config, dir, open, stamped};
-use quorate_raft::{Epoch, NodeId, Offset, ReplicaKey};
-use quorate_storage::format::{
+use quorate_format::{
     LoggedVoter, LoggedVoters, decode_names_voters, snapshot_footer_batch, snapshot_header_batch,
     stamp, voters_batch,
 };
+use quorate_raft::{Epoch, NodeId, Offset, ReplicaKey};
 use quorate_storage::open_log;
 use quorate_storage::sim_disk::SimDisk;
 

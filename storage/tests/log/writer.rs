@@ -4,8 +4,8 @@
 use crate::common;
 
 use common::{QUORUM_EPOCH, bytes_of, config, dir, is_prepare, log_path, open};
+use quorate_format::{BATCH_BYTES_LIMIT, decode_epoch_checkpoint};
 use quorate_raft::{Generation, Offset};
-use quorate_storage::format::{BATCH_BYTES_LIMIT, decode_epoch_checkpoint};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, Io, LogConfig, LogEvent, open_log};
 use std::io;
@@ -381,8 +381,8 @@ fn a_truncation_across_segments_keeps_what_is_before_it() {
 #[test]
 fn a_truncation_to_no_batch_boundary_is_an_error_and_changes_nothing() {
     use common::stamped;
+    use quorate_format::{BatchBuilder, NewRecord};
     use quorate_raft::Epoch;
-    use quorate_storage::format::{BatchBuilder, NewRecord};
     let mut driver = new_log();
     let mut builder = BatchBuilder::new(Offset(0), Epoch(1));
     (0..3).for_each(|index| builder.push(NewRecord::value(index, b"x")));

@@ -215,7 +215,7 @@ async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>, Failure> {
     Ok(requests)
 }
 
-/// One request and its answer.
+/// One request and its response.
 async fn ask(
     connection: &SendRequest<Bytes>,
     path: &str,
@@ -251,7 +251,7 @@ async fn ask(
     Ok(Response::decode(answer.get(5..).unwrap_or_default())?)
 }
 
-/// gRPC tells its errors in the headers of an answer without a body, else behind it.
+/// gRPC tells its errors in the headers of a response without a body, else behind it.
 fn check(headers: &HeaderMap) -> Result<(), Failure> {
     match headers.get("grpc-status") {
         Some(status) if status != "0" => {

@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 /// How long Kafka's nodes may take until they create a topic.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Longest wait for one answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest wait for one response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Passes on when each commit began that was delivered, and how it ended.
 struct Delivered(Sender<(Instant, Option<KafkaError>)>);
@@ -127,10 +127,11 @@ impl Load<'_> {
         sent.map_err(|(error, _)| error)
     }
 
-    /// Waits for an answer. Returns when the commit began that it is for.
+    /// Waits for a response. Returns when the commit began that it is for.
     fn delivered(&mut self) -> Result<Instant, Box<dyn Error>> {
-        let answer = self.delivered.recv_timeout(ANSWER_TIMEOUT);
-        let (begun, error) = answer.map_err(|_| format!("no response for {ANSWER_TIMEOUT:?}"))?;
+        let response = self.delivered.recv_timeout(RESPONSE_TIMEOUT);
+        let (begun, error) =
+            response.map_err(|_| format!("no response for {RESPONSE_TIMEOUT:?}"))?;
         self.under_way -= 1;
         error.map_or(Ok(begun), |error| Err(error.into()))
     }

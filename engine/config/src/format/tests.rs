@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
+fn format(config: &ServerConfig, request: FormatRequest<'_>) -> Result<Formatted, FormatError> {
+    format_directory(config, request, &FirstVoters::Configured, None)
+}
+
 fn config(dir: &Path, node_id: NodeId) -> ServerConfig {
     let text = format!(
         "node.id={node_id}\nprocess.roles=controller\nlisteners=C://h:1\n\
@@ -192,7 +196,7 @@ fn cluster_ids_that_would_break_a_line_are_refused() {
 
 /// What `kafka-storage format --standalone` writes.
 const STANDALONE: &[u8] =
-    include_bytes!("../../../../storage/testdata/bootstrap-standalone-0-0.checkpoint");
+    include_bytes!("../../../../storage/format/testdata/bootstrap-standalone-0-0.checkpoint");
 
 #[test]
 fn directory_that_kafka_formatted_is_taken() {
@@ -227,7 +231,7 @@ fn joining(dir: &Path, node_id: NodeId, servers: &str) -> ServerConfig {
 fn first_voters(config: &ServerConfig) -> Vec<(NodeId, String)> {
     let snapshot = fs::read(config.topic_dir().join(BOOTSTRAP_SNAPSHOT)).unwrap();
     let mut found = Vec::new();
-    for batch in quorate_storage::format::batches(&snapshot) {
+    for batch in quorate_format::batches(&snapshot) {
         let (_, range) = batch.unwrap();
         let set = quorate_storage::voters_in(&snapshot[range]);
         found.extend(set.into_iter().flat_map(|set| set.voters.voters));
@@ -244,25 +248,30 @@ fn first_voters_stand_in_the_log() {
         format(&alone, request(None)),
         &["lists only this node", "--standalone"],
     );
-    let meta = format_with(&alone, request(None), &FirstVoters::OnlyThis);
+    let meta = format_directory(&alone, request(None), &FirstVoters::OnlyThis, None);
     assert_eq!(check_formatted(&alone).unwrap(), new(meta));
     assert_eq!(first_voters(&alone), [(1, "h:1".to_owned())]);
 
     let text = "1@h:1:AAAAAAAAAAAAAAAAAAAAAQ,2@h:2:AAAAAAAAAAAAAAAAAAAAAg";
     let both = FirstVoters::These(crate::parse_first_voters(text).unwrap());
     let second = joining(&dir.path().join("second"), 2, "h:1,h:2");
-    let meta = new(format_with(&second, request(None), &both));
+    let meta = new(format_directory(&second, request(None), &both, None));
     assert_eq!(meta.directory_id[15], 2);
     assert_eq!(first_voters(&second).len(), 2);
     let third = joining(&dir.path().join("third"), 3, "h:1,h:2");
     refused(
-        format_with(&third, request(None), &both),
+        format_directory(&third, request(None), &both, None),
         &["does not list node 3"],
     );
     new(format(&third, request(None)));
     assert!(!third.topic_dir().join(BOOTSTRAP_SNAPSHOT).exists());
     refused(
-        format_with(&config(&dir.path().join("old"), 1), request(None), &both),
+        format_directory(
+            &config(&dir.path().join("old"), 1),
+            request(None),
+            &both,
+            None,
+        ),
         &["controller.quorum.voters", "bootstrap.servers"],
     );
 }

@@ -2,10 +2,10 @@
 
 use super::split;
 use crate::keys;
-use crate::properties::Property;
 use crate::values::Values;
-use quorate_net::ListenerKind;
-use quorate_net::security::{ListenerSettings, NodeSettings, Protocol};
+use quorate_properties::Property;
+use quorate_security::{ListenerSettings, NodeSettings, Protocol};
+use quorate_wire::ListenerKind;
 
 const MAP: &str = "Check listener.security.protocol.map";
 

@@ -2,12 +2,12 @@
 
 use super::Coordinator;
 use crate::group::{Group, Phase};
-use quorate_net::wire::describe_groups::{
-    DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
-};
-use quorate_net::wire::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use quorate_raft::ErrorCode;
 use quorate_storage::GroupOffsets;
+use quorate_wire::describe_groups::{
+    DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
+};
+use quorate_wire::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use std::collections::BTreeSet;
 
 /// From this version on, an unknown group is an error (KIP-1043).

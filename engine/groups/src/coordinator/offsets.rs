@@ -4,19 +4,19 @@
 
 use super::{Coordinator, check_name, code};
 use crate::group::Phase;
-use quorate_net::wire::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup};
-use quorate_net::wire::offset_commit::{
+use quorate_format::CommittedOffset;
+use quorate_raft::{ErrorCode, Instant, Offset};
+use quorate_storage::GroupOffsets;
+use quorate_wire::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup};
+use quorate_wire::offset_commit::{
     OffsetCommitPartition, OffsetCommitPartitionResponse, OffsetCommitRequest,
     OffsetCommitResponse, OffsetCommitTopicResponse,
 };
-use quorate_net::wire::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
-use quorate_net::wire::offset_fetch::{
+use quorate_wire::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
+use quorate_wire::offset_fetch::{
     OffsetFetchGroupResponse, OffsetFetchPartitionResponse, OffsetFetchRequest,
     OffsetFetchResponse, OffsetFetchTopic, OffsetFetchTopicResponse,
 };
-use quorate_raft::{ErrorCode, Instant, Offset};
-use quorate_storage::GroupOffsets;
-use quorate_storage::format::CommittedOffset;
 use std::collections::BTreeSet;
 
 /// Kafka's default of `offset.metadata.max.bytes`.

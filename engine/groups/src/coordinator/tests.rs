@@ -4,16 +4,14 @@ use super::offsets::OffsetLog;
 use super::*;
 use crate::group::MEMBERS_MAX;
 use bytes::Bytes;
-use quorate_net::wire::delete_groups::DeleteGroupsRequest;
-use quorate_net::wire::join_group::{JoinGroupProtocol, JoinGroupResponse};
-use quorate_net::wire::offset_commit::{
-    OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic,
-};
-use quorate_net::wire::sync_group::{MemberAssignment, SyncGroupResponse};
-use quorate_net::{ApiResponse, Writer};
+use quorate_format::CommittedOffset;
 use quorate_raft::Offset;
 use quorate_storage::GroupOffsets;
-use quorate_storage::format::CommittedOffset;
+use quorate_wire::delete_groups::DeleteGroupsRequest;
+use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupResponse};
+use quorate_wire::offset_commit::{OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic};
+use quorate_wire::sync_group::{MemberAssignment, SyncGroupResponse};
+use quorate_wire::{ApiResponse, Writer};
 
 #[derive(Default)]
 struct Log {

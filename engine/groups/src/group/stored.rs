@@ -11,8 +11,8 @@
 use super::Group;
 use crate::member::Member;
 use bytes::{Buf, BufMut, Bytes};
-use quorate_net::wire::join_group::{JoinGroupProtocol, JoinGroupRequest};
 use quorate_raft::Instant;
+use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupRequest};
 
 fn put_length(out: &mut Vec<u8>, length: usize) {
     out.put_u32(u32::try_from(length).expect("a request is smaller"));

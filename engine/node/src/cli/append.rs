@@ -8,10 +8,11 @@ use super::args::{Addresses, AppendArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
 use bytes::Bytes;
-use quorate_net::ListenerKind;
-use quorate_net::client::{self, Client, ClientOptions, Search};
+use quorate_client as client;
+use quorate_client::{Client, ClientOptions, Search};
+use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, NewRecord};
 use quorate_raft::Offset;
-use quorate_storage::format::{BATCH_BYTES_MAX, BatchBuilder, NewRecord};
+use quorate_wire::ListenerKind;
 use std::io::{self, BufRead, Read};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
@@ -213,7 +214,7 @@ fn now() -> Instant {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_storage::format::{check_produced, records};
+    use quorate_format::{check_produced, records};
 
     fn lines_of(mut input: &[u8]) -> Vec<Vec<u8>> {
         std::iter::from_fn(|| next_line(&mut input).unwrap()).collect()

@@ -1,16 +1,19 @@
 //! Every command and flag with its help text.
 
 mod group;
+mod quorum_address;
 mod recover;
 mod security;
 
 pub(super) use group::{GroupCommand, Target};
+pub(super) use quorum_address::{Access, Addresses, Bootstrap};
+use quorum_address::{FROM_ENVIRONMENT, addresses, servers};
 pub(super) use recover::{Gap, RecoverArgs};
 pub(super) use security::{AclCommand, CertsArgs, CopyArgs, Place, SecurityCommand, UserCommand};
 
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
-use quorate_config::{parse_first_voters, parse_remotes};
-use quorate_raft::{Endpoint, NodeId, VoterSet};
+use quorate_config::parse_first_voters;
+use quorate_raft::{NodeId, VoterSet};
 use std::path::PathBuf;
 
 /// A metadata quorum: a small replicated, durable, ordered log that speaks Kafka's protocol.
@@ -21,10 +24,11 @@ use std::path::PathBuf;
     after_help = "\
 Start here:
   quorate dev                                        run three voters on this machine
-  echo hello | quorate append --bootstrap-server 127.0.0.1:9092
-  quorate tail --bootstrap-server 127.0.0.1:9092
+  echo hello | quorate append
+  quorate tail
 
-Kafka producers (acks=all) and consumers without a consumer group can connect, too."
+Commands find a quorum at --bootstrap-server, else at QUORATE_BOOTSTRAP_SERVER, else at
+127.0.0.1:9092. Kafka producers (acks=all), consumers and consumer groups can connect, too."
 )]
 pub(super) struct Cli {
     /// The command.
@@ -132,7 +136,7 @@ impl Command {
         match self {
             Self::Quorum(command) => Some(match command {
                 QuorumCommand::Describe(args) => &args.bootstrap.access,
-                QuorumCommand::Transfer(args) => &args.access,
+                QuorumCommand::Transfer(args) => &args.bootstrap.access,
                 QuorumCommand::Reassign(args) => &args.bootstrap.access,
                 QuorumCommand::AddVoter(args) | QuorumCommand::RemoveVoter(args) => {
                     &args.bootstrap.access
@@ -145,9 +149,9 @@ impl Command {
             Self::Checkpoint(args) => Some(&args.access),
             Self::Snapshot(SnapshotCommand::Save(args)) => Some(&args.access),
             Self::Group(command) => Some(&command.quorum().access),
-            Self::User(command) => Some(&command.place().access),
+            Self::User(command) => Some(&command.place().bootstrap.access),
             Self::Security(SecurityCommand::Copy(args)) => Some(&args.access),
-            Self::Acl(command) => Some(&command.place().access),
+            Self::Acl(command) => Some(&command.place().bootstrap.access),
             _ => None,
         }
     }
@@ -335,14 +339,6 @@ fn cluster_id(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Bootstrap addresses in one argument.
-#[derive(Clone, Debug)]
-pub(super) struct Addresses(pub Vec<Endpoint>);
-
-fn addresses(text: &str) -> Result<Addresses, quorate_config::ValueFault> {
-    parse_remotes(text).map(Addresses)
-}
-
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The log end is exclusive. Lag is in records. With --json, timestamps are in ms since 1970, and -1
@@ -363,49 +359,17 @@ pub(super) struct DescribeArgs {
 #[command(after_help = "\
 The leader holds new appends until the other voter has flushed the whole log, then resigns in its
 favour. This takes some milliseconds. If it takes longer than controller.quorum.election.timeout.ms,
-the leader stays. quorum.leader.priorities may move leadership back later.
+the leader stays. quorum.leader.priorities may move leadership back later. The order goes to the
+leader's controller listener, also with --bootstrap-server.
 
 Example:
   quorate quorum transfer --bootstrap-controller 127.0.0.1:9192 --to 2")]
 pub(super) struct TransferArgs {
-    /// Controller listeners of any nodes, to find the leader
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
-    pub bootstrap_controller: Addresses,
+    #[command(flatten)]
+    pub bootstrap: Bootstrap,
     /// Id of the new leader
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(NodeId).range(0..))]
     pub to: NodeId,
-    /// Name of the log's topic (quorum.topic.name)
-    #[arg(long, value_name = "NAME", default_value = "__cluster_metadata")]
-    pub topic: String,
-    #[command(flatten)]
-    pub access: Access,
-}
-
-/// How to get in.
-#[derive(Debug, Default, Args)]
-pub(super) struct Access {
-    /// File with the settings of a Kafka client, such as security.protocol
-    #[arg(long, value_name = "FILE")]
-    pub command_config: Option<PathBuf>,
-}
-
-/// Where to find a quorum: listeners of one kind.
-#[derive(Debug, Args)]
-#[group(skip)]
-#[command(group = ArgGroup::new("bootstrap").required(true)
-    .args(["bootstrap_server", "bootstrap_controller"]))]
-pub(super) struct Bootstrap {
-    /// Client listeners of any nodes, to find the leader
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
-    pub bootstrap_server: Option<Addresses>,
-    /// Controller listeners of any nodes, instead of client listeners
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
-    pub bootstrap_controller: Option<Addresses>,
-    /// Name of the log's topic (quorum.topic.name)
-    #[arg(long, value_name = "NAME", default_value = "__cluster_metadata")]
-    pub topic: String,
-    #[command(flatten)]
-    pub access: Access,
 }
 
 #[derive(Debug, Args)]
@@ -501,8 +465,10 @@ Examples:
   echo hello | quorate append --bootstrap-server 127.0.0.1:9092
   quorate append --bootstrap-server 127.0.0.1:9092 --key config --atomic < changes.txt")]
 pub(super) struct AppendArgs {
-    /// Client listeners of any nodes, to find the leader
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
+    /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
+    /// 127.0.0.1:9092]
+    #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
+    #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
     pub bootstrap_server: Addresses,
     /// Key of all records. Default: no key
     #[arg(long, value_name = "KEY")]
@@ -510,8 +476,14 @@ pub(super) struct AppendArgs {
     /// Commit all lines as one batch, so that readers see all of them or none
     #[arg(long)]
     pub atomic: bool,
-    /// Name of the log's topic (quorum.topic.name)
-    #[arg(long, value_name = "NAME", default_value = "__cluster_metadata")]
+    /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
+    /// listener]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
     pub topic: String,
     #[command(flatten)]
     pub access: Access,
@@ -525,8 +497,10 @@ Examples:
   quorate tail --bootstrap-server 127.0.0.1:9092
   quorate tail --bootstrap-server 127.0.0.1:9092 --from 100 --follow --json")]
 pub(super) struct TailArgs {
-    /// Client listeners of any nodes, to find the leader
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
+    /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
+    /// 127.0.0.1:9092]
+    #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
+    #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
     pub bootstrap_server: Addresses,
     /// First offset to print. Default: the start of the log
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
@@ -540,8 +514,14 @@ pub(super) struct TailArgs {
     /// Decode values that are records of Kafka's cluster metadata
     #[arg(long)]
     pub cluster_metadata: bool,
-    /// Name of the log's topic (quorum.topic.name)
-    #[arg(long, value_name = "NAME", default_value = "__cluster_metadata")]
+    /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
+    /// listener]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
     pub topic: String,
     #[command(flatten)]
     pub access: Access,
@@ -556,14 +536,22 @@ up a quorum, use `quorate snapshot save`.
 Example:
   quorate checkpoint --bootstrap-server 127.0.0.1:9092 --to /backup")]
 pub(super) struct CheckpointArgs {
-    /// Client listeners of any nodes, to find the leader
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
+    /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
+    /// 127.0.0.1:9092]
+    #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
+    #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
     pub bootstrap_server: Addresses,
     /// Directory for the file
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub to: PathBuf,
-    /// Name of the log's topic (quorum.topic.name)
-    #[arg(long, value_name = "NAME", default_value = "__cluster_metadata")]
+    /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
+    /// listener]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
     pub topic: String,
     #[command(flatten)]
     pub access: Access,
@@ -581,11 +569,19 @@ pub(super) struct SaveArgs {
     /// The file to write
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// Client listeners of any nodes, to find the leader
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
+    /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
+    /// 127.0.0.1:9092]
+    #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
+    #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
     pub bootstrap_server: Addresses,
-    /// Name of the log's topic (quorum.topic.name)
-    #[arg(long, value_name = "NAME", default_value = "__cluster_metadata")]
+    /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
+    /// listener]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
     pub topic: String,
     /// Show progress on standard error even if it is not a terminal
     #[arg(long)]

@@ -5,15 +5,15 @@ use super::args::{Addresses, CheckpointArgs};
 use super::connect::{connect, options, run as run_on_quorum};
 use super::copy::{copy_log, policy};
 use super::output::Output;
-use quorate_net::ListenerKind;
-use quorate_net::client::{Client, OffsetSpec, Search};
-use quorate_observe::progress::Meter;
+use quorate_client::{Client, OffsetSpec, Search};
+use quorate_format::{BatchHeader, batches};
 use quorate_raft::Offset;
-use quorate_storage::format::{BatchHeader, batches};
 use quorate_storage::{CheckpointWriter, is_log_folder};
+use quorate_terminal::progress::Meter;
+use quorate_wire::ListenerKind;
 use std::io;
 
-/// How long the leader may hold an answer: never, as only committed records are asked for.
+/// How long the leader may hold a response: never, as only committed records are asked for.
 const WAIT_MS: i32 = 0;
 /// Records per answer.
 const BYTES_MAX: i32 = 1 << 20;
@@ -74,6 +74,6 @@ async fn last_before(client: &mut Client, end: Offset) -> Result<Option<BatchHea
     Ok(batch.map_err(broken(last))?.map(|(header, _)| header))
 }
 
-fn broken(offset: Offset) -> impl Fn(quorate_storage::format::BatchError) -> CliError {
+fn broken(offset: Offset) -> impl Fn(quorate_format::BatchError) -> CliError {
     move |source| CliError::Batch { offset, source }
 }

@@ -2,11 +2,12 @@
 
 use super::CliError;
 use super::args::Access;
-use quorate_net::ListenerKind;
-use quorate_net::client::{self, Client, ClientError, ClientOptions, Search};
-use quorate_net::security::ClientSecurity;
-use quorate_observe::logging;
+use quorate_client as client;
+use quorate_client::{Client, ClientError, ClientOptions, Search};
 use quorate_raft::Endpoint;
+use quorate_security::ClientSecurity;
+use quorate_terminal::logging;
+use quorate_wire::ListenerKind;
 use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -51,10 +52,10 @@ fn tell_of_search(search: &Search) {
         thread::sleep(LOOK_INTERVAL);
         let is_long = search.lasts().is_some_and(|lasts| lasts >= TELL_AFTER);
         if is_long && !is_told {
-            let answers = search.answers();
-            let so_far = match answers.is_empty() {
+            let responses = search.answers();
+            let so_far = match responses.is_empty() {
                 true => "no address has responded yet".to_owned(),
-                false => answers.join("; "),
+                false => responses.join("; "),
             };
             logging::say(&format!("waiting for a leader of the quorum: {so_far}\n"));
         }
@@ -99,7 +100,12 @@ pub(super) async fn connect(
         .iter()
         .map(|endpoint| (endpoint.host.to_string(), endpoint.port));
     let addresses: Vec<_> = addresses.collect();
-    Client::connect_secured(&addresses, kind, options, search, security()).await
+    Client::builder(&addresses, kind)
+        .options(options)
+        .search(search)
+        .security(security())
+        .connect()
+        .await
 }
 
 /// The time in ms since 1970.

@@ -1,11 +1,11 @@
 //! Reads all committed records of a running quorum, for a backup or a checkpoint.
 
 use super::CliError;
-use quorate_net::client::{Client, ClientError, OffsetSpec};
-use quorate_observe::progress::Meter;
+use quorate_client::{Client, ClientError, OffsetSpec};
+use quorate_format::{BatchHeader, Cleanup, CleanupPolicy, batches};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::OFFSET_GAP;
-use quorate_storage::format::{BatchHeader, Cleanup, CleanupPolicy, batches};
+use quorate_terminal::progress::Meter;
 
 /// How long the leader may hold a response. It does so only if it lacks committed records.
 const WAIT_MS: i32 = 500;

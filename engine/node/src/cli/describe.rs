@@ -5,13 +5,16 @@ use super::args::{Addresses, DescribeArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
 use super::voters::{moving_to, wait};
-use quorate_net::client::{TargetInfo, TargetWait};
-use quorate_net::problems;
-use quorate_net::wire::describe_quorum::{
+use quorate_client::{TargetInfo, TargetWait};
+use quorate_problems as problems;
+use quorate_raft::{DirectoryId, NodeId};
+use quorate_wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribeQuorumResponse, DescribedProblem, DescribedReplica,
 };
-use quorate_raft::{DirectoryId, NodeId};
 use serde::Serialize;
+
+/// A voter fetches at least twice a second. One that is silent for so long counts as down.
+const DOWN_AFTER_MS: i64 = 3_000;
 
 /// The quorum, as printed. Offsets are exclusive ends; -1 stands for "unknown".
 #[derive(Debug, Serialize)]
@@ -112,9 +115,14 @@ impl Quorum {
             ),
         ];
         let leads = |replica: &Replica| replica.id == self.leader_id;
+        // The leader's own row has the time of its clock, by which it has noted the Fetches.
+        let leader = self.voters.iter().find(|voter| leads(voter));
+        let leader_ms = leader.map_or(now_ms, |leader| leader.last_fetch_timestamp);
+        let silent_since_ms = leader_ms.saturating_sub(DOWN_AFTER_MS).max(0);
         for voter in &self.voters {
             let role = if leads(voter) { "leader" } else { "voter" };
-            lines.push(voter.row(role, now_ms));
+            let is_down = !leads(voter) && voter.last_fetch_timestamp < silent_since_ms;
+            lines.push(voter.row(role, now_ms) + if is_down { "  down" } else { "" });
         }
         for observer in &self.observers {
             lines.push(observer.row("observer", now_ms));
@@ -208,8 +216,8 @@ fn leader_end(partition: &DescribeQuorumPartitionResponse) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_net::wire::describe_quorum::{DescribeQuorumTopicResponse, DescribedTarget};
     use quorate_raft::{Epoch, ErrorCode, Offset};
+    use quorate_wire::describe_quorum::{DescribeQuorumTopicResponse, DescribedTarget};
 
     fn replica(id: NodeId, end: i64, at: i64) -> DescribedReplica {
         DescribedReplica {
@@ -310,6 +318,23 @@ mod tests {
         assert_eq!(lines[7], "node 9 lacks 60 records");
         assert_eq!(lines[8], "unreachable: node 3 at h:1: refused");
         assert_eq!(lines.len(), 9);
+    }
+
+    #[test]
+    fn a_voter_that_does_not_fetch_is_down_whatever_the_own_clock_says() {
+        let mut response = response();
+        let voters = [
+            replica(1, 90, 9_000),
+            replica(2, 100, 10_000),
+            replica(3, 5, 6_000),
+            replica(4, -1, -1),
+        ];
+        response.topics[0].partitions[0].current_voters = voters.into();
+        for now_ms in [0, 10_000, 999_000] {
+            let lines = Quorum::of(&response).unwrap().table(now_ms);
+            let down = lines[2..6].iter().map(|line| line.ends_with("  down"));
+            assert_eq!(down.collect::<Vec<_>>(), [false, false, true, true]);
+        }
     }
 
     #[test]

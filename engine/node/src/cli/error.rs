@@ -1,15 +1,15 @@
 //! What can go wrong in a command. Each message is one line that says what to do or where to look.
 
-use crate::start::flush_probe::ProbeError;
-use crate::start::server::ServerError;
+use quorate_client::ClientError;
 use quorate_config::ConfigError;
 use quorate_config::format::FormatError;
 use quorate_config::meta_properties::FILE_NAME;
 use quorate_dev::DevError;
-use quorate_net::client::ClientError;
-use quorate_net::security::SecurityError;
+use quorate_engine::start::flush_probe::ProbeError;
+use quorate_engine::start::server::ServerError;
+use quorate_format::{BATCH_BYTES_MAX, BatchError};
 use quorate_raft::{Endpoint, NodeId, Offset};
-use quorate_storage::format::{BATCH_BYTES_MAX, BatchError};
+use quorate_security::SecurityError;
 use quorate_storage::{
     BackupError, DataDirError, DumpError, LockError, RecoveryError, StorageError, VerifyFault,
 };
@@ -58,10 +58,10 @@ pub enum CliError {
     NoAnswer {
         /// How long.
         seconds: f64,
-        /// The last answer of each address.
+        /// The last response of each address.
         answers: String,
     },
-    /// The leader's answer has no quorum in it.
+    /// The leader's response has no quorum in it.
     #[error("the leader's response does not describe this quorum. Check --topic")]
     NoQuorum,
     /// A hand-over to a node that cannot lead.

@@ -5,10 +5,10 @@ use super::args::{GroupCommand, Target};
 use super::connect::{connect, options, run as run_on_quorum};
 use super::error::Failure;
 use super::output::Output;
-use quorate_net::ListenerKind;
-use quorate_net::client::{Client, ClientError, OffsetSpec};
-use quorate_net::wire::describe_groups::DescribedGroup;
+use quorate_client::{Client, ClientError, OffsetSpec};
 use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::ListenerKind;
+use quorate_wire::describe_groups::DescribedGroup;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

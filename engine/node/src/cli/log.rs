@@ -4,15 +4,14 @@ use super::CliError;
 use super::args::{DumpArgs, VerifyArgs};
 use super::output::Output;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
-use quorate_observe::progress::Meter;
 use quorate_storage::{
     BatchDump, FileDisk, Listed, RecordDump, VerifyFault, VerifyReport, dump as dump_log,
     refuse_stray_snapshots, verify_dir,
 };
+use quorate_terminal::progress::Meter;
 use serde::Serialize;
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 /// Prints the batches that a path holds, up to the first fault.
 pub(super) fn dump(args: &DumpArgs) -> Result<(), CliError> {
@@ -221,8 +220,8 @@ fn summary(report: &VerifyReport) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_format::{BatchBuilder, LeaderChange, NewRecord, leader_change_batch};
     use quorate_raft::{Epoch, Offset};
-    use quorate_storage::format::{BatchBuilder, LeaderChange, NewRecord, leader_change_batch};
     /// The lines of a segment with these batches.
     fn dumped(batches: &[Vec<u8>], listed: Listed) -> Vec<String> {
         let dir = tempfile::tempdir().unwrap();

@@ -7,27 +7,27 @@ use super::args::{
 use super::connect::use_access;
 use super::output::Output;
 use super::voters::{LOOK_INTERVAL, change, pause, print_voters};
-use crate::start::flush_probe::{self, Choice};
-use crate::start::server;
+use quorate_client::ClientError;
 use quorate_config::format::{
     self, BackupSource, FirstVoters, FormatError, FormatRequest, Formatted, Meta,
 };
-use quorate_config::meta_properties;
-use quorate_config::{ServerConfig, uuid};
+use quorate_config::{ServerConfig, meta_properties, uuid};
 use quorate_dev::{self as dev, DevOptions, RunningQuorum, VoterLogging};
-use quorate_host::{io_engine, mount};
-use quorate_net::client::ClientError;
-use quorate_net::security::demand_rules;
-use quorate_observe::progress::Meter;
+use quorate_engine::machine::{io_engine, mount};
+use quorate_engine::start::flush_probe;
+use quorate_engine::start::flush_probe::Choice;
+use quorate_engine::start::server::Purpose;
+use quorate_host::run_node;
 use quorate_raft::{ErrorCode, NodeId};
+use quorate_security::demand_rules;
 use quorate_storage::{FileDisk, check_data_dir, open_snapshot};
+use quorate_terminal::progress::Meter;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, getpid, getppid, kill_process, pidfd_open};
-use std::fs;
 use std::path::Path;
-use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{fs, thread};
 
 /// How long a running `quorate dev` may take to start a new voter.
 const START_WAIT: Duration = Duration::from_secs(10);
@@ -67,7 +67,12 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
         path,
         progress: &mut progress,
     });
-    let formatted = format::format_with_gap(&config, request, &first, from, args.gap.offset_gap)?;
+    let formatted = format::format_directory(
+        &config,
+        request,
+        &first,
+        from.zip(Some(args.gap.offset_gap)),
+    )?;
     let (verb, meta) = match &formatted {
         Formatted::New(meta) => ("formatted", meta),
         Formatted::Already(meta) => ("was already formatted (nothing changed)", meta),
@@ -190,10 +195,11 @@ pub(super) fn server(args: &ServerArgs) -> Result<(), CliError> {
         die_with(parent)?;
     }
     match args.for_trial {
-        true => Ok(server::run_for_trial(ServerConfig::from_file(
-            &args.config,
-        )?)?),
-        false => Ok(server::run(read_config(&args.config)?)?),
+        true => Ok(run_node(
+            ServerConfig::from_file(&args.config)?,
+            Purpose::Trial,
+        )?),
+        false => Ok(run_node(read_config(&args.config)?, Purpose::Production)?),
     }
 }
 
@@ -214,9 +220,8 @@ pub(super) fn dev(args: DevArgs, logging: VoterLogging) -> Result<(), CliError> 
         return remove_dev_voter(&options, id);
     }
     match args.only {
-        None if args.secure => Ok(dev::run_secured(&options)?),
-        None => Ok(dev::run(&options)?),
-        Some(id) => Ok(server::run_for_trial(dev::only(&options, id)?)?),
+        None => Ok(dev::run_quorum(&options, args.secure)?),
+        Some(id) => Ok(run_node(dev::only(&options, id)?, Purpose::Trial)?),
     }
 }
 
@@ -273,7 +278,7 @@ fn remove_dev_voter(options: &DevOptions, id: NodeId) -> Result<(), CliError> {
 impl Bootstrap {
     fn of(quorum: &RunningQuorum) -> Self {
         Self {
-            bootstrap_server: Some(Addresses(quorum.addresses())),
+            bootstrap_server: Addresses(quorum.addresses()),
             bootstrap_controller: None,
             access: Access {
                 command_config: quorum.client_file(),

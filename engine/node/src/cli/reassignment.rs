@@ -3,7 +3,7 @@
 //! The end of a reassignment is no success by itself: somebody may have cancelled or replaced it.
 //! And the leader describes its newest voters, also before they are committed.
 
-use quorate_net::client::{QuorumInfo, ReplicaInfo};
+use quorate_client::{QuorumInfo, ReplicaInfo};
 use quorate_raft::{Epoch, NodeId, Offset};
 use std::collections::BTreeSet;
 

@@ -7,14 +7,14 @@ use super::error::{CliError, Failure, RecoverError};
 use super::output::Output;
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
-use quorate_net::KRAFT_VERSIONS;
-use quorate_observe::progress::Meter;
+use quorate_format::{LoggedVoter, VoterListener};
 use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey};
-use quorate_storage::format::{LoggedVoter, VoterListener};
 use quorate_storage::{
     DirLock, RecoveryError, Remains, Successor, after_gap, finish_swap, is_swap_interrupted,
     lock_dir, lock_log_dir,
 };
+use quorate_terminal::progress::Meter;
+use quorate_wire::KRAFT_VERSIONS;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};

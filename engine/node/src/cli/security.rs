@@ -7,24 +7,24 @@ use super::args::{AclCommand, Addresses, CertsArgs, CopyArgs, Place, UserCommand
 use super::connect::{connect, options, run as run_on_quorum, security};
 use super::node::unix_s;
 use super::output::Output;
+use quorate_client::access::{
+    Listed, ask, change_node, exactly, fetch_files, list_rules, list_users, listed, listed_user,
+};
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_dev::certs::Authority;
-use quorate_net::client::access::{
-    Listed, ask, change_node, exactly, fetch_files, list_rules, list_users, listed, listed_user,
-};
-use quorate_net::security::{
+use quorate_raft::NodeId;
+use quorate_security::{
     Change, ClientSecurity, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, UserChange,
     Users, change_file, install_file, parse_rules, random, security_of_node,
 };
-use quorate_net::wire::alter_user_scram_credentials::{
+use quorate_wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramDeletion, ScramUpsertion,
 };
-use quorate_net::wire::create_acls::CreateAclsRequest;
-use quorate_net::wire::delete_acls::DeleteAclsRequest;
-use quorate_net::wire::describe_cluster::DescribeClusterRequest;
-use quorate_net::{ApiRequest, ApiResponse, ListenerKind};
-use quorate_raft::NodeId;
+use quorate_wire::create_acls::CreateAclsRequest;
+use quorate_wire::delete_acls::DeleteAclsRequest;
+use quorate_wire::describe_cluster::DescribeClusterRequest;
+use quorate_wire::{ApiRequest, ApiResponse};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, IsTerminal, Write};
@@ -171,19 +171,11 @@ fn read_password() -> Result<String, CliError> {
 /// A node, and where it is if somebody knows it.
 type Node = (NodeId, Option<(String, u16)>);
 
-fn address_of(place: &Place) -> (&Addresses, ListenerKind) {
-    match (&place.bootstrap_server, &place.bootstrap_controller) {
-        (Some(servers), _) => (servers, ListenerKind::Client),
-        (None, Some(controllers)) => (controllers, ListenerKind::Controller),
-        (None, None) => panic!("the command line asks for one of them"),
-    }
-}
-
 /// All nodes of the quorum, and the id of its leader.
 fn nodes(place: &Place) -> Result<(Vec<Node>, NodeId), CliError> {
-    let (Addresses(addresses), kind) = address_of(place);
+    let (Addresses(addresses), kind) = place.bootstrap.addresses();
     run_on_quorum(async |search| {
-        let mut client = connect(addresses, kind, options(&place.topic), search).await?;
+        let mut client = connect(addresses, kind, options(&place.bootstrap.topic), search).await?;
         let cluster = client.describe_cluster().await?;
         let mut nodes = BTreeMap::new();
         // The leader leaves out those that it does not hear.

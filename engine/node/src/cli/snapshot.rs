@@ -6,16 +6,16 @@ use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::copy::{copy_log, lowest_served, policy};
 use super::error::Failure;
 use super::output::Output;
+use quorate_client::{Client, ClientError, OffsetSpec, Search};
 use quorate_config::meta_properties::java_date;
-use quorate_net::ListenerKind;
-use quorate_net::client::{Client, ClientError, OffsetSpec, Search};
-use quorate_net::wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
-use quorate_observe::progress::Meter;
-use quorate_raft::{Endpoint, ErrorCode, ReplicaKey};
-use quorate_storage::format::{
+use quorate_format::{
     BatchHeader, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, VoterListener,
 };
+use quorate_raft::{Endpoint, ErrorCode, ReplicaKey};
 use quorate_storage::{Backup, GroupOffsets, SnapshotContents, inspect_snapshot};
+use quorate_terminal::progress::Meter;
+use quorate_wire::ListenerKind;
+use quorate_wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};

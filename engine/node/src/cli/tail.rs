@@ -6,17 +6,15 @@ use super::connect::{connect, options, run as run_on_quorum};
 use super::copy::local_start;
 use super::output::Output;
 use bytes::Bytes;
-use quorate_net::ListenerKind;
-use quorate_net::client::{Client, ClientError, FetchResult, OffsetSpec, Search};
+use quorate_client::{Client, ClientError, FetchResult, OffsetSpec, Search};
+use quorate_format::{Decompressor, MetadataRecord, Record, batches, decode_metadata_record};
 use quorate_raft::Offset;
-use quorate_storage::format::{
-    Decompressor, MetadataRecord, Record, batches, decode_metadata_record,
-};
+use quorate_wire::ListenerKind;
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::io;
 
-/// How long the leader may hold an answer without records. It only says how often we ask in vain.
+/// How long the leader may hold a response without records. It only says how often we ask in vain.
 const WAIT_MS: i32 = 5000;
 /// Records per answer.
 const BYTES_MAX: i32 = 1 << 20;

@@ -4,16 +4,26 @@ use super::CliError;
 use super::args::{Addresses, TransferArgs};
 use super::connect::{connect, options, run as run_on_quorum};
 use super::output::Output;
-use quorate_net::ListenerKind;
-use quorate_net::client::{Client, ClientError};
-use quorate_raft::{ErrorCode, NodeId};
+use quorate_client::{Client, ClientError};
+use quorate_raft::{Endpoint, ErrorCode, NodeId};
+use quorate_wire::ListenerKind;
 
 /// Orders the hand-over and says who leads then.
 pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
-    let Addresses(bootstrap) = &args.bootstrap_controller;
+    let (Addresses(addresses), kind) = args.bootstrap.addresses();
     let (leader, epoch) = run_on_quorum(async |search| {
-        let options = options(&args.topic);
-        let mut client = connect(bootstrap, ListenerKind::Controller, options, search).await?;
+        let mut client = connect(
+            addresses,
+            kind,
+            options(&args.bootstrap.topic),
+            search.clone(),
+        )
+        .await?;
+        if kind == ListenerKind::Client {
+            // Only controller listeners take the order.
+            let (controllers, options) = (controllers(&mut client).await?, options(client.topic()));
+            client = connect(&controllers, ListenerKind::Controller, options, search).await?;
+        }
         let ordered = client.end_epoch(args.to).await;
         ordered.map_err(|error| refusal(error, args.to))?;
         leader_of(&mut client).await
@@ -27,9 +37,20 @@ pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
     Ok(out.flush()?)
 }
 
+async fn controllers(client: &mut Client) -> Result<Vec<Endpoint>, CliError> {
+    let nodes = client.describe_quorum().await?.nodes.into_iter();
+    let listeners = nodes.flat_map(|node| node.listeners);
+    Ok(listeners
+        .map(|one| Endpoint {
+            host: one.host.into(),
+            port: one.port,
+        })
+        .collect())
+}
+
 async fn leader_of(client: &mut Client) -> Result<(NodeId, i32), CliError> {
-    let answer = client.describe_quorum().await?;
-    let topic = answer.topics.first();
+    let response = client.describe_quorum().await?;
+    let topic = response.topics.first();
     let partition = topic.and_then(|topic| topic.partitions.first());
     let partition = partition.ok_or(CliError::NoQuorum)?;
     Ok((partition.leader_id, partition.leader_epoch.0))

@@ -6,8 +6,7 @@ use super::args::{Addresses, Bootstrap, ReassignArgs, UpgradeArgs, VoterArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
 use super::reassignment::{Watch, listed};
-use quorate_net::ListenerKind;
-use quorate_net::client::{Client, QuorumInfo, TargetInfo, TargetWait};
+use quorate_client::{Client, QuorumInfo, TargetInfo, TargetWait};
 use std::time::Duration;
 
 /// How often a command that waits looks at the quorum.
@@ -24,16 +23,6 @@ pub(super) fn change(
         let mut client = connect(addresses, kind, options(&bootstrap.topic), search).await?;
         work(&mut client).await
     })
-}
-
-impl Bootstrap {
-    pub(super) fn addresses(&self) -> (&Addresses, ListenerKind) {
-        match (&self.bootstrap_server, &self.bootstrap_controller) {
-            (Some(servers), _) => (servers, ListenerKind::Client),
-            (None, Some(controllers)) => (controllers, ListenerKind::Controller),
-            (None, None) => panic!("the command line asks for one of them"),
-        }
-    }
 }
 
 pub(super) fn add(args: &VoterArgs) -> Result<(), CliError> {

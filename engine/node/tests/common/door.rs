@@ -1,6 +1,6 @@
 //! A listener where strangers come in, plain or encrypted, and their sockets.
 
-use quorate_net::security::{Channel, ClientSecurity, Speaker};
+use quorate_security::{Channel, ClientSecurity, Speaker};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;

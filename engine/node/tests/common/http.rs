@@ -15,7 +15,7 @@ pub struct Answered {
     pub body: String,
 }
 
-/// Sends `bytes` to HOST:PORT and reads the answer, or until the other side hangs up.
+/// Sends `bytes` to HOST:PORT and reads the response, or until the other side hangs up.
 ///
 /// # Errors
 /// Not reachable, or cut off.
@@ -34,7 +34,7 @@ pub fn exchange(address: &str, bytes: &[u8]) -> io::Result<Answered> {
     })
 }
 
-/// Reads as far as the answer says that it goes: chromedriver does not hang up.
+/// Reads as far as the response says that it goes: chromedriver does not hang up.
 fn read_answer(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let (mut text, mut bytes) = (Vec::new(), [0; 16 * 1024]);
     loop {
@@ -46,7 +46,7 @@ fn read_answer(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     }
 }
 
-/// How long an answer is, headers included, once those are there.
+/// How long a response is, headers included, once those are there.
 fn length_of(bytes: &[u8]) -> Option<usize> {
     let text = String::from_utf8_lossy(bytes);
     let (head, _) = text.split_once("\r\n\r\n")?;
@@ -73,7 +73,7 @@ pub type Samples = BTreeMap<String, f64>;
 /// Scrapes a node's /metrics.
 ///
 /// # Panics
-/// If there is no answer or it breaks a rule of the format.
+/// If there is no response or it breaks a rule of the format.
 pub fn scrape(address: &str) -> Samples {
     let answered = get(address, "/metrics").expect("an answer");
     assert_eq!(answered.status, 200, "{answered:?}");

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 const GAP: Duration = Duration::from_millis(2);
 
 /// Fewer answers say nothing of the slowest of a hundred.
-const ANSWERS_MIN: usize = 20;
+const RESPONSES_MIN: usize = 20;
 
 /// Appends one record after the other through one node, acks=all.
 pub struct Probe {
@@ -43,7 +43,7 @@ impl Probe {
         let start = Instant::now();
         during();
         let end = Instant::now();
-        // Those begun before the end are answered soon after it.
+        // Those begun before the end get their responses soon after it.
         let deadline = Deadline::after(Duration::from_secs(10));
         while self
             .taken
@@ -59,7 +59,7 @@ impl Probe {
         let within = taken.iter().filter(|(at, _)| (start..end).contains(at));
         let mut times: Vec<Duration> = within.map(|(_, took)| *took).collect();
         times.sort();
-        if times.len() < ANSWERS_MIN {
+        if times.len() < RESPONSES_MIN {
             return end - start;
         }
         times[(times.len() * 99 / 100).min(times.len() - 1)]

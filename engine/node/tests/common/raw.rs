@@ -1,5 +1,5 @@
-//! A client of a few lines, over a plain socket: each answer of a node is seen as it came, with no
-//! retry and no metadata in between. For measuring, and for what librdkafka would hide.
+//! A client of a few lines, over a plain socket: each response of a node is seen as it came, with
+//! no retry and no metadata in between. For measuring, and for what librdkafka would hide.
 //!
 //! Requests are written out by hand from Kafka's protocol tables (Produce 3, Fetch 4 and 12,
 //! OffsetForLeaderEpoch 2: most without tagged fields), so that a fault in the program's own
@@ -67,7 +67,7 @@ pub struct RawClient {
 }
 
 impl RawClient {
-    /// Connects to a client listener. No answer within 5 s is an error of the read.
+    /// Connects to a client listener. No response within 5 s is an error of the read.
     ///
     /// # Errors
     /// As the socket has them.
@@ -92,18 +92,18 @@ impl RawClient {
         })
     }
 
-    /// Sets how long to wait for an answer.
+    /// Sets how long to wait for a response.
     ///
     /// # Errors
     /// As the socket has them.
-    pub fn wait_for_answers(&self, limit: Duration) -> io::Result<()> {
+    pub fn wait_for_responses(&self, limit: Duration) -> io::Result<()> {
         self.stream.set_read_timeout(Some(limit))
     }
 
-    /// Appends `batch` with acks=all and waits for the answer.
+    /// Appends `batch` with acks=all and waits for the response.
     ///
     /// # Errors
-    /// As the socket has them, and for an answer that is none.
+    /// As the socket has them, and for a response that is none.
     pub fn produce(&mut self, batch: &[u8]) -> io::Result<Produced> {
         self.send_produce(batch)?;
         self.receive_produce()
@@ -117,7 +117,7 @@ impl RawClient {
         self.send_produce_with(-1, batch)
     }
 
-    /// The same with `acks` of its own: -1 for all, 1 for the leader alone, 0 for no answer.
+    /// The same with `acks` of its own: -1 for all, 1 for the leader alone, 0 for no response.
     ///
     /// # Errors
     /// As the socket has them.
@@ -155,7 +155,7 @@ impl RawClient {
     /// What became of each batch of the oldest Produce not answered yet.
     ///
     /// # Errors
-    /// As the socket has them, and for an answer that is none.
+    /// As the socket has them, and for a response that is none.
     pub fn receive_produce_all(&mut self) -> io::Result<Vec<Produced>> {
         let frame = self.receive()?;
         let mut answer = Fields(&frame);
@@ -170,10 +170,10 @@ impl RawClient {
         (0..count).map(one).collect()
     }
 
-    /// The answer to the oldest Produce not answered yet.
+    /// The response to the oldest Produce not answered yet.
     ///
     /// # Errors
-    /// As the socket has them, and for an answer that is none.
+    /// As the socket has them, and for a response that is none.
     pub fn receive_produce(&mut self) -> io::Result<Produced> {
         let frame = self.receive()?;
         let mut answer = Fields::of_one_topic(&frame)?;
@@ -186,7 +186,7 @@ impl RawClient {
     /// Asks for a producer id: Kafka's error code, the id and its epoch.
     ///
     /// # Errors
-    /// As the socket has them, and for an answer that is none.
+    /// As the socket has them, and for a response that is none.
     pub fn init_producer_id(&mut self, transactional_id: Option<&str>) -> io::Result<ProducerId> {
         let mut body = Vec::new();
         match transactional_id {
@@ -208,7 +208,7 @@ impl RawClient {
     /// Asks for one committed batch from `offset` on, waiting at most `max_wait_ms` for it.
     ///
     /// # Errors
-    /// As the socket has them, and for an answer that is none.
+    /// As the socket has them, and for a response that is none.
     pub fn fetch(&mut self, offset: i64, max_wait_ms: i32) -> io::Result<Fetched> {
         let mut body = Vec::new();
         put_i32(&mut body, -1); // replica id: a consumer
@@ -259,7 +259,7 @@ impl RawClient {
     /// Asks where `epoch` ended, as one who takes `current` for the leader's epoch.
     ///
     /// # Errors
-    /// As the socket has them, and for an answer that is none.
+    /// As the socket has them, and for a response that is none.
     pub fn epoch_end(&mut self, current: i32, epoch: i32) -> io::Result<EpochEnd> {
         let mut body = Vec::new();
         self.put_topic(&mut body);
@@ -279,7 +279,7 @@ impl RawClient {
         })
     }
 
-    /// Whether no byte of an answer comes for so long.
+    /// Whether no byte of a response comes for so long.
     ///
     /// # Errors
     /// As the socket has them.
@@ -315,7 +315,7 @@ impl RawClient {
         self.stream.write_all(&frame)
     }
 
-    /// The next answer, without length and correlation id.
+    /// The next response, without length and correlation id.
     fn receive(&mut self) -> io::Result<Vec<u8>> {
         let mut length = [0; 4];
         self.stream.read_exact(&mut length)?;

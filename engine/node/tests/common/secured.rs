@@ -1,7 +1,7 @@
 //! Voters with encrypted listeners beside a plain one, which the harness uses.
 
 use super::{Door, QUORATE, TestResult, run, s, scratch_dir, voters};
-use quorate_net::security::ClientSecurity;
+use quorate_security::ClientSecurity;
 use quorate_testbed::{Voters, VotersBuilder};
 use std::fs;
 use std::path::PathBuf;

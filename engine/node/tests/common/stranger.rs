@@ -2,13 +2,13 @@
 
 use super::{Deadline, Door, Socket, pause};
 use bytes::Bytes;
-use quorate_net::{ApiKey, ApiRequest, ApiResponse, Reader, Writer};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, Reader, Writer};
 use rustix::net::{Shutdown, shutdown};
 use std::fs;
 use std::io::{self, Read};
 use std::time::Duration;
 
-/// An answer, or the end of a connection, takes no longer.
+/// A response, or the end of a connection, takes no longer.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// One connection.
@@ -45,7 +45,7 @@ impl Stranger {
         let _ = shutdown(&self.socket.stream, Shutdown::Write);
     }
 
-    /// The next answer, correlation id included.
+    /// The next response, correlation id included.
     ///
     /// # Errors
     /// As the socket has them; `UnexpectedEof` if the connection was ended.
@@ -58,10 +58,10 @@ impl Stranger {
         Ok(frame)
     }
 
-    /// Asks in words of the protocol and waits for the answer.
+    /// Asks in words of the protocol and waits for the response.
     ///
     /// # Errors
-    /// As the socket has them, and for an answer that is none.
+    /// As the socket has them, and for a response that is none.
     pub fn ask(&mut self, version: i16, request: &ApiRequest) -> io::Result<ApiResponse> {
         let api = request.api();
         let mut body = Writer::new();
@@ -82,15 +82,14 @@ impl Stranger {
     }
 }
 
-/// An answer's body after its header.
+/// A response's body after its header.
 ///
 /// # Errors
 /// If it is none.
 pub fn decode_answer(api: ApiKey, version: i16, frame: Vec<u8>) -> io::Result<ApiResponse> {
     let frame = Bytes::from(frame);
     let mut reader = Reader::new(&frame);
-    quorate_net::wire::ResponseHeader::decode(api, version, &mut reader)
-        .map_err(io::Error::other)?;
+    quorate_wire::ResponseHeader::decode(api, version, &mut reader).map_err(io::Error::other)?;
     ApiResponse::decode(api, version, &mut reader).map_err(io::Error::other)
 }
 

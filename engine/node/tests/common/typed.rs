@@ -1,18 +1,20 @@
 //! Single typed requests in their newest version, without retries.
 
 use super::{TOPIC, s, wait_for};
-use quorate_net::client::blocking_client::BlockingClient;
-use quorate_net::wire::offset_commit::{
-    OffsetCommitPartition, OffsetCommitRequest, OffsetCommitResponse, OffsetCommitTopic,
-};
-use quorate_net::wire::offset_fetch::{OffsetFetchGroup, OffsetFetchRequest, OffsetFetchResponse};
-use quorate_net::{ApiRequest, ApiResponse};
+use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_testbed::Voters;
+use quorate_wire::offset_commit::{
+    OffsetCommitPartition, OffsetCommitRequest, OffsetCommitResponse, OffsetCommitTopic,
+};
+use quorate_wire::offset_fetch::{OffsetFetchGroup, OffsetFetchRequest, OffsetFetchResponse};
+use quorate_wire::{ApiRequest, ApiResponse};
 
 /// The response of the client listener at `port`.
 pub fn call<R: TryFrom<ApiResponse>>(port: u16, request: impl Into<ApiRequest>) -> R {
-    let mut client = BlockingClient::open("127.0.0.1", port, "typed", s(40)).expect("a node");
+    let mut client =
+        BlockingClient::connect("127.0.0.1", port, "typed", s(40), &Default::default())
+            .expect("a node");
     let response = client.ask(&request.into()).expect("a response");
     response
         .try_into()

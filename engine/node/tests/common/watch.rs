@@ -62,7 +62,7 @@ fn follow(consumer: &BaseConsumer, until: &AtomicI64, stop: &AtomicBool) -> Vec<
 }
 
 /// Asks for the high watermark without a break, through librdkafka (ListOffsets) and with a raw
-/// Fetch at each voter in turn. The first answer that goes back, or lies below what was
+/// Fetch at each voter in turn. The first response that goes back, or lies below what was
 /// acknowledged before the question, ends it with a panic.
 pub struct Watermarks(Background<(i64, u64)>);
 
@@ -75,7 +75,7 @@ impl Watermarks {
         }))
     }
 
-    /// The last high watermark seen, and how many answers there were.
+    /// The last high watermark seen, and how many responses there were.
     pub fn finish(self) -> (i64, u64) {
         self.0.stop();
         self.0.join()
@@ -95,7 +95,7 @@ fn watch(bootstrap: &str, newest_acked: &dyn Fn() -> i64, stop: &AtomicBool) -> 
             }
         }
         let acked = newest_acked();
-        // Without a leader there is no answer, and nothing to learn.
+        // Without a leader there is no response, and nothing to learn.
         if let Ok((_, found)) = consumer.fetch_watermarks(TOPIC, 0, Duration::from_millis(500)) {
             saw(&mut last, acked, found, "ListOffsets");
             answers += 1;

@@ -53,7 +53,7 @@ impl OnDisks {
 
 fn client(voters: &Voters) -> TestResult<RawClient> {
     let client = RawClient::connect(&voters.address(1))?;
-    client.wait_for_answers(s(20))?;
+    client.wait_for_responses(s(20))?;
     Ok(client)
 }
 

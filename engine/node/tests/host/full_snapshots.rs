@@ -5,7 +5,7 @@
 use crate::common::{
     Kind, LoopDisk, RawClient, TestResult, get, run, s, scrape, scratch_dir, skip, voter, wait_for,
 };
-use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_format::{BatchBuilder, NewRecord};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 

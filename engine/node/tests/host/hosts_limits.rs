@@ -143,7 +143,7 @@ pub fn a_file_size_limit_below_a_segment_is_named_and_no_record_is_lost() -> Tes
 
     voter.start_all()?;
     let mut client = RawClient::connect(&voter.address(1))?;
-    client.wait_for_answers(s(20))?;
+    client.wait_for_responses(s(20))?;
     let mut append = || client.produce(&batch(b"a value"));
     assert_eq!(append()?.error, 0);
     let pid = Pid::from_raw(voter.process(1).expect("it runs") as i32);

@@ -3,8 +3,8 @@
 use crate::common::Record;
 use std::collections::{BTreeSet, HashMap};
 
-/// Words by which the clients' logs tell that they could not read an answer, or that a node did not
-/// take a request in a version it said it takes (error 35). In small letters.
+/// Words by which the clients' logs tell that they could not read a response, or that a node did
+/// not take a request in a version it said it takes (error 35). In small letters.
 const FAULTS: &[&str] = &[
     "parse fail",
     "parse error",
@@ -36,7 +36,7 @@ const NO_FAULTS: &[&str] = &[
 ];
 
 /// # Panics
-/// Unless a client's debug log speaks of ApiVersions, and of no answer that it could not read.
+/// Unless a client's debug log speaks of ApiVersions, and of no response that it could not read.
 pub fn assert_log_clean(log: &str, api_versions: &str) {
     assert!(log.contains(api_versions), "no debug log of {api_versions}");
     for line in log

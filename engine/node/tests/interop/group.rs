@@ -1,8 +1,8 @@
 //! Waits for a consumer group to reach a state.
 
 use crate::common::{call, committed_offset, pause, s, wait_for};
-use quorate_net::wire::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 use quorate_testbed::Voters;
+use quorate_wire::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 use std::time::Duration;
 
 const LIMIT: Duration = s(120);

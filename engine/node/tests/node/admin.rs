@@ -295,7 +295,7 @@ fn strangers_on_the_admin_port_harm_nobody() -> TestResult {
     assert_eq!((head.status, &*head.body), (200, ""));
     let mut endless = b"GET / HTTP/1.1\r\n".to_vec();
     endless.extend(b"A: b\r\n".repeat(10_000));
-    // Refused while it still sends: the answer may be lost on the way.
+    // Refused while it still sends: the response may be lost on the way.
     if let Ok(said) = exchange(&admin, &endless) {
         assert_eq!(said.status, 431);
     }

@@ -2,14 +2,14 @@
 //! is, and the log names the peer.
 
 use bytes::Bytes;
-use quorate::clock::Now;
-use quorate::replica::{Effect, Replica};
+use quorate_format::{BatchBuilder, NewRecord, crc32c, stamp};
 use quorate_raft::{
     BeginQuorumEpochRequest, Config, DirectoryId, ElectionState, Endpoint, Epoch, ErrorCode,
     FetchResponse, Instant, LeaderInfo, LogState, Offset, Outputs, Raft, ReplicaKey, Request,
     RequestId, RequestToken, Response, Voter, VoterSet,
 };
-use quorate_storage::format::{BatchBuilder, NewRecord, crc32c, stamp};
+use quorate_replica::Now;
+use quorate_replica::replica::{Effect, Replica};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{LogConfig, open_log};
 

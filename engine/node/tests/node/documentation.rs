@@ -6,8 +6,9 @@ use super::pages::{Page, pages, quoted, root};
 use crate::common;
 
 use common::{TestResult, get, quorate, run, s, voter};
-use quorate::config::keys::{self, Absent, Key};
-use quorate_storage::format::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES};
+use quorate_config::keys;
+use quorate_config::keys::{Absent, Key};
+use quorate_format::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -110,7 +111,7 @@ fn sources() -> String {
 
 #[test]
 fn every_test_that_the_page_of_cases_names_is_there() {
-    let page = Page::read("docs/cases.md").text;
+    let page = Page::read("engine/node/tests/cases.md").text;
     let sources = sources();
     let is_test = |code: &&str| {
         let letters = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';

@@ -3,7 +3,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{Finished, QUORATE, TestResult, run, s, scrape, voter};
-use quorate::disk_io::FlushMethod;
+use quorate_storage::disk_io::FlushMethod;
 use quorate_testbed::Voters;
 use serde_json::Value;
 use std::fs;

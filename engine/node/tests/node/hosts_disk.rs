@@ -1,4 +1,4 @@
-//! What the disk may answer: short, interrupted and failed operations of a group, one by one, on
+//! What the disk may respond: short, interrupted and failed operations of a group, one by one, on
 //! either engine, and the order of a group's operations.
 //!
 //! The executor is the node's own, and so are ring and file; only the results that it hears are
@@ -9,9 +9,9 @@
 use crate::common;
 
 use common::{batch, scratch_dir};
-use quorate::disk_io::{DiskOps, FlushMethod, GroupExecutor};
 use quorate_raft::{Epoch, Instant, Offset};
 use quorate_ring::{Completion, CompletionKind, Engine, Ring, RingConfig, Wait};
+use quorate_storage::disk_io::{DiskOps, FlushMethod, GroupExecutor};
 use quorate_storage::{FileDisk, GroupIo, Io, LogConfig, ProducerLimits, StampedBatch, open_log};
 use std::io;
 use std::path::Path;

@@ -3,20 +3,20 @@
 use crate::common::{
     RawClient, TOPIC, TestResult, batch, call, commit_offset, pause, run, s, sign, voter, wait_for,
 };
-use quorate_net::Uuid;
-use quorate_net::wire::create_topics::{CreateTopicsRequest, CreateTopicsResponse, NewTopic};
-use quorate_net::wire::describe_configs::{
+use quorate_format::{BatchBuilder, NewRecord, batches};
+use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::Uuid;
+use quorate_wire::create_topics::{CreateTopicsRequest, CreateTopicsResponse, NewTopic};
+use quorate_wire::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, NODE_RESOURCE,
 };
-use quorate_net::wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use quorate_net::wire::list_offsets::{
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use quorate_wire::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use quorate_net::wire::produce::{
+use quorate_wire::produce::{
     ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopic,
 };
-use quorate_raft::{ErrorCode, Offset};
-use quorate_storage::format::{BatchBuilder, NewRecord, batches};
 use std::thread;
 use std::time::Duration;
 

@@ -16,7 +16,7 @@ fn a_node_that_is_killed_while_it_recovers_loses_nothing() -> TestResult {
     let small = "internal.metadata.log.segment.bytes=4194304";
     let mut voter = voters(1).setting(small).start()?;
     let mut client = RawClient::connect(&voter.address(1))?;
-    client.wait_for_answers(s(20))?;
+    client.wait_for_responses(s(20))?;
     for _ in 0..RECORDS {
         assert_eq!(client.produce(&batch(&VALUE))?.error, 0);
     }

@@ -7,7 +7,7 @@ use crate::common::{
     REFUSAL_LIMIT, TestResult, assert_refused, contents, quorate, read_all, s, server, voter,
     wait_for,
 };
-use quorate_storage::format::batches;
+use quorate_format::batches;
 use quorate_testbed::Voters;
 use std::fs;
 use std::path::{Path, PathBuf};

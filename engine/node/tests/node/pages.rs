@@ -27,6 +27,12 @@ pub fn root() -> PathBuf {
 /// All pages for users and developers.
 pub fn pages() -> Vec<Page> {
     let mut names = vec!["README.md".to_owned(), "CONTRIBUTING.md".to_owned()];
+    let lists = [
+        "engine/node/tests/cases.md",
+        "engine/raft/tests/conformance.md",
+        "engine/node/tests/interop/README.md",
+    ];
+    names.extend(lists.map(str::to_owned));
     let mut dirs = vec!["docs".to_owned(), "perf-reports".to_owned()];
     while let Some(dir) = dirs.pop() {
         for entry in fs::read_dir(root().join(&dir)).expect("a directory") {

@@ -35,7 +35,7 @@ fn log_at_its_size_limit_rejects_appends_until_the_limit_is_raised() -> TestResu
         .start()?;
     let (address, admin) = (node.address(1), node.admin_address(1));
     let mut client = RawClient::connect(&address)?;
-    client.wait_for_answers(s(20))?;
+    client.wait_for_responses(s(20))?;
     let mut produce = || client.produce(&batch(&[b'x'; 900])).expect("an answer");
 
     expect_ready(&admin, "[+]log-size: ");
@@ -66,7 +66,7 @@ fn log_at_its_size_limit_rejects_appends_until_the_limit_is_raised() -> TestResu
     node.stop(1)?;
     node.start_all()?;
     let mut client = RawClient::connect(&address)?;
-    client.wait_for_answers(s(20))?;
+    client.wait_for_responses(s(20))?;
     let refused = client.produce(&batch(b"x"))?;
     assert_eq!(refused.error, POLICY_VIOLATION);
     assert_eq!(read_all(&address).len(), taken);

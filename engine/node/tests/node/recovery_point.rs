@@ -13,7 +13,7 @@ fn node_with_many_producers_starts_from_a_recovery_point_and_knows_them() -> Tes
         .setting("log.tail.bytes=1048576")
         .start()?;
     let mut client = RawClient::connect(&node.address(1))?;
-    client.wait_for_answers(s(20))?;
+    client.wait_for_responses(s(20))?;
     let first_batch = |id| numbered_batch(b"first", id, 0, 0);
     let mut offsets = Vec::new();
     for ids in Vec::from_iter(0..PRODUCERS).chunks(100) {

@@ -1,8 +1,12 @@
 //! What was written for version 0.2.0 still compiles and runs: imports, a program and a shell
 //! script. Do not change them to match new code; keep the old paths, flags and names valid.
 
-mod paths;
+#[rustfmt::skip]
+mod ab2ce7c;
+#[rustfmt::skip]
+mod ed5a09c;
 #[allow(clippy::disallowed_methods)] // it waits for its voters
+#[allow(deprecated)]
 mod program;
 
 use crate::common::{QUORATE, TestResult, run, s, scratch_dir};

@@ -46,6 +46,7 @@ const RUN: &[(&str, &str)] = &[
 /// Sections whose shell blocks cannot run here, and why. Blocks of cargo commands need no entry:
 /// `documentation.rs` checks the packages and tests that they name.
 const NOT_RUN: &[(&str, &str, &str)] = &[
+    ("README.md", "Quorate", "installs, and runs all tests"),
     (
         "CONTRIBUTING.md",
         "Build and test",

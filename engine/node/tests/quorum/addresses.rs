@@ -3,9 +3,9 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{TestError, TestResult, call, get, quorate, run, s, voters, wait_for};
-use quorate_net::wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use quorate_raft::Epoch;
 use quorate_testbed::Voters;
+use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use std::fs::{self, File};
 use std::io::Read;
 

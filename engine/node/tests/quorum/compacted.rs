@@ -7,7 +7,7 @@ use crate::common::{
     RawClient, TestResult, assert_refused, commit_offset, committed_offset, get, quorate, read_all,
     run, s, voters, wait_for,
 };
-use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;
 use serde_json::Value;
 use std::collections::BTreeMap;

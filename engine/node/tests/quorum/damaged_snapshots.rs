@@ -3,7 +3,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{RawClient, TestResult, get, read_all, run, s, voters, wait_for};
-use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};

@@ -87,6 +87,11 @@ fn snapshot_with_a_damaged_header_and_a_missing_one_are_loaded_again() -> TestRe
 #[test]
 fn log_without_a_history_id_takes_no_copy_of_a_voter_with_one() -> TestResult {
     let mut voters = compacted_quorum()?;
+    // No snapshot gets the last records, so a node cannot do without its last segment.
+    let keep = ["quorum", "policy", "--set", "cleanup.policy=keep"];
+    run(voters.client(&keep), "", s(30)).expect_success();
+    put(&voters, 0..3);
+    voters.wait_until_caught_up(3)?;
     for (id, extension) in [(2, "checkpoint"), (3, "log")] {
         voters.stop(id)?;
         fs::remove_file(voters.log_dir(id).join("quorate-history"))?;

@@ -5,15 +5,14 @@
 
 use crate::common::stranger::Stranger;
 use crate::common::{TestResult, get, run, s, voter_list, voters, wait_for};
-use quorate_net::wire::metadata::MetadataRequest;
-use quorate_net::{ApiRequest, ApiResponse};
 use quorate_raft::Offset;
 use quorate_testbed::Voters;
-use std::io;
+use quorate_wire::metadata::MetadataRequest;
+use quorate_wire::{ApiRequest, ApiResponse};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
+use std::{io, thread};
 
 /// One address for `targets`: each connection leads to the next of them. The port is free again
 /// when the returned count is dropped.

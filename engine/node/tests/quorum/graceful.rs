@@ -1,9 +1,9 @@
 //! A leader that is asked to stop hands over: others commit within 100 ms, and clients only notice
 //! that somebody else answers.
 //!
-//! What is measured: from just before SIGTERM is sent to the moment when a client holds the answer
-//! to a Produce (acks=all) that another voter led to its commit. One connection to each of the
-//! other voters sends it over and over, each time 1 ms after it was refused. So election,
+//! What is measured: from just before SIGTERM is sent to the moment when a client holds the
+//! response to a Produce (acks=all) that another voter led to its commit. One connection to each of
+//! the other voters sends it over and over, each time 1 ms after it was refused. So election,
 //! LeaderChange record, a record of the client and its way there and back are all in the time.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness

@@ -4,12 +4,12 @@ use crate::common::{
     TestResult, call, commit_offset, get, read_all, run, s, scrape, voters, wait_for, watermarks,
 };
 use bytes::Bytes;
-use quorate_net::wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use quorate_net::wire::join_group::{JoinGroupProtocol, JoinGroupRequest, JoinGroupResponse};
-use quorate_net::wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
-use quorate_net::wire::sync_group::{MemberAssignment, SyncGroupRequest, SyncGroupResponse};
 use quorate_raft::ErrorCode;
 use quorate_testbed::Voters;
+use quorate_wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupRequest, JoinGroupResponse};
+use quorate_wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
+use quorate_wire::sync_group::{MemberAssignment, SyncGroupRequest, SyncGroupResponse};
 
 const GROUP: &str = "readers";
 

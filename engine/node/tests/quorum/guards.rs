@@ -6,13 +6,13 @@ use crate::common::{
     QUORATE, Secured, TestResult, Way, assert_refused, get, quorate, run, s, scrape, scratch_dir,
     voters, wait_for, wait_for_log,
 };
+use quorate_client::blocking_client::BlockingClient;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
-use quorate_net::client::blocking_client::BlockingClient;
-use quorate_net::security::ClientSecurity;
-use quorate_net::wire::describe_cluster::DescribeClusterRequest;
-use quorate_net::wire::remove_raft_voter::RemoveRaftVoterRequest;
-use quorate_net::{ApiRequest, ApiResponse};
 use quorate_raft::{DirectoryId, ErrorCode};
+use quorate_security::ClientSecurity;
+use quorate_wire::describe_cluster::DescribeClusterRequest;
+use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
+use quorate_wire::{ApiRequest, ApiResponse};
 use rustix::process::Signal;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ const PLAIN: Way = Way::Login("PLAIN");
 fn connect(secured: &Secured, id: i32, security: &ClientSecurity) -> io::Result<BlockingClient> {
     let address = secured.voters.listener(id, PLAIN.listener());
     let (host, port) = address.rsplit_once(':').expect("a port");
-    BlockingClient::open_secured(host, port.parse().expect("a port"), "test", s(20), security)
+    BlockingClient::connect(host, port.parse().expect("a port"), "test", s(20), security)
 }
 
 fn ask(secured: &Secured, id: i32, request: ApiRequest) -> TestResult<ApiResponse> {
@@ -131,7 +131,7 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
         run(command, "", s(60))
     };
     let epoch = secured.voters.leader()?.leader_epoch;
-    assert_refused(&transfer(&secured), &["it is locked"]);
+    assert_refused(&transfer(&secured), &["is locked"]);
     assert_eq!(secured.voters.leader()?.leader_epoch, epoch);
     wait_for("the leader's report", s(30), || {
         let said = run(secured.voters.client(&["quorum", "describe"]), "", s(30));

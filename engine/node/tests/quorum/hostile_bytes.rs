@@ -2,7 +2,7 @@
 //! and nobody else anything.
 //!
 //! What each request and version withstands in detail, ten thousand damaged frames each among
-//! others, is tested without sockets (`fuzz/targets/tests`, `net/src/wire/tests/hostile.rs`).
+//! others, is tested without sockets (`fuzz/targets/tests`, `net/wire/src/tests/hostile.rs`).
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
@@ -10,11 +10,13 @@ use crate::common;
 
 use common::stranger::{Chance, Stranger, decode_answer, frame, framed, resident_bytes};
 use common::{PROBE_VALUE, RawClient, TOPIC, TestResult, batch, s, voters, wait_for};
-use quorate_net::wire::api_versions::ApiVersionsRequest;
-use quorate_net::wire::{begin_quorum_epoch as begin, describe_quorum, fetch, vote};
-use quorate_net::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Uuid};
 use quorate_raft::Epoch;
 use quorate_testbed::{CLUSTER_ID, Voters};
+use quorate_wire::api_versions::ApiVersionsRequest;
+use quorate_wire::{
+    ApiKey, ApiRequest, ApiResponse, ListenerKind, Uuid, begin_quorum_epoch as begin,
+    describe_quorum, fetch, vote,
+};
 
 const TOPIC_ID: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 const KINDS: [ListenerKind; 2] = [ListenerKind::Client, ListenerKind::Controller];
@@ -280,7 +282,7 @@ fn every_client_learns_which_versions_there_are() -> TestResult {
             assert_eq!(answer.error_code.0, 0, "version {version}");
             assert_eq!(answer.api_keys.len(), kind.apis().len());
         }
-        // The same connection goes on: the answer is in version 0, whatever was asked.
+        // The same connection goes on: the response is in version 0, whatever was asked.
         for version in [6, 99, -1, i16::MAX, i16::MIN] {
             client.send(&frame(ApiKey::ApiVersions.code(), version, &[1, 1, 0]));
             let answer = client.receive().expect("an answer");

@@ -307,7 +307,7 @@ fn fetch(offset: i64, wait_ms: i32) -> Vec<u8> {
     frame(1, 4, &body)
 }
 
-/// Metadata 1 for so many topics that are not there: 13 bytes of answer for each.
+/// Metadata 1 for so many topics that are not there: 13 bytes of response for each.
 fn metadata(topics: usize) -> Vec<u8> {
     let mut body = (topics as i32).to_be_bytes().to_vec();
     body.extend(b"\0\x04none".repeat(topics));
@@ -353,11 +353,11 @@ fn ask_behind_waiting_fetches(host: &Host, door: &Door) -> TestResult {
 #[test]
 fn consumers_that_do_not_read_are_bounded_and_closed_and_others_are_served() -> TestResult {
     let settings =
-        format!("quorate.answers.max.bytes={ANSWERS_MAX}\nquorate.connection.idle.ms=3000\n");
+        format!("quorate.answers.max.bytes={RESPONSES_MAX}\nquorate.connection.idle.ms=3000\n");
     at_each(|| voters(1).setting(settings.as_str()), read_nothing)
 }
 
-const ANSWERS_MAX: u64 = 16 << 20;
+const RESPONSES_MAX: u64 = 16 << 20;
 
 fn read_nothing(host: &Host, door: &Door) -> TestResult {
     const DEAF: usize = 200;
@@ -401,7 +401,7 @@ fn read_nothing(host: &Host, door: &Door) -> TestResult {
         pause(Duration::from_millis(10));
     }
     println!("{DEAF} consumers that do not read: {most} bytes more");
-    let bound = ANSWERS_MAX * 3 / 2 + BESIDES;
+    let bound = RESPONSES_MAX * 3 / 2 + BESIDES;
     assert!(
         most < bound,
         "{most} bytes for answers that nobody reads, {bound} are allowed"
@@ -484,7 +484,7 @@ fn send_halves(host: &Host, door: &Door) -> TestResult {
     let (strangers, _) = half_requests(door);
     let_all_be_read();
     let mut client = RawClient::connect(&voter.address(1)).expect("a connection");
-    client.wait_for_answers(s(30)).expect("a socket");
+    client.wait_for_responses(s(30)).expect("a socket");
     let produced = client.produce(&batch(&[b'x'; 100_000]));
     assert_eq!(produced.expect("an answer").error, 0);
     assert!(connections(voter, "shed_total") > 0.0);

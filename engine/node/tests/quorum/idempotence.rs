@@ -49,7 +49,7 @@ struct Producer<'a> {
 }
 
 impl Producer<'_> {
-    /// Error and offset, once a leader has answered.
+    /// Error and offset, once a leader has responded.
     fn send(&self, epoch: i16, sequence: i32) -> (i16, i64) {
         let value = format!("{epoch} {sequence}");
         let batch = numbered_batch(value.as_bytes(), self.id, epoch, sequence);

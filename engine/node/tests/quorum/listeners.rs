@@ -9,13 +9,12 @@ use common::stranger::{Stranger, frame};
 use common::{
     Dev, PROBE_VALUE, RawClient, TOPIC, TestResult, batch, s, scratch_dir, voters, wait_for,
 };
-use quorate_net::wire::fetch::{
-    FetchPartition, FetchRequest, FetchResponse, FetchTopic, ReplicaState,
-};
-use quorate_net::wire::metadata::MetadataRequest;
-use quorate_net::wire::{Uuid, begin_quorum_epoch, end_quorum_epoch, vote};
-use quorate_net::{ApiKey, ApiRequest, ApiResponse, Writer};
 use quorate_raft::{Epoch, Offset};
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, ReplicaState};
+use quorate_wire::metadata::MetadataRequest;
+use quorate_wire::{
+    ApiKey, ApiRequest, ApiResponse, Uuid, Writer, begin_quorum_epoch, end_quorum_epoch, vote,
+};
 use std::fs;
 
 /// The usual id of the log's topic.

@@ -7,6 +7,7 @@
 mod common;
 
 mod addresses;
+mod addresses_of_commands;
 mod cluster_id;
 mod compacted;
 mod damaged_snapshots;

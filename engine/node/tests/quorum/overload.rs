@@ -41,7 +41,7 @@ fn duration() -> Duration {
 #[derive(Default)]
 struct Tally {
     acknowledged: AtomicU64,
-    /// Told that time ran out, which is an answer too.
+    /// Told that time ran out, which is a response too.
     refused: AtomicU64,
 }
 
@@ -52,7 +52,7 @@ fn drive(address: &str, tally: &Tally, stop: &AtomicBool) -> io::Result<()> {
         .map(connect)
         .collect::<io::Result<Vec<_>>>()?;
     for client in &mut clients {
-        client.wait_for_answers(s(60))?;
+        client.wait_for_responses(s(60))?;
         for _ in 0..PIPELINED {
             client.send_produce(&batch)?;
         }

@@ -2,10 +2,11 @@
 //! trust the exit code.
 
 use crate::common::{Finished, TestResult, run, s, voters, wait_for};
-use quorate_net::ListenerKind;
-use quorate_net::client::{self, Client};
+use quorate_client as client;
+use quorate_client::Client;
 use quorate_raft::NodeId;
 use quorate_testbed::Voters;
+use quorate_wire::ListenerKind;
 use std::{fs, thread};
 
 /// Three voters that can change, and so many observers. All have caught up.

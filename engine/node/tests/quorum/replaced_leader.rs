@@ -4,15 +4,15 @@
 use crate::common::{
     RawClient, TOPIC, TestResult, batch, call, commit_offset, committed_offset, s, voters, wait_for,
 };
-use quorate_net::wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use quorate_net::wire::join_group::{JoinGroupProtocol, JoinGroupRequest, JoinGroupResponse};
-use quorate_net::wire::list_offsets::{
+use quorate_raft::{ErrorCode, NodeId};
+use quorate_testbed::{Network, Voters, Way};
+use quorate_wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupRequest, JoinGroupResponse};
+use quorate_wire::list_offsets::{
     LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopic, MAX_TIMESTAMP,
 };
-use quorate_net::wire::offset_fetch::{OffsetFetchGroup, OffsetFetchRequest, OffsetFetchResponse};
-use quorate_raft::{ErrorCode, NodeId};
-use quorate_testbed::{Network, Voters, Way};
+use quorate_wire::offset_fetch::{OffsetFetchGroup, OffsetFetchRequest, OffsetFetchResponse};
 use std::thread;
 
 fn list_offset(port: u16, timestamp: i64) -> (ErrorCode, i64) {
@@ -118,9 +118,9 @@ fn replaced_leader_reports_nothing_old_within_its_lease() -> TestResult {
 
     let epoch = old.leader_epoch.0;
     let mut client = RawClient::connect(&voters.address(old.leader_id))?;
-    client.wait_for_answers(s(30))?;
+    client.wait_for_responses(s(30))?;
     let mut consumer = RawClient::connect(&voters.address(old.leader_id))?;
-    consumer.wait_for_answers(s(30))?;
+    consumer.wait_for_responses(s(30))?;
     let errors = thread::scope(|scope| {
         let asked = [
             scope.spawn(|| ErrorCode(consumer.fetch(new_end, 0).expect("a response").error)),

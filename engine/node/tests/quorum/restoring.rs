@@ -8,7 +8,7 @@ use crate::common::{
     voters, wait_for,
 };
 use quorate_client::{Client, ListenerKind, Offset, read_records};
-use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_format::{BatchBuilder, NewRecord};
 use quorate_storage::{FileDisk, read_history, read_log_version};
 use quorate_testbed::Voters;
 use rdkafka::Message;
@@ -37,7 +37,7 @@ pub fn lines(word: &str, count: usize) -> String {
 pub fn leader_client(voters: &Voters) -> TestResult<RawClient> {
     let leader = voters.leader()?.leader_id;
     let client = RawClient::connect(&voters.address(leader))?;
-    client.wait_for_answers(s(60))?;
+    client.wait_for_responses(s(60))?;
     Ok(client)
 }
 

@@ -1,12 +1,12 @@
 //! What a running quorum removes, and what its readers see of that.
 
 use crate::common::{RawClient, TestResult, call, read_all, run, s, voters, wait_for};
-use quorate_net::wire::list_offsets::{
+use quorate_format::{BatchBuilder, NewRecord};
+use quorate_testbed::{TOPIC, Voters};
+use quorate_wire::list_offsets::{
     EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest,
     ListOffsetsResponse, ListOffsetsTopic,
 };
-use quorate_storage::format::{BatchBuilder, NewRecord};
-use quorate_testbed::{TOPIC, Voters};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;

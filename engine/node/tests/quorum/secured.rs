@@ -6,16 +6,16 @@ use crate::common::{
     Dev, Load, QUORATE, Secured, TestResult, Way, quorate, read_all, run, s, scrape, scratch_dir,
     voters, wait_for,
 };
-use quorate_net::ListenerKind;
-use quorate_net::client::{self, Client, ClientOptions, Search};
-use quorate_storage::format::{BatchBuilder, NewRecord};
-use std::fs;
+use quorate_client as client;
+use quorate_client::{Client, ClientOptions, Search};
+use quorate_format::{BatchBuilder, NewRecord};
+use quorate_wire::ListenerKind;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 const SCRAM: Way = Way::Login("SCRAM-SHA-256");
 
@@ -48,7 +48,11 @@ fn clients_of_every_kind_pass_a_leader_kill() -> TestResult {
             let done = client::run(async {
                 let options = ClientOptions::default();
                 let security = security?;
-                let client = Client::connect_secured(&bootstrap, kind, options, search, security);
+                let client = Client::builder(&bootstrap, kind)
+                    .options(options)
+                    .search(search)
+                    .security(security)
+                    .connect();
                 let mut client = client.await?;
                 for number in 0..RECORDS {
                     let mut batch = BatchBuilder::produced();

@@ -4,7 +4,7 @@
 
 use crate::common::{RawClient, TestResult, get, run, s, scrape, voter, wait_for};
 use crate::damaged_snapshots::{compacted_quorum, files, flip, put};
-use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;
 use std::fs;
 

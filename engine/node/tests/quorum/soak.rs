@@ -7,12 +7,12 @@ use crate::common::{
     Background, TestResult, assert_passing, client_config, consumer_from, quorate, run, s, voters,
     wait_for,
 };
-use quorate_net::ListenerKind;
-use quorate_net::client::{self, Client, ClientOptions};
+use quorate_client as client;
+use quorate_client::{Client, ClientOptions};
+use quorate_format::{Decompressor, batches};
 use quorate_raft::Offset;
-use quorate_storage::format::{Decompressor, batches};
-use quorate_testbed::TOPIC;
-use quorate_testbed::Voters;
+use quorate_testbed::{TOPIC, Voters};
+use quorate_wire::ListenerKind;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::Message;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
@@ -88,7 +88,10 @@ fn read_with_client(addresses: &[(String, u16)]) -> State {
     let mut state = vec![0; KEYS as usize];
     let read = async {
         let options = ClientOptions::default();
-        let client = Client::connect_with(addresses, ListenerKind::Client, options).await;
+        let client = Client::builder(addresses, ListenerKind::Client)
+            .options(options)
+            .connect()
+            .await;
         let mut client = client.expect("a leader");
         let (mut next, mut decompressor) = (Offset(0), Decompressor::new());
         loop {

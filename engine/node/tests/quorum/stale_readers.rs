@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 const ROUNDS: usize = 4;
 
 /// A leader without followers gives up after 3 s.
-const OFFICE: Duration = Duration::from_millis(3_500);
+const LEADERSHIP: Duration = Duration::from_millis(3_500);
 
 fn client(voters: &Voters, id: i32) -> RawClient {
     RawClient::connect(&voters.address(id)).expect("a connection")
@@ -85,7 +85,7 @@ fn uncommitted_records_stay_invisible_for_every_acks_value() -> TestResult {
     }
     let mut reader = client(&voters, leader);
     let start = Instant::now();
-    while start.elapsed() < OFFICE {
+    while start.elapsed() < LEADERSHIP {
         let answer = reader.fetch(end, 50).expect("an answer");
         assert!(
             answer.error != 0 || answer.high_watermark == end,

@@ -26,7 +26,7 @@ fn thin_out(voters: &Voters, from: i32, bytes_per_s: u32) {
 
 fn client(voters: &Voters, id: i32) -> TestResult<RawClient> {
     let client = RawClient::connect(&voters.address(id))?;
-    client.wait_for_answers(s(60))?;
+    client.wait_for_responses(s(60))?;
     Ok(client)
 }
 
@@ -36,7 +36,7 @@ fn large_batch_is_committed_over_thin_links_without_an_election() -> TestResult 
     let voters = voters(3).network(Network::default()).start()?;
     let before = voters.leader()?;
     (1..=3).for_each(|id| thin_out(&voters, id, THIN));
-    // The answer may say that it took too long. The batch goes on its way all the same.
+    // The response may say that it took too long. The batch goes on its way all the same.
     client(&voters, before.leader_id)?.produce(&batch(&vec![7; LARGE]))?;
     let after = wait_for("the commit", s(120), || {
         let said = voters.describe(before.leader_id)?;

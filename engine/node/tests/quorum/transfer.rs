@@ -9,11 +9,11 @@ use common::{
     Background, Finished, Load, RawClient, Record, TestResult, batch, read_all, run, s,
     stop_and_compare, voters, wait_for,
 };
-use quorate_net::ApiResponse;
-use quorate_net::client::blocking_client::BlockingClient;
-use quorate_net::security::ClientSecurity;
-use quorate_net::wire::metadata::MetadataRequest;
+use quorate_client::blocking_client::BlockingClient;
+use quorate_security::ClientSecurity;
 use quorate_testbed::Voters;
+use quorate_wire::ApiResponse;
+use quorate_wire::metadata::MetadataRequest;
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use std::time::Duration;
 const TRANSFERS: usize = 9;
 
 /// A machine whose disk stands still for a moment answers late.
-const ANSWER_LIMIT: Duration = s(60);
+const RESPONSE_LIMIT: Duration = s(60);
 
 fn transfer(voters: &Voters, to: i32) -> Finished {
     run(voters.transfer(to), "", s(20))
@@ -32,7 +32,7 @@ fn transfer(voters: &Voters, to: i32) -> Finished {
 /// Transfers until it succeeds, and returns what was said then. The leader stays when the
 /// successor does not catch up within an election timeout, for one because the disk stands still.
 fn transfer_at_last(voters: &Voters, to: i32) -> String {
-    wait_for("a transfer that succeeds", ANSWER_LIMIT, || {
+    wait_for("a transfer that succeeds", RESPONSE_LIMIT, || {
         let finished = transfer(voters, to);
         let is_late = finished.stderr.contains("does not catch up");
         (!is_late).then(|| finished.expect_success())
@@ -79,11 +79,11 @@ fn the_named_voter_leads_and_no_producer_sees_a_failure() -> TestResult {
 /// What a client without patience or a second try was told of each value that it sent.
 type Told = HashMap<Vec<u8>, i16>;
 
-/// Sends an append about every millisecond, whether those before are answered or not, and waits for
-/// all answers. Counts the commits.
+/// Sends an append about every millisecond, whether those before get their responses or not, and
+/// waits for all responses. Counts the commits.
 fn send_on(address: &str, name: usize, commits: &AtomicU64, stop: &AtomicBool) -> io::Result<Told> {
     let mut client = RawClient::connect(address)?;
-    client.wait_for_answers(ANSWER_LIMIT)?;
+    client.wait_for_responses(RESPONSE_LIMIT)?;
     let (mut sent, mut told) = (Vec::new(), Told::new());
     while !stop.load(Ordering::Acquire) {
         let value = format!("{name}-{}", sent.len()).into_bytes();
@@ -123,7 +123,7 @@ fn appends_during_transfers_are_committed_once_or_refused() -> TestResult {
         let to = voters.leader()?.leader_id % 3 + 1;
         transfer_at_last(&voters, to);
         let before = commits.load(Ordering::Relaxed);
-        wait_for("commits under the new leader", ANSWER_LIMIT, || {
+        wait_for("commits under the new leader", RESPONSE_LIMIT, || {
             let since = commits.load(Ordering::Relaxed) - before;
             (since >= COMMITS_BETWEEN).then_some(())
         });
@@ -148,7 +148,7 @@ fn appends_during_transfers_are_committed_once_or_refused() -> TestResult {
             0 => assert_eq!(count, 1, "{value:?} was acknowledged"),
             // Who hands over has committed all that it took.
             NOT_LEADER if is_as_ordered => assert_eq!(count, 0, "{value:?} was refused"),
-            // An answer that came too late for the request says nothing about the log.
+            // A response that came too late for the request says nothing about the log.
             NOT_LEADER | REQUEST_TIMED_OUT => {
                 assert!(count <= 1, "{value:?} is there {count} times");
             }
@@ -161,7 +161,8 @@ fn appends_during_transfers_are_committed_once_or_refused() -> TestResult {
     Ok(())
 }
 
-/// Whoever wants no answers (acks=0) learns that a node does not lead by the end of its connection.
+/// Whoever wants no responses (acks=0) learns that a node does not lead by the end of its
+/// connection.
 #[test]
 fn producer_with_acks_0_loses_its_connection_when_the_node_no_longer_leads() -> TestResult {
     let voters = voters(3).start()?;
@@ -175,7 +176,7 @@ fn producer_with_acks_0_loses_its_connection_when_the_node_no_longer_leads() -> 
     );
     transfer_at_last(&voters, leader % 3 + 1);
     client.send_produce_with(0, &batch(b"lost")).expect("sent");
-    let is_silent = client.is_silent_for(ANSWER_LIMIT).unwrap_or(false);
+    let is_silent = client.is_silent_for(RESPONSE_LIMIT).unwrap_or(false);
     assert!(!is_silent, "the connection stays open");
     let values = read_all(&voters.bootstrap()).into_iter();
     let values: Vec<_> = values.filter_map(|record| record.value).collect();
@@ -190,7 +191,7 @@ fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
         unreachable!("three voters")
     };
     let (security, port) = (ClientSecurity::default(), voters.port(third));
-    let mut client = BlockingClient::open_secured("127.0.0.1", port, "test", s(30), &security)?;
+    let mut client = BlockingClient::connect("127.0.0.1", port, "test", s(30), &security)?;
     let mut leader_and_nodes = || match client.ask(&MetadataRequest::default().into()) {
         Ok(ApiResponse::Metadata(said)) => {
             let nodes: Vec<i32> = said.brokers.iter().map(|one| one.node_id).collect();

@@ -6,22 +6,21 @@
 use crate::common;
 
 use common::{TestResult, run, s, voters, wait_for};
-use quorate_net::client::blocking_client::BlockingClient;
-use quorate_net::wire::LeaderEndpoint;
-use quorate_net::wire::add_raft_voter::AddRaftVoterRequest;
-use quorate_net::wire::remove_raft_voter::RemoveRaftVoterRequest;
-use quorate_net::wire::update_features::{FeatureUpdate, UpdateFeaturesRequest};
-use quorate_net::wire::update_raft_voter::{SupportedRange, UpdateRaftVoterRequest};
-use quorate_net::{ApiRequest, ApiResponse};
+use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
 use quorate_testbed::Voters;
+use quorate_wire::add_raft_voter::AddRaftVoterRequest;
+use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
+use quorate_wire::update_features::{FeatureUpdate, UpdateFeaturesRequest};
+use quorate_wire::update_raft_voter::{SupportedRange, UpdateRaftVoterRequest};
+use quorate_wire::{ApiRequest, ApiResponse, LeaderEndpoint};
 use std::fs;
 
 fn ask(voters: &Voters, id: NodeId, request: impl Into<ApiRequest>) -> ErrorCode {
     let address = voters.peer_address(id);
     let (host, port) = address.split_once(':').expect("HOST:PORT");
     let port = port.parse().expect("a port");
-    let client = BlockingClient::open(host, port, "test", s(20));
+    let client = BlockingClient::connect(host, port, "test", s(20), &Default::default());
     let answer = client.expect("a node").ask(&request.into());
     match answer.expect("an answer") {
         ApiResponse::AddRaftVoter(answer) => answer.error_code,

@@ -1,7 +1,7 @@
 //! Which file of a package uses which: `use` lines and full paths, with re-exports followed.
 //!
 //! A parent that uses its own child (`mod part; use part::Part;`) is one thing with it and does not
-//! count, nor do tests.
+//! count. Neither do tests and the old paths in `released.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -31,6 +31,8 @@ pub fn imports(src: &Path) -> Imports {
         let is_own = |import: &Names| import.len() > module.len() && import.starts_with(module);
         let imports = used(text, module).into_iter();
         let imports = imports.filter(|(is_public, import)| !(*is_public && is_own(import)));
+        let imports =
+            imports.filter(|(_, import)| import.first().is_none_or(|top| top != "released"));
         let targets = imports.filter_map(|(_, import)| home(import, &sources, &reexports));
         (
             module.clone(),
@@ -71,7 +73,7 @@ fn read_modules(dir: &Path, parent: &[String], into: &mut BTreeMap<Names, String
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         let stem = path.file_stem().unwrap().to_string_lossy().into_owned();
-        if stem == "tests" || stem == "main" {
+        if ["tests", "main", "released"].contains(&&*stem) {
             continue;
         }
         let module = match stem.as_str() {

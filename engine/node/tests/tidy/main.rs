@@ -12,103 +12,61 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Package directory, name, and the packages of the workspace that it may depend on.
-const ARROWS: &[(&str, &str, &[&str])] = &[
-    ("engine/raft", "quorate-raft", &[]),
-    ("engine/ring", "quorate-ring", &[]),
-    ("storage", "quorate-storage", &["raft", "ring"]),
-    ("net", "quorate-net", &["raft", "ring"]),
-    ("client", "quorate-client", &["raft", "storage", "net"]),
-    (
-        "engine/groups",
-        "quorate-groups",
-        &["raft", "storage", "net"],
-    ),
-    (
-        "engine/replica",
-        "quorate-replica",
-        &["raft", "storage", "net", "groups"],
-    ),
-    (
-        "engine/config",
-        "quorate-config",
-        &["raft", "ring", "storage", "net", "replica"],
-    ),
-    (
-        "engine/observe",
-        "quorate-observe",
-        &["raft", "ring", "storage", "net", "replica"],
-    ),
-    (
-        "engine/host",
-        "quorate-host",
-        &["raft", "ring", "config", "observe"],
-    ),
-    (
-        "engine/dev",
-        "quorate-dev",
-        &["raft", "storage", "net", "config"],
-    ),
-    (
-        "engine/node",
-        "quorate",
-        &[
-            "raft", "ring", "storage", "net", "replica", "config", "observe", "host", "dev",
-        ],
-    ),
-    ("engine/testbed", "quorate-testbed", &["raft", "net"]),
-    (
-        "engine/sim",
-        "quorate-sim",
-        &["raft", "ring", "storage", "net", "replica", "testbed"],
-    ),
-    (
-        "bench",
-        "quorate-bench",
-        &[
-            "raft", "ring", "storage", "net", "replica", "config", "observe", "testbed", "",
-        ],
-    ),
-    (
-        "fuzz/targets",
-        "quorate-fuzz",
-        &["raft", "storage", "net", "replica", "config", "observe"],
-    ),
+/// The directory and the name of each package. A package uses only packages above it.
+const PACKAGES: &[(&str, &str)] = &[
+    ("engine/raft", "quorate-raft"),
+    ("engine/ring", "quorate-ring"),
+    ("engine/properties", "quorate-properties"),
+    ("engine/terminal", "quorate-terminal"),
+    ("storage/format", "quorate-format"),
+    ("storage", "quorate-storage"),
+    ("net/wire", "quorate-wire"),
+    ("engine/problems", "quorate-problems"),
+    ("net/security", "quorate-security"),
+    ("client", "quorate-client"),
+    ("net", "quorate-net"),
+    ("engine/groups", "quorate-groups"),
+    ("engine/replica", "quorate-replica"),
+    ("engine/config", "quorate-config"),
+    ("engine/observe", "quorate-observe"),
+    ("engine/embed", "quorate-engine"),
+    ("engine/host", "quorate-host"),
+    ("engine/dev", "quorate-dev"),
+    ("engine/node", "quorate"),
+    ("engine/testbed", "quorate-testbed"),
+    ("engine/sim", "quorate-sim"),
+    ("bench", "quorate-bench"),
+    ("fuzz/targets", "quorate-fuzz"),
+];
+
+/// Packages, and packages above them that they must not need, not even through another one.
+const APART: &[(&str, &[&str])] = &[
+    ("quorate-client", &["quorate-ring", "quorate-storage"]),
+    ("quorate-net", &["quorate-storage"]),
+    ("quorate-format", &["quorate-ring"]),
+    ("quorate-wire", &["quorate-ring"]),
+    ("quorate-engine", &["quorate-terminal"]),
 ];
 
 /// The parts of a package, as modules in `src`. Each uses only parts to its right.
 const PARTS: &[(&str, &[&str])] = &[
-    ("engine/node", &["cli", "start", "loops"]),
+    ("engine/embed", &["start", "loops", "machine", "process"]),
     (
         "engine/observe",
-        &[
-            "observer", "admin", "metrics", "logging", "progress", "clock", "version",
-        ],
+        &["observer", "admin", "metrics", "clock", "version"],
     ),
     (
         "engine/replica",
-        &["member", "client_service", "replica", "now"],
+        &["member", "client_service", "replica", "work", "now"],
     ),
     (
         "net",
-        &[
-            "client",
-            "connection_set",
-            "peers",
-            "raft_wire",
-            "connection",
-            "outbound",
-            "security",
-            "problems",
-            "apis",
-            "frame",
-            "wire",
-        ],
+        &["connection_set", "peers", "raft_wire", "connection"],
     ),
     (
         "storage",
         &[
-            "tools", "recovery", "snapshot", "log", "error", "disk", "format", "segment",
+            "tools", "recovery", "snapshot", "log", "error", "disk", "segment",
         ],
     ),
 ];
@@ -123,6 +81,9 @@ const TOP_FILES_MAX: usize = 12;
 
 /// Longer than that: the protocol's core, which is read by state.
 const LONG_FILES: &[&str] = &["engine/raft"];
+
+/// Programs that were generated from a release. No rule of form applies to them.
+const GENERATED: &[&str] = &["ab2ce7c.rs", "ed5a09c.rs"];
 
 const COLUMNS_MAX: usize = 100;
 
@@ -150,7 +111,9 @@ fn files(extension: &str) -> BTreeMap<PathBuf, String> {
                 if !matches!(name.as_str(), "target" | ".git" | "quorate-data") {
                     dirs.push(path);
                 }
-            } else if path.extension().is_some_and(|found| found == extension) {
+            } else if path.extension().is_some_and(|found| found == extension)
+                && !GENERATED.contains(&&*name)
+            {
                 let text = fs::read_to_string(&path).unwrap();
                 found.insert(path.strip_prefix(root()).unwrap().to_owned(), text);
             }
@@ -176,21 +139,55 @@ fn names(manifest: &str, section: &str) -> Vec<String> {
         .collect()
 }
 
+/// The packages of the workspace that a package always needs. Optional ones are left out.
+fn needs(name: &str) -> Vec<String> {
+    let (dir, _) = PACKAGES.iter().find(|(_, own)| *own == name).unwrap();
+    let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();
+    assert!(
+        manifest.contains(&format!("name = \"{name}\"")),
+        "{dir} is not {name}"
+    );
+    let lines = manifest.lines().filter(|line| !line.contains("optional"));
+    let mut needed = names(&lines.collect::<Vec<_>>().join("\n"), "dependencies");
+    needed.retain(|other| PACKAGES.iter().any(|(_, ours)| ours == other));
+    needed
+}
+
 #[test]
 fn dependencies_point_one_way() {
-    for (dir, name, allowed) in ARROWS {
-        let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();
-        assert!(
-            manifest.contains(&format!("name = \"{name}\"")),
-            "{dir} is not {name}"
-        );
-        for dependency in names(&manifest, "dependencies") {
-            let ours = ARROWS.iter().any(|(_, name, _)| *name == dependency);
-            let short = dependency.strip_prefix("quorate").unwrap_or_default();
-            assert!(
-                !ours || allowed.contains(&short.trim_start_matches('-')),
-                "{name} must not depend on {dependency}"
-            );
+    for (at, (_, name)) in PACKAGES.iter().enumerate() {
+        for needed in needs(name) {
+            let is_above = PACKAGES[..at].iter().any(|(_, above)| *above == needed);
+            assert!(is_above, "{name} must not depend on {needed}");
+        }
+    }
+    for (name, forbidden) in APART {
+        let mut open = needs(name);
+        while let Some(needed) = open.pop() {
+            assert!(!forbidden.contains(&&*needed), "{name} needs {needed}");
+            open.extend(needs(&needed));
+        }
+    }
+}
+
+/// A program that embeds a node keeps its signals, its panic hook, its logger and its limits.
+#[test]
+fn the_engine_touches_nothing_that_belongs_to_the_process() {
+    for (path, text) in files("rs")
+        .iter()
+        .filter(|(path, _)| path.starts_with("engine/embed"))
+    {
+        for word in [
+            "signal_hook",
+            "set_hook",
+            "process::exit",
+            "process::abort",
+            "setrlimit",
+            "raise_open_files_limit",
+            "quorate_ring::reserve_cpus",
+            "tracing_subscriber",
+        ] {
+            assert!(!text.contains(word), "{} uses {word}", path.display());
         }
     }
 }
@@ -223,7 +220,7 @@ fn parts_of_a_package_use_only_parts_to_their_right() {
 
 #[test]
 fn no_files_of_a_package_use_each_other() {
-    for (dir, ..) in ARROWS.iter().filter(|(dir, ..)| !CIRCLES.contains(dir)) {
+    for (dir, _) in PACKAGES.iter().filter(|(dir, _)| !CIRCLES.contains(dir)) {
         let found = circle(&imports(&root().join(dir).join("src")));
         assert_eq!(found, None, "{dir}: each of these uses the next");
     }
@@ -262,8 +259,7 @@ fn files_are_short_and_few_lie_beside_each_other() {
 #[test]
 fn a_member_of_the_quorum_touches_no_thread_file_socket_or_ring() {
     for (path, text) in files("rs") {
-        // Ids of producers are random.
-        if !path.starts_with("engine/replica/src") || path.ends_with("producer_ids.rs") {
+        if !path.starts_with("engine/replica/src") || path.ends_with("released.rs") {
             continue;
         }
         for word in [
@@ -271,6 +267,8 @@ fn a_member_of_the_quorum_touches_no_thread_file_socket_or_ring() {
             "std::net",
             "std::thread",
             "quorate_ring",
+            "quorate_client",
+            "getrandom",
             "::now()",
         ] {
             assert!(!text.contains(word), "{} uses {word}", path.display());
@@ -280,22 +278,13 @@ fn a_member_of_the_quorum_touches_no_thread_file_socket_or_ring() {
 
 /// A reader of the page learns from the order of its table which package may use which.
 #[test]
-fn the_architecture_page_lists_each_package_after_those_that_it_uses() {
+fn the_architecture_page_lists_the_packages_in_their_order() {
     let page = fs::read_to_string(root().join("docs/ARCHITECTURE.md")).unwrap();
-    let row = |short: &str| {
-        let package = ARROWS.iter().find(|(_, name, _)| {
-            name.trim_start_matches("quorate").trim_start_matches('-') == short
-        });
-        let (dir, name, _) = package.unwrap();
+    let row = |(dir, name): &(&str, &str)| {
         let at = page.find(&format!("| `{dir}` | {name} |"));
         at.unwrap_or_else(|| panic!("docs/ARCHITECTURE.md has no row for {dir}, {name}"))
     };
-    for (_, name, allowed) in ARROWS {
-        let own = row(name.trim_start_matches("quorate").trim_start_matches('-'));
-        for used in *allowed {
-            assert!(row(used) < own, "{used} must be above {name} in the table");
-        }
-    }
+    assert!(PACKAGES.iter().map(row).is_sorted());
 }
 
 /// The page names functions behind their files.
@@ -325,7 +314,7 @@ fn the_protocol_core_depends_on_nothing() {
 /// The core can be told to make mistakes; a node that is built by itself cannot.
 #[test]
 fn only_the_simulator_asks_for_mutants() {
-    for (dir, name, _) in ARROWS.iter().filter(|(dir, ..)| *dir != "engine/raft") {
+    for (dir, name) in PACKAGES.iter().filter(|(dir, _)| *dir != "engine/raft") {
         let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();
         assert_eq!(
             manifest.contains("\"mutants\""),
@@ -354,7 +343,7 @@ fn lines_are_short_and_nothing_is_left_unfinished() {
 
 #[test]
 fn unsafe_code_lives_in_the_ring_alone() {
-    for (dir, ..) in ARROWS.iter().filter(|(dir, ..)| *dir != "engine/ring") {
+    for (dir, _) in PACKAGES.iter().filter(|(dir, _)| *dir != "engine/ring") {
         for name in ["src/lib.rs", "src/main.rs"] {
             let Ok(text) = fs::read_to_string(root().join(dir).join(name)) else {
                 continue;

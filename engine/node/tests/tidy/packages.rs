@@ -1,6 +1,6 @@
 //! What `cargo package --workspace` and crates.io ask of each package.
 
-use super::{ARROWS, files, root};
+use super::{PACKAGES, files, root};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
@@ -8,7 +8,7 @@ use std::process::Command;
 #[test]
 fn every_package_says_what_it_is_and_has_its_license() {
     let license = fs::read_to_string(root().join("LICENSE")).unwrap();
-    for (dir, name, _) in ARROWS {
+    for (dir, name) in PACKAGES {
         let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();
         let has = |line: &str| manifest.lines().any(|own| own.starts_with(line));
         for line in ["description = ", "version.workspace", "license.workspace"] {
@@ -33,7 +33,7 @@ fn packages_depend_on_each_other_by_the_version_of_the_workspace() {
     assert!(ours.clone().count() > 5);
     let without = ours.find(|line| !line.contains(version));
     assert_eq!(without, None, "needs {version}");
-    for (dir, name, _) in ARROWS {
+    for (dir, name) in PACKAGES {
         let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();
         let has_path = manifest.contains("{ path = \"");
         assert!(!has_path, "{name}: use the dependency of the workspace");
@@ -44,10 +44,10 @@ fn packages_depend_on_each_other_by_the_version_of_the_workspace() {
 #[test]
 fn code_includes_only_files_of_its_own_package() {
     for (path, text) in files("rs") {
-        let package = ARROWS
+        let package = PACKAGES
             .iter()
-            .find(|(dir, ..)| path.starts_with(format!("{dir}/src")));
-        let Some((dir, ..)) = package.filter(|_| !path.ends_with("tests.rs")) else {
+            .find(|(dir, _)| path.starts_with(format!("{dir}/src")));
+        let Some((dir, _)) = package.filter(|_| !path.ends_with("tests.rs")) else {
             continue;
         };
         for macro_name in ["include_str!(\"", "include_bytes!(\""] {

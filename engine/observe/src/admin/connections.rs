@@ -16,10 +16,10 @@ const CONNECTIONS_MAX: usize = 64;
 const ACCEPTS_PER_ROUND: usize = 16;
 /// How long a request may take to come in.
 const REQUEST_PATIENCE: Duration = Duration::from_secs(5);
-/// How long an answer may take to be read.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(10);
+/// How long a response may take to be read.
+const RESPONSE_PATIENCE: Duration = Duration::from_secs(10);
 /// How long the other side may take to hang up. If it is cut off with unread bytes, it may lose the
-/// answer.
+/// response.
 const FAREWELL_PATIENCE: Duration = Duration::from_secs(1);
 /// Nobody sends more than this behind a request by mistake.
 const DISCARDED_MAX: usize = 1024 * 1024;
@@ -223,7 +223,7 @@ impl Connection {
             Parsed::Refused(response) => (response, false),
             Parsed::Get(request) => (answer(&request), request.is_head),
         };
-        self.deadline = now + ANSWER_PATIENCE;
+        self.deadline = now + RESPONSE_PATIENCE;
         self.state = State::Writing {
             bytes: response.into_bytes(is_head),
             written: 0,

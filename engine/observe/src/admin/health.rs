@@ -4,9 +4,9 @@
 //! that waits for its peers is live and not ready; restarting it would help nobody.
 
 use super::inquiry::{NodeStatus, Silence};
-use quorate_net::security::Guard;
 use quorate_raft::{Instant, Role};
 use quorate_replica::replica::{LogSize, QuotaLevel, RepairState, SnapshotFailures};
+use quorate_security::Guard;
 use serde::Serialize;
 
 /// A raft loop that has not turned for longer than this is stuck.
@@ -18,12 +18,12 @@ const CAUGHT_UP_WITHIN_MS: u64 = 10_000;
 /// A disk that makes no progress for longer than this stands still.
 const DISK_STALLED_MS: u64 = 2_000;
 
-/// One question and its answer.
+/// One question and its response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Check {
     pub name: &'static str,
     pub ok: bool,
-    /// The answer in words, good or bad.
+    /// The response in words, good or bad.
     pub says: String,
 }
 
@@ -222,9 +222,9 @@ fn caught_up(status: &NodeStatus) -> Check {
 pub(super) mod tests {
     use super::super::inquiry::Change;
     use super::*;
+    use quorate_format::CleanupPolicy;
     use quorate_raft::{Epoch, LeaderInfo, Offset, VoterSet};
     use quorate_replica::replica::LogKeeping;
-    use quorate_storage::format::CleanupPolicy;
 
     pub(in super::super) fn ms(ms: u64) -> Instant {
         Instant(0).plus_ms(ms)

@@ -1,6 +1,6 @@
-//! Just enough of HTTP/1.1: one GET or HEAD request in, one answer out, then the connection ends.
+//! Just enough of HTTP/1.1: one GET or HEAD request in, one response out, then the connection ends.
 //!
-//! Pure: bytes to a request, an answer to bytes. Bodies of requests are not read.
+//! Pure: bytes to a request, a response to bytes. Bodies of requests are not read.
 
 use std::fmt::Write as _;
 
@@ -15,9 +15,9 @@ const HEADERS_MAX: usize = 64;
 pub(super) enum Parsed {
     /// No whole request yet.
     Partial,
-    /// One that is to be answered.
+    /// One that is to get a response.
     Get(Request),
-    /// Refused, with this answer.
+    /// Refused, with this response.
     Refused(Response),
 }
 
@@ -46,7 +46,7 @@ impl Request {
     }
 }
 
-/// An answer.
+/// A response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Response {
     pub status: u16,
@@ -61,7 +61,7 @@ pub(super) const JSON: &str = "application/json";
 pub(super) const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 impl Response {
-    /// An answer in words.
+    /// A response in words.
     pub(super) fn text(status: u16, body: impl Into<String>) -> Self {
         Self::new(status, TEXT, body)
     }

@@ -1,7 +1,7 @@
 //! How the admin listener asks the raft loop for its state, and what it gets.
 //!
 //! The loop looks at one number once a turn; only when somebody asked does it describe itself. It
-//! never waits for who asked: an answer that nobody takes is dropped. That the loop answers at all
+//! never waits for who asked: a response that nobody takes is dropped. That the loop answers at all
 //! is how the outside knows that it turns.
 
 use quorate_raft::{
@@ -51,9 +51,9 @@ pub struct NodeStatus {
     pub leader_high_watermark: Option<Offset>,
     /// How far behind an observer is, and when its leader said so.
     pub lag: Option<(Instant, Lag)>,
-    /// A follower has had an answer of its leader within the time it waits for one.
+    /// A follower has had a response of its leader within the time it waits for one.
     pub hears_leader: bool,
-    /// A follower's Fetches do not wait for each other's answers.
+    /// A follower's Fetches do not wait for each other's responses.
     pub is_pipelining: bool,
     /// When a follower last had all that its leader had committed.
     pub caught_up_at: Option<Instant>,
@@ -101,7 +101,7 @@ pub struct Respondent {
 }
 
 impl Respondent {
-    /// Whether somebody asked since the last answer. One relaxed load.
+    /// Whether somebody asked since the last response. One relaxed load.
     #[must_use]
     pub fn is_asked(&self) -> bool {
         self.asked.load(Ordering::Relaxed) != self.seen
@@ -134,7 +134,7 @@ pub struct Inquirer {
     pub(super) cluster_id: Arc<OnceLock<String>>,
     waker: Arc<OnceLock<Waker>>,
     answers: Receiver<Answer>,
-    /// When the oldest question was asked that is not answered yet.
+    /// When the oldest question was asked that gets no response yet.
     waiting_since: Option<Instant>,
     last: Option<NodeStatus>,
     details: Details,
@@ -171,7 +171,7 @@ impl Inquirer {
     /// Waits for up to `patience`, but not again while an earlier question is open.
     ///
     /// # Errors
-    /// The loop has not answered.
+    /// The loop has not responded.
     pub fn ask(&mut self, now: Instant, patience: Duration) -> Result<&NodeStatus, Silence> {
         let Some(waker) = self.waker.get().cloned() else {
             return Err(Silence::NotStarted);
@@ -189,8 +189,8 @@ impl Inquirer {
         } else {
             patience
         };
-        if let Ok(answer) = self.answers.recv_timeout(patience) {
-            self.take(answer);
+        if let Ok(response) = self.answers.recv_timeout(patience) {
+            self.take(response);
         }
         match (self.waiting_since, &self.last) {
             (None, Some(status)) => Ok(status),
@@ -198,13 +198,13 @@ impl Inquirer {
         }
     }
 
-    /// The last answer, however old.
+    /// The last response, however old.
     #[must_use]
     pub fn last(&self) -> Option<&NodeStatus> {
         self.last.as_ref()
     }
 
-    /// The failed snapshots, as of the last answer.
+    /// The failed snapshots, as of the last response.
     pub(super) fn snapshot_failures(&self) -> &SnapshotFailures {
         &self.details.failures
     }
@@ -214,8 +214,8 @@ impl Inquirer {
     }
 
     fn take_answers(&mut self) {
-        while let Ok(answer) = self.answers.try_recv() {
-            self.take(answer);
+        while let Ok(response) = self.answers.try_recv() {
+            self.take(response);
         }
     }
 
@@ -228,12 +228,12 @@ impl Inquirer {
     }
 }
 
-/// The raft loop gives no answer.
+/// The raft loop gives no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Silence {
     /// It is not there yet: the log is being opened.
     NotStarted,
-    /// It was asked then, and has not answered.
+    /// It was asked then, and has not responded.
     Since(Instant),
 }
 

@@ -1,27 +1,26 @@
 //! What the leader says of the quorum, for the page of a node that does not lead.
 //!
 //! Only leaders know how far everybody is. A thread of its own asks the leader's controller
-//! listener, as anybody may, when somebody looks at the page; whoever looks gets the last answer
+//! listener, as anybody may, when somebody looks at the page; whoever looks gets the last response
 //! and waits for nothing.
 
 use super::inquiry::NodeStatus;
 use super::status::{Replica, endpoint_of};
-use quorate_net::client::describe_client::LeaderClient;
-use quorate_net::security::Guard;
-use quorate_net::wire::describe_quorum::{
+use quorate_client::describe_client::LeaderClient;
+use quorate_raft::{Endpoint, Epoch, Instant, NodeId, Offset};
+use quorate_security::Guard;
+use quorate_wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribedProblem, DescribedReplica,
 };
-use quorate_raft::{Endpoint, Epoch, Instant, NodeId, Offset};
-use std::io;
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
-/// A leader that does not answer within this time is not waited for.
+/// A leader that does not respond within this time is not waited for.
 const PATIENCE: Duration = Duration::from_millis(700);
 
-/// An answer that is older is not shown.
+/// A response that is older is not shown.
 const OLD_AFTER_MS: u64 = 5_000;
 
 /// What the leader said.
@@ -54,13 +53,13 @@ impl LeaderView {
     pub(super) fn start(topic: String, guard: Option<Arc<Guard>>) -> io::Result<Self> {
         let (questions, asked) = sync_channel(1);
         let answer = Arc::new(Mutex::new(None));
-        let answers = Arc::clone(&answer);
+        let responses = Arc::clone(&answer);
         let thread = thread::Builder::new().name("admin-leader".into());
         let client = match guard {
-            Some(guard) => LeaderClient::secured(move || guard.peers()),
+            Some(guard) => LeaderClient::new(move || guard.peers()),
             None => LeaderClient::default(),
         };
-        thread.spawn(move || run(client, &topic, &asked, &answers))?;
+        thread.spawn(move || run(client, &topic, &asked, &responses))?;
         Ok(Self { questions, answer })
     }
 
@@ -81,11 +80,11 @@ impl LeaderView {
             // It is being asked already.
             Ok(()) | Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {}
         }
-        let answer = self.answer.lock().unwrap_or_else(PoisonError::into_inner);
-        let answer = answer.as_ref()?;
-        let is_current = answer.leader == leader && answer.epoch == status.epoch;
-        let age_ms = status.at.ms_since(answer.at);
-        let partition = &answer.partition;
+        let response = self.answer.lock().unwrap_or_else(PoisonError::into_inner);
+        let response = response.as_ref()?;
+        let is_current = response.leader == leader && response.epoch == status.epoch;
+        let age_ms = status.at.ms_since(response.at);
+        let partition = &response.partition;
         (is_current && age_ms < OLD_AFTER_MS)
             .then(|| (replicas_of(status, partition), partition.problems.clone()))
     }
@@ -95,14 +94,14 @@ fn run(
     mut client: LeaderClient,
     topic: &str,
     questions: &Receiver<Question>,
-    answers: &Mutex<Option<Answer>>,
+    responses: &Mutex<Option<Answer>>,
 ) {
     while let Ok(question) = questions.recv() {
         let Some(partition) = client.ask(&question.endpoint, topic, PATIENCE) else {
             continue;
         };
-        let mut answer = answers.lock().unwrap_or_else(PoisonError::into_inner);
-        *answer = Some(Answer {
+        let mut response = responses.lock().unwrap_or_else(PoisonError::into_inner);
+        *response = Some(Answer {
             at: question.at,
             leader: question.leader,
             epoch: partition.leader_epoch,
@@ -111,8 +110,8 @@ fn run(
     }
 }
 
-/// The leader's answer as the page shows it. Its clock need not be this node's: spans are taken
-/// against the leader's own last fetch, which is the moment of its answer.
+/// The leader's response as the page shows it. Its clock need not be this node's: spans are taken
+/// against the leader's own last fetch, which is the moment of its response.
 fn replicas_of(status: &NodeStatus, partition: &DescribeQuorumPartitionResponse) -> Vec<Replica> {
     let voters = partition.current_voters.iter();
     let leader = voters

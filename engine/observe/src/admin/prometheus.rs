@@ -6,13 +6,13 @@
 
 use super::exposition::{Exposition, Kind, SECONDS};
 use super::groups::write_groups;
-use super::health;
 use super::inquiry::{NodeStatus, Silence};
 use super::log_metrics::{
     write_log, write_log_files, write_log_size, write_snapshot, write_snapshot_failures,
 };
 use super::process::{LogFiles, Process};
-use super::{Facts, Shared};
+use super::{Facts, Shared, health};
+use crate::metrics::LogQueue;
 use crate::metrics::{
     CommitStages, Histogram, Metrics, ROLES, RaftMetrics, ReplicationStages, SetMetrics,
 };
@@ -29,7 +29,8 @@ pub(super) struct Scrape<'a> {
     pub metrics: &'a Metrics,
     pub shared: &'a Shared,
     pub traffic: &'a Traffic,
-    /// The node's state, or that its loop does not answer.
+    pub log_queue: LogQueue,
+    /// The node's state, or that its loop does not respond.
     pub status: Result<&'a NodeStatus, Silence>,
     /// The last state that is known.
     pub last: Option<&'a NodeStatus>,
@@ -126,7 +127,7 @@ impl Scrape<'_> {
             );
         }
         let help = "Log lines dropped because standard error was too slow.";
-        let dropped = crate::logging::dropped_lines();
+        let dropped = self.log_queue.dropped;
         page.one(
             "quorate_logging_dropped_lines_total",
             Kind::Counter,
@@ -215,7 +216,7 @@ impl Scrape<'_> {
             ("background_snapshots", pending(&background.snapshots)),
             ("background_checks", pending(&background.checks)),
             ("background_names", pending(&background.names)),
-            ("log_lines", crate::logging::waiting_lines()),
+            ("log_lines", self.log_queue.waiting),
         ] {
             page.sample("quorate_queue_depth", &[("queue", queue)], depth);
         }

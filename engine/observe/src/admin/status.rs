@@ -6,12 +6,12 @@
 use super::Facts;
 use super::health::Check;
 use super::inquiry::NodeStatus;
-use quorate_net::problems;
-use quorate_net::wire::describe_quorum::DescribedProblem;
+use quorate_problems as problems;
 use quorate_raft::{Instant, NodeId, ReplicaDescription, Role};
+use quorate_wire::describe_quorum::DescribedProblem;
 use serde::Serialize;
 
-/// The whole answer.
+/// The whole response.
 #[derive(Debug, Serialize)]
 pub(super) struct Status<'a> {
     pub version: &'static str,
@@ -21,7 +21,7 @@ pub(super) struct Status<'a> {
     pub checks: Vec<Check>,
     /// Problems of the quorum that this node or its leader has noticed.
     pub problems: Vec<Problem>,
-    /// Absent until the raft loop has answered for the first time.
+    /// Absent until the raft loop has responded for the first time.
     pub quorum: Option<Quorum>,
     pub groups: super::groups::Groups<'a>,
 }
@@ -35,7 +35,7 @@ pub(super) struct Node<'a> {
     pub now_ms: i64,
 }
 
-/// See `quorate_net::problems`.
+/// See `quorate_problems`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(super) struct Problem {
     pub kind: String,

@@ -1,11 +1,11 @@
 //! Refused requests, by error code.
 //!
-//! An answer may carry an error per partition; the first one counts. Retriable errors are counted
+//! A response may carry an error per partition; the first one counts. Retriable errors are counted
 //! as well: a wave of NOT_LEADER_OR_FOLLOWER is how a change of the leader looks from here.
 
 use super::cell::Counter;
-use quorate_net::ApiResponse;
 use quorate_raft::ErrorCode;
+use quorate_wire::ApiResponse;
 
 /// Kafka's codes end at about 133; higher ones share the last place.
 const CODES: usize = 160;
@@ -26,7 +26,7 @@ impl Default for Refusals {
 }
 
 impl Refusals {
-    /// Counts an answer with this error, if it is one.
+    /// Counts a response with this error, if it is one.
     pub fn count(&self, error: ErrorCode) {
         if !error.is_none() {
             let place = usize::try_from(i32::from(error.0) + 1).unwrap_or(CODES);
@@ -44,7 +44,7 @@ impl Refusals {
     }
 }
 
-/// The first error in an answer to a client; NONE if there is none.
+/// The first error in a response to a client; NONE if there is none.
 #[must_use]
 pub fn refusal_of(response: &ApiResponse) -> ErrorCode {
     let first = match response {
@@ -93,9 +93,7 @@ pub fn refusal_of(response: &ApiResponse) -> ErrorCode {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_net::wire::produce::{
-        ProducePartitionResponse, ProduceResponse, ProduceTopicResponse,
-    };
+    use quorate_wire::produce::{ProducePartitionResponse, ProduceResponse, ProduceTopicResponse};
 
     #[test]
     fn codes_are_counted_apart() {

@@ -1,7 +1,7 @@
 //! Where the time of a commit goes at its followers, and on the way to them and back.
 //!
-//! A follower takes one mark for what an answer brought, and its log writer says the rest. The way
-//! is measured by the leader: what lies between an answer and the Fetch that acknowledges it, less
+//! A follower takes one mark for what a response brought, and its log writer says the rest. The way
+//! is measured by the leader: what lies between a response and the Fetch that acknowledges it, less
 //! the time that the follower says it had the records for.
 
 use super::histogram::Histogram;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// Answers whose records wait for their flush and are followed.
 const MARKS_MAX: usize = 1024;
 
-/// Histograms of the stages, in ns, one value for each answer with records.
+/// Histograms of the stages, in ns, one value for each response with records.
 #[derive(Debug, Default)]
 pub struct ReplicationStages {
     /// A leader's: to the follower and back.
@@ -33,7 +33,7 @@ pub struct ReplicationStages {
 #[derive(Debug)]
 pub struct ReplicationTrace {
     stages: Arc<ReplicationStages>,
-    /// Where the records of an answer end, and when they were appended.
+    /// Where the records of a response end, and when they were appended.
     marks: VecDeque<(Offset, Instant)>,
 }
 

@@ -33,9 +33,9 @@ pub struct CommitStages {
     pub flush: Histogram,
     /// From this node's flush until a majority has acknowledged; 0 if it had before.
     pub acknowledge: Histogram,
-    /// From the commit until the answer is handed to the connection.
+    /// From the commit until the response is handed to the connection.
     pub answer: Histogram,
-    /// From the receipt to the answer.
+    /// From the receipt to the response.
     pub total: Histogram,
     /// From the append to the commit: Kafka's commit-latency.
     pub commit: Histogram,
@@ -78,7 +78,7 @@ pub struct CommitTrace {
 pub struct SlowCommit {
     /// Where it ends (exclusive).
     pub end: Offset,
-    /// From receipt to answer, in ms.
+    /// From receipt to respond, in ms.
     pub total_ms: u64,
     /// The stage that took longest.
     pub stage: &'static str,
@@ -177,7 +177,7 @@ impl CommitTrace {
         }
     }
 
-    /// The answers of this turn are with their connections. A commit to tell of, if one was slow.
+    /// The responses of this turn are with their connections. A commit to tell of, if one was slow.
     pub fn on_answered(&mut self, now: Instant) -> Option<SlowCommit> {
         let mut slowest: Option<Mark> = None;
         for mark in &self.answering {
@@ -216,7 +216,7 @@ impl CommitTrace {
 }
 
 impl Mark {
-    /// A slow commit in words, when its answer leaves.
+    /// A slow commit in words, when its response leaves.
     fn describe(&self, now: Instant, untold: u64) -> SlowCommit {
         let committed = self.committed.unwrap_or(now);
         // Without times the followers were faster than this node's own disk.

@@ -1,6 +1,6 @@
 //! Names the records that the disks of this node and of its followers cannot give.
 
-use quorate_net::problems::{Problem, ProblemKind, Problems};
+use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{Instant, NodeId, OffsetRange, Raft};
 use quorate_replica::replica::{RepairState, Replica};
 

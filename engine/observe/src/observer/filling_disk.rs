@@ -1,6 +1,6 @@
 //! Warns before the log has filled its disk.
 
-use quorate_net::problems::{Problem, ProblemKind, Problems};
+use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::Instant;
 use quorate_replica::replica::Replica;
 

@@ -151,7 +151,7 @@ pub fn parse_request(from: NodeId, text: &[&str]) -> Request {
     }
 }
 
-/// An answer, with its records: `Vote granted epoch 3`, `Vote refused error 74 epoch 3 leader 2`,
+/// A response, with its records: `Vote granted epoch 3`, `Vote refused error 74 epoch 3 leader 2`,
 /// `Fetch epoch 3 leader 2 watermark 5 records 5..7 of 3`, `Fetch diverging 3@1 ...`, `Fetch
 /// snapshot 5@1 ...`, `FetchSnapshot epoch 3 leader 2 part 5@1 from 0 size 5 records 0..2 of 1`.
 pub fn parse_response(text: &[&str]) -> (Response, Vec<Batch>) {

@@ -206,7 +206,7 @@ pub struct Node {
     /// `None`: not running.
     pub raft: Option<Raft>,
     pub now: Instant,
-    /// Requests that wait for an answer of this replica.
+    /// Requests that wait for a response of this replica.
     pub tokens: BTreeMap<RequestToken, Asked>,
     pub high_watermark: Option<Offset>,
     pub is_shut_down: bool,
@@ -252,8 +252,8 @@ pub struct Cluster {
     pub moved: BTreeMap<NodeId, String>,
     /// Further names, and where they lead.
     pub aliases: BTreeMap<String, NodeId>,
-    /// Batches in the answer to a Fetch, at most.
-    pub batches_per_answer: usize,
+    /// Batches in the response to a Fetch, at most.
+    pub batches_per_response: usize,
     /// Messages from or to these are lost as they are sent.
     pub cut_off: Vec<NodeId>,
     /// One line for each message and each change.
@@ -294,7 +294,7 @@ impl Cluster {
             shutting_down: Vec::new(),
             moved: BTreeMap::new(),
             aliases: BTreeMap::new(),
-            batches_per_answer: 5,
+            batches_per_response: 5,
             cut_off: Vec::new(),
             trace: Vec::new(),
             is_tracing: true,
@@ -441,13 +441,13 @@ impl Cluster {
         self.note(format!("{id} crashes"));
     }
 
-    /// What `id` has asked is answered to nobody: its next life begins to count anew.
+    /// What `id` has asked gets a response to nobody: its next life begins to count anew.
     fn forget_asked_by(&mut self, id: NodeId) {
         const NOBODYS: u64 = 1 << 40;
         for message in &mut self.network {
             let is_request = matches!(message.payload, Payload::Request(_));
-            let asker = if is_request { message.from } else { message.to };
-            if asker == id {
+            let requester = if is_request { message.from } else { message.to };
+            if requester == id {
                 message.id.0 |= NOBODYS;
             }
         }
@@ -460,10 +460,10 @@ impl Cluster {
         }
     }
 
-    /// Requests that `to` has and has not answered fail: all, or those of `from`.
+    /// Requests that `to` has and has not responded fail: all, or those of `from`.
     pub fn break_connections(&mut self, from: Option<NodeId>, to: NodeId) {
         let node = self.nodes.get_mut(&to).expect("a replica");
-        let is_broken = |asker: NodeId| from.is_none_or(|from| from == asker);
+        let is_broken = |requester: NodeId| from.is_none_or(|from| from == requester);
         let tokens = std::mem::take(&mut node.tokens);
         for (token, asked) in tokens {
             let node = self.nodes.get_mut(&to).expect("a replica");
@@ -696,7 +696,7 @@ impl Cluster {
     }
 
     /// A request made by hand, in the name of `from`, is there at once. Nobody waits for its
-    /// answer.
+    /// response.
     pub fn hand(&mut self, from: NodeId, to: NodeId, request: Request) {
         self.network.push_back(Message {
             from,
@@ -849,7 +849,7 @@ impl Cluster {
                 let records = log.filter(|batch| {
                     batch.meta.base_offset >= from && batch.meta.end_offset <= records_end
                 });
-                let records: Vec<Batch> = records.take(self.batches_per_answer).collect();
+                let records: Vec<Batch> = records.take(self.batches_per_response).collect();
                 if let Some(replica) = tell_end
                     && let Some(end) = records.last().map(|batch| batch.meta.end_offset)
                 {
@@ -866,7 +866,7 @@ impl Cluster {
                 let snapshot = stored.find(|snapshot| snapshot.id == response.id);
                 let position = usize::try_from(response.position).expect("a position in it");
                 let rest = snapshot.expect("it is stored").content[position..].iter();
-                let piece = rest.take(self.batches_per_answer).copied().collect();
+                let piece = rest.take(self.batches_per_response).copied().collect();
                 self.respond(id, token, Response::FetchSnapshot(response), piece);
             }
             Output::StoreSnapshot {

@@ -169,7 +169,7 @@ impl Replica {
         token
     }
 
-    /// The answer to `token`, if it has been given.
+    /// The response to `token`, if it has been given.
     pub fn answer(&self, token: RequestToken) -> Option<Response> {
         self.done.iter().find_map(|output| match output {
             Output::Respond {
@@ -255,7 +255,7 @@ impl Replica {
         }
     }
 
-    /// Answers the Fetch that is out to `leader`.
+    /// Responds to the Fetch that is out to `leader`.
     pub fn answer_fetch(&mut self, leader: NodeId, response: FetchResponse, batches: &[BatchMeta]) {
         let sent = self.take_sent().into_iter();
         let mut fetches =

@@ -2,34 +2,33 @@
 //! that moves the voters into the log (KIP-584).
 //!
 //! The core decides. A request that it cannot take yet is tried again until its time is over, and
-//! one that it took is answered after the commit.
+//! one that it took gets a response after the commit.
 
 use super::configs::{PolicyResponse, with_changes};
 use super::refusals::{
     Refusal, add_response, code_and_text, features_response, not_leader, reassignment_response,
     remove_response,
 };
-use super::{Answer, Asker, ClientService};
+use super::{Answer, ClientService, Requester};
 use crate::now::Now;
 use crate::replica::Replica;
-use quorate_net::wire::TargetError;
-use quorate_net::wire::add_raft_voter::AddRaftVoterRequest;
-use quorate_net::wire::alter_partition_reassignments::{
-    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
-    ReassignedPartitionResponse, ReassignedTopicResponse,
-};
-use quorate_net::wire::incremental_alter_configs::AlteredConfig;
-use quorate_net::wire::remove_raft_voter::RemoveRaftVoterRequest;
-use quorate_net::wire::update_features::UpdateFeaturesRequest;
-use quorate_net::{KRAFT_VERSION_FEATURE, KRAFT_VERSIONS};
+use quorate_format::{LoggedVoter, VoterListener};
 use quorate_raft::{
     ErrorCode, Instant, NodeId, Obstacle, Offset, ReplicaKey, Role, Voter, VoterChange,
     VoterChangeError,
 };
-use quorate_storage::format::{LoggedVoter, VoterListener};
+use quorate_wire::add_raft_voter::AddRaftVoterRequest;
+use quorate_wire::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+    ReassignedPartitionResponse, ReassignedTopicResponse,
+};
+use quorate_wire::incremental_alter_configs::AlteredConfig;
+use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
+use quorate_wire::update_features::UpdateFeaturesRequest;
+use quorate_wire::{KRAFT_VERSION_FEATURE, KRAFT_VERSIONS, TargetError};
 
-/// The longest that a request is held, whatever it asks for: less than a client waits for an
-/// answer.
+/// The longest that a request is held, whatever it asks for: less than a client waits for a
+/// response.
 const WAIT_MAX_MS: u64 = 20_000;
 
 /// How long one is held that does not say.
@@ -65,7 +64,7 @@ enum Wish {
 /// A request that waits.
 #[derive(Debug)]
 struct Change {
-    asker: Asker,
+    requester: Requester,
     wish: Wish,
     deadline: Instant,
     /// The record that does it.
@@ -80,8 +79,8 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Asker) -> bool) {
-        self.waiting.retain(|change| !is_gone(change.asker));
+    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.waiting.retain(|change| !is_gone(change.requester));
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -94,9 +93,9 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         request: &AddRaftVoterRequest,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let key = ReplicaKey {
             id: request.voter_id,
@@ -117,7 +116,7 @@ impl ClientService {
         let endpoint = listeners.iter().find(is_ours).or(listeners.first());
         let refuse = |error, message: &str| {
             let refusal = Refusal::new(error, message);
-            asker.answer(add_response(Err(refusal)))
+            requester.answer(add_response(Err(refusal)))
         };
         let hopeless = match replica.raft().role() {
             Role::Leader if replica.raft().has_voters_in_log() => None,
@@ -125,21 +124,21 @@ impl ClientService {
             _ => Some(not_leader()),
         };
         if let Some(refusal) = hopeless {
-            return answers.push(asker.answer(add_response(Err(refusal))));
+            return responses.push(requester.answer(add_response(Err(refusal))));
         }
         let told = endpoint.map(|listener| listener.endpoint.clone());
         let Some(endpoint) = told.or_else(|| replica.raft().endpoint_of(key)) else {
             let message = "the request does not name the controller listener of the new voter, and \
                            the leader does not know it";
-            return answers.push(refuse(ErrorCode::INVALID_REQUEST, message));
+            return responses.push(refuse(ErrorCode::INVALID_REQUEST, message));
         };
         if key.id < 0 || !key.directory_id.is_defined() {
             let message = "the request names no node id or no directory id";
-            return answers.push(refuse(ErrorCode::INVALID_REQUEST, message));
+            return responses.push(refuse(ErrorCode::INVALID_REQUEST, message));
         }
         if self.is_other_cluster(request.cluster_id.as_deref()) {
             let message = "the request is for another cluster";
-            return answers.push(refuse(ErrorCode::INCONSISTENT_CLUSTER_ID, message));
+            return responses.push(refuse(ErrorCode::INCONSISTENT_CLUSTER_ID, message));
         }
         if !listeners.is_empty() {
             replica.note_voters(&[LoggedVoter {
@@ -153,21 +152,21 @@ impl ClientService {
             is_hasty: !request.ack_when_committed,
         };
         let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
-        self.take_change(now, replica, asker, wish, wait_ms, answers);
+        self.take_change(now, replica, requester, wish, wait_ms, responses);
     }
 
     pub(super) fn remove_voter(
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         request: &RemoveRaftVoterRequest,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         if self.is_other_cluster(request.cluster_id.as_deref()) {
             let message = "the request is for another cluster";
             let refusal = Refusal::new(ErrorCode::INCONSISTENT_CLUSTER_ID, message);
-            return answers.push(asker.answer(remove_response(Err(refusal))));
+            return responses.push(requester.answer(remove_response(Err(refusal))));
         }
         let key = ReplicaKey {
             id: request.voter_id,
@@ -177,16 +176,16 @@ impl ClientService {
             change: VoterChange::Remove(key),
             is_hasty: false,
         };
-        self.take_change(now, replica, asker, wish, WAIT_MS, answers);
+        self.take_change(now, replica, requester, wish, WAIT_MS, responses);
     }
 
     pub(super) fn update_features(
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         request: &UpdateFeaturesRequest,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let names: Vec<&str> = request
             .feature_updates
@@ -196,42 +195,42 @@ impl ClientService {
         let current = i16::from(replica.raft().has_voters_in_log());
         let refuse = |message: &str| {
             let refusal = Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, message);
-            asker.answer(features_response(&names, Err(refusal)))
+            requester.answer(features_response(&names, Err(refusal)))
         };
         let [update] = &request.feature_updates[..] else {
-            return answers.push(refuse("the request must name one feature: kraft.version"));
+            return responses.push(refuse("the request must name one feature: kraft.version"));
         };
         let level = update.max_version_level;
         if update.feature != KRAFT_VERSION_FEATURE {
-            return answers.push(refuse("the only feature of this cluster is kraft.version"));
+            return responses.push(refuse("the only feature of this cluster is kraft.version"));
         }
         if !KRAFT_VERSIONS.contains(&level) {
-            return answers.push(refuse("kraft.version can be 0 or 1"));
+            return responses.push(refuse("kraft.version can be 0 or 1"));
         }
         if level < current {
             let message = "kraft.version cannot fall: the log names the voters, and no release \
                            without that could read it";
-            return answers.push(refuse(message));
+            return responses.push(refuse(message));
         }
         // A repeated request waits for the commit, as the first one did.
         let record = replica.raft().voters_record();
         let is_committed =
             record.is_none_or(|one| Some(one.offset) < replica.raft().high_watermark());
         if level == current && is_committed || request.validate_only {
-            return answers.push(asker.answer(features_response(&names, Ok(()))));
+            return responses.push(requester.answer(features_response(&names, Ok(()))));
         }
         let wish = Wish::Upgrade {
             feature: update.feature.clone(),
         };
         let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
-        self.take_change(now, replica, asker, wish, wait_ms, answers);
+        self.take_change(now, replica, requester, wish, wait_ms, responses);
     }
 
     pub(super) fn alter_reassignment(
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         request: AlterPartitionReassignmentsRequest,
         answers: &mut Vec<Answer>,
     ) {
@@ -264,7 +263,7 @@ impl ClientService {
                 responses: responses.collect(),
                 ..Default::default()
             };
-            return answers.push(asker.answer(response.into()));
+            return answers.push(requester.answer(response.into()));
         }
         let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
         let topic = request.topics.into_iter().next();
@@ -277,7 +276,7 @@ impl ClientService {
             },
             None => Wish::Cancel { topic: topic.name },
         };
-        self.take_change(now, replica, asker, wish, wait_ms, answers);
+        self.take_change(now, replica, requester, wish, wait_ms, answers);
     }
 
     /// Has the log say how much of it is kept.
@@ -285,13 +284,13 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         changes: Vec<AlteredConfig>,
         response: PolicyResponse,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let wish = Wish::Policy { changes, response };
-        self.take_change(now, replica, asker, wish, POLICY_WAIT_MS, answers);
+        self.take_change(now, replica, requester, wish, POLICY_WAIT_MS, responses);
     }
 
     pub(super) fn is_other_cluster(&self, cluster_id: Option<&str>) -> bool {
@@ -302,23 +301,23 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         wish: Wish,
         wait_ms: u64,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let wait_ms = match wait_ms {
             _ if self.changes.waiting.len() >= WAITING_MAX => 0,
             _ => wait_ms.min(WAIT_MAX_MS),
         };
         let change = Change {
-            asker,
+            requester,
             wish,
             deadline: now.instant.plus_ms(wait_ms),
             written: None,
         };
         replica.on_change_requested();
-        self.try_change(now, replica, change, answers);
+        self.try_change(now, replica, change, responses);
     }
 
     /// Has the core do it, unless it has. What has to wait is kept.
@@ -327,7 +326,7 @@ impl ClientService {
         now: Now,
         replica: &mut Replica,
         mut change: Change,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         if change.written.is_none() {
             match carry_out(now, replica, &change.wish) {
@@ -335,7 +334,7 @@ impl ClientService {
                 Err(error) => {
                     let (refusal, may_wait) = refusal(now, replica, &change.wish, error);
                     if !may_wait || change.deadline <= now.instant {
-                        answers.push(change.respond(Err(refusal)));
+                        responses.push(change.respond(Err(refusal)));
                     } else {
                         self.keep_change(now, change);
                     }
@@ -346,12 +345,12 @@ impl ClientService {
         let committed = replica.raft().high_watermark();
         let is_hasty = matches!(change.wish, Wish::Change { is_hasty: true, .. });
         if is_hasty || change.written < committed {
-            answers.push(change.respond(Ok(())));
+            responses.push(change.respond(Ok(())));
         } else if change.deadline <= now.instant {
             let message = "the change is in the log, but a majority has not stored it yet. It \
                            takes effect when it is committed";
             let refusal = Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message);
-            answers.push(change.respond(Err(refusal)));
+            responses.push(change.respond(Err(refusal)));
         } else {
             self.keep_change(now, change);
         }
@@ -368,14 +367,14 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         if self.changes.waiting.is_empty() {
             return;
         }
         self.changes.retry_at = None;
         for change in std::mem::take(&mut self.changes.waiting) {
-            self.try_change(now, replica, change, answers);
+            self.try_change(now, replica, change, responses);
         }
     }
 
@@ -384,9 +383,9 @@ impl ClientService {
     }
 
     /// Whoever waits is told to look for the new leader.
-    pub(super) fn fail_changes(&mut self, answers: &mut Vec<Answer>) {
+    pub(super) fn fail_changes(&mut self, responses: &mut Vec<Answer>) {
         for change in std::mem::take(&mut self.changes.waiting) {
-            answers.push(change.respond(Err(not_leader())));
+            responses.push(change.respond(Err(not_leader())));
         }
     }
 }
@@ -666,6 +665,6 @@ impl Change {
                 response.with(error, message)
             }
         };
-        self.asker.answer(response)
+        self.requester.answer(response)
     }
 }

@@ -6,15 +6,15 @@
 //! back, the later Produce requests of the same connection wait in line, since their order counts.
 //! What waits is bounded by the limit on bytes of requests in flight.
 
-use super::{Answer, Asker, ClientService, LineId};
+use super::{Answer, ClientService, LineId, Requester};
 use crate::now::Now;
 use crate::replica::Replica;
-use bytes::Bytes;
-use quorate_net::wire::produce::ProduceRequest;
-use quorate_raft::Role;
-use quorate_storage::format::{
-    BatchError, BatchHeader, Cleanup, Codec, Decompressor, for_kraft, with_max_timestamp,
+use crate::work::batch_check::{
+    BatchCheck, BatchChecked, BatchRules, CheckId, Verdicts, without_key,
 };
+use quorate_format::{BatchError, Cleanup, Decompressor};
+use quorate_raft::Role;
+use quorate_wire::produce::ProduceRequest;
 use std::collections::{HashMap, VecDeque};
 
 /// Decompressed bytes of one request that are looked at on the raft loop: at the slowest, gzip and
@@ -28,158 +28,13 @@ const AT_ONCE_COMPRESSED_MAX: usize = 64 * 1024;
 /// dropped with the connection that they came from.
 const HANDED_OUT_MAX: usize = 4;
 
-/// A request may make a thread decompress so many times what one batch may hold: neighbours of one
-/// batch that holds too much are still checked.
-const BATCHES_PER_REQUEST: u64 = 2;
-
-/// Invalid records of one batch that a response names.
-const NAMED_RECORDS_MAX: usize = 100;
-
 /// Turns after which it is forgotten who had how many.
 const TURNS_REMEMBERED: u32 = 256;
 
-/// Names a check that was handed out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct CheckId(u64);
-
-/// A request to check, handed out.
-#[derive(Debug)]
-pub struct BatchCheck {
-    id: CheckId,
-    request: ProduceRequest,
-    rules: BatchRules,
-    needs_keys: bool,
-}
-
-impl BatchCheck {
-    /// Checks it. Takes up to some hundred milliseconds.
-    #[must_use]
-    pub fn run(mut self, decompressor: &mut Decompressor) -> BatchChecked {
-        let mut left = self.rules.bytes_max.saturating_mul(BATCHES_PER_REQUEST);
-        let mut faults = Vec::new();
-        for (place, batch) in self.rules.batches(&mut self.request) {
-            let allowed = left.min(self.rules.bytes_max);
-            let checked = self.rules.check(batch, allowed, decompressor);
-            if self.needs_keys && checked.is_ok() {
-                faults.extend(without_key(batch, decompressor).map(|fault| (place, fault)));
-            }
-            left = left.saturating_sub(*checked.as_ref().unwrap_or(&allowed));
-            faults.extend(checked.err().map(|fault| (place, fault)));
-        }
-        BatchChecked {
-            id: self.id,
-            request: self.request,
-            verdicts: Verdicts {
-                are_known: true,
-                faults,
-            },
-        }
-    }
-}
-
-/// A checked request.
-#[derive(Debug)]
-pub struct BatchChecked {
-    id: CheckId,
-    request: ProduceRequest,
-    verdicts: Verdicts,
-}
-
-/// What is known of the compressed batches of a request.
-#[derive(Debug, Default)]
-pub(super) struct Verdicts {
-    are_known: bool,
-    /// What is wrong, by the place of the batch in the request, ascending.
-    faults: Vec<(usize, BatchError)>,
-}
-
-impl Verdicts {
-    /// What is wrong with the records of the compressed batch at `place`.
-    ///
-    /// # Panics
-    /// If nobody has looked: it would be appended unseen.
-    pub(super) fn of(&self, place: usize) -> impl Iterator<Item = BatchError> {
-        assert!(self.are_known, "a compressed batch without a check");
-        let first = self.faults.partition_point(|(faulty, _)| *faulty < place);
-        let own = self.faults[first..]
-            .iter()
-            .take_while(move |(faulty, _)| *faulty == place);
-        own.map(|(_, fault)| fault.clone())
-    }
-}
-
-/// What batches must be before they are appended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BatchRules {
-    /// Bytes of a batch's records when decompressed, at most.
-    pub bytes_max: u64,
-    /// Whether Kafka's raft nodes must be able to read them.
-    pub for_kraft: bool,
-}
-
-impl BatchRules {
-    /// The batches of a request that are to be looked at, and their places among all. Those whose
-    /// header is no header are left out: they are refused anyway.
-    fn batches(self, request: &mut ProduceRequest) -> impl Iterator<Item = (usize, &mut Bytes)> {
-        let topics = request.topic_data.iter_mut();
-        let batches = topics.flat_map(|topic| &mut topic.partition_data);
-        batches.enumerate().filter_map(move |(place, partition)| {
-            let batch = partition.records.as_mut()?;
-            let header = BatchHeader::parse(batch).ok()?;
-            (self.for_kraft || header.codec() != Codec::None || lacks_max_timestamp(&header))
-                .then_some((place, batch))
-        })
-    }
-
-    /// Looks at one of them, and puts it into the form that is wanted. How many bytes were
-    /// decompressed.
-    fn check(
-        self,
-        batch: &mut Bytes,
-        bytes_max: u64,
-        decompressor: &mut Decompressor,
-    ) -> Result<u64, BatchError> {
-        if !self.for_kraft {
-            let bytes = decompressor.check(batch, bytes_max)?;
-            if lacks_max_timestamp(&BatchHeader::parse(batch)?) {
-                *batch = with_max_timestamp(batch, decompressor)?.into();
-            }
-            return Ok(bytes);
-        }
-        let readable = for_kraft(batch, bytes_max, decompressor)?;
-        *batch = readable.into();
-        Ok(batch.len() as u64)
-    }
-}
-
-fn lacks_max_timestamp(header: &BatchHeader) -> bool {
-    header.max_timestamp < header.base_timestamp
-}
-
-/// The records without a key. A compacted log keeps the latest record of each key.
-pub(super) fn without_key<'a>(
-    batch: &'a [u8],
-    decompressor: &'a mut Decompressor,
-) -> impl Iterator<Item = BatchError> {
-    let records = decompressor
-        .records(batch)
-        .into_iter()
-        .flatten()
-        .enumerate();
-    let keyless = records.filter(|(_, record)| matches!(record, Ok(one) if one.key.is_none()));
-    keyless
-        .take(NAMED_RECORDS_MAX)
-        .map(|(index, _)| BatchError::Record {
-            index: i32::try_from(index).unwrap_or(i32::MAX),
-            fault: "it has no key, and the log keeps the latest record of each key \
-                (cleanup.policy=compact)",
-        })
-}
-
 /// Requests of one connection: the first is being checked, the others wait for it.
 struct Line {
-    first: Asker,
-    others: VecDeque<(Asker, ProduceRequest)>,
+    first: Requester,
+    others: VecDeque<(Requester, ProduceRequest)>,
 }
 
 /// Checks under way.
@@ -242,7 +97,7 @@ impl Checks {
     }
 
     /// Drops the requests of those that are gone. None of these was appended.
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Asker) -> bool) {
+    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         let lines = &mut self.lines;
         lines.retain(|_, line| !is_gone(line.first));
         let handed_out = &mut self.handed_out;
@@ -256,15 +111,15 @@ impl Checks {
         });
     }
 
-    fn hand_out(&mut self, asker: Asker, request: ProduceRequest) {
+    fn hand_out(&mut self, requester: Requester, request: ProduceRequest) {
         let id = CheckId(self.next_id);
         self.next_id += 1;
-        let line = asker.line();
+        let line = requester.line();
         let others = VecDeque::new();
         self.lines.insert(
             line,
             Line {
-                first: asker,
+                first: requester,
                 others,
             },
         );
@@ -319,16 +174,16 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         mut request: ProduceRequest,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
-        if let Some(line) = self.checks.lines.get_mut(&asker.line()) {
-            line.others.push_back((asker, request));
+        if let Some(line) = self.checks.lines.get_mut(&requester.line()) {
+            line.others.push_back((requester, request));
             return;
         }
         if !self.refuses_appends && self.held.must_wait(now.instant, replica) {
-            self.held.push(asker, request);
+            self.held.push(requester, request);
             return;
         }
         self.checks.needs_keys = replica.cleanup_policy().cleanup == Cleanup::Compact;
@@ -340,8 +195,8 @@ impl ClientService {
             Some(Verdicts::default())
         };
         match verdicts {
-            Some(verdicts) => self.produce(now, replica, asker, &request, &verdicts, answers),
-            None => self.checks.hand_out(asker, request),
+            Some(verdicts) => self.produce(now, replica, requester, &request, &verdicts, responses),
+            None => self.checks.hand_out(requester, request),
         }
     }
 
@@ -351,7 +206,7 @@ impl ClientService {
         now: Now,
         replica: &mut Replica,
         checked: BatchChecked,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let BatchChecked {
             id,
@@ -366,10 +221,10 @@ impl ClientService {
         if self.held.must_wait(now.instant, replica) {
             self.held.push(first, request);
         } else {
-            self.produce(now, replica, first, &request, &verdicts, answers);
+            self.produce(now, replica, first, &request, &verdicts, responses);
         }
-        while let Some((asker, request)) = others.pop_front() {
-            self.take_produce(now, replica, asker, request, answers);
+        while let Some((requester, request)) = others.pop_front() {
+            self.take_produce(now, replica, requester, request, responses);
             if let Some(line) = self.checks.lines.get_mut(&line_id) {
                 line.others = others;
                 return;
@@ -383,11 +238,12 @@ mod tests {
     use super::*;
     use crate::client_service::Lane;
     use quorate_net::connection_set::{ConnectionId, Origin};
-    use quorate_net::{Connection, Limits, ListenerKind};
+    use quorate_net::{Connection, Limits};
     use quorate_raft::Instant;
+    use quorate_wire::ListenerKind;
 
     /// Somebody with a connection to client loop `number`.
-    fn asker(number: usize) -> Asker {
+    fn requester(number: usize) -> Requester {
         let mut connection = Connection::new(ListenerKind::Client, Limits::default());
         // ApiVersions 0, correlation id 1, no client id.
         connection.received(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff]);
@@ -399,7 +255,7 @@ mod tests {
             frame_bytes: 0,
             received: Instant(0),
         };
-        Asker {
+        Requester {
             lane: Lane::Loop(number),
             origin,
         }
@@ -420,19 +276,19 @@ mod tests {
         };
         let mut order = Vec::new();
         for greedy in [0, 1] {
-            checks.hand_out(asker(greedy), ProduceRequest::default());
+            checks.hand_out(requester(greedy), ProduceRequest::default());
         }
         for _ in 0..4 {
             let done = next(&mut checks);
             order.push(done);
             let Lane::Loop(greedy) = done else { panic!() };
-            checks.hand_out(asker(greedy), ProduceRequest::default());
+            checks.hand_out(requester(greedy), ProduceRequest::default());
         }
         assert_eq!(order, [0, 1, 0, 1].map(Lane::Loop));
-        checks.hand_out(asker(2), ProduceRequest::default());
+        checks.hand_out(requester(2), ProduceRequest::default());
         assert_eq!(next(&mut checks), Lane::Loop(2));
         for newcomer in [3, 4, 5] {
-            checks.hand_out(asker(newcomer), ProduceRequest::default());
+            checks.hand_out(requester(newcomer), ProduceRequest::default());
         }
         let order = [(); 5].map(|()| next(&mut checks));
         assert_eq!(

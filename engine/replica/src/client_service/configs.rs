@@ -1,22 +1,22 @@
 //! The configuration of the log and of this node, as Kafka's tools read it. Only the policy of the
 //! log can change while the quorum runs.
 
-use super::{Answer, Asker, ClientService};
+use super::{Answer, ClientService, Requester};
 use crate::now::Now;
 use crate::replica::Replica;
-use quorate_net::wire::describe_configs::{
+use quorate_format::{BATCH_BYTES_MAX, Cleanup, CleanupPolicy, POLICY_SETTINGS};
+use quorate_raft::ErrorCode;
+use quorate_wire::describe_configs::{
     ConfigSynonym, DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
     DescribeConfigsResult, DescribedConfig, NODE_RESOURCE, TOPIC_RESOURCE,
 };
-use quorate_net::wire::describe_log_dirs::{
+use quorate_wire::describe_log_dirs::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, LogDir, LogDirPartition, LogDirTopic,
 };
-use quorate_net::wire::incremental_alter_configs::{
+use quorate_wire::incremental_alter_configs::{
     AlteredConfig, AlteredResource, AlteredResourceResponse, DELETE,
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
-use quorate_raft::ErrorCode;
-use quorate_storage::format::{BATCH_BYTES_MAX, Cleanup, CleanupPolicy, POLICY_SETTINGS};
 use std::collections::BTreeSet;
 
 /// The operation that sets a value.
@@ -93,7 +93,7 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         request: &IncrementalAlterConfigsRequest,
         answers: &mut Vec<Answer>,
     ) {
@@ -105,7 +105,7 @@ impl ClientService {
             self.is_log(one.resource_type, &one.resource_name) && is_policy(one)
         };
         let Some(place) = request.resources.iter().position(is_ours) else {
-            return answers.push(asker.answer(response.into()));
+            return answers.push(requester.answer(response.into()));
         };
         let changed = self.changed_policy(replica, &request.resources[place].configs);
         let result = &mut response.responses[place];
@@ -116,7 +116,7 @@ impl ClientService {
             }
             Err((error, message)) => {
                 (result.error_code, result.error_message) = (error, Some(message));
-                return answers.push(asker.answer(response.into()));
+                return answers.push(requester.answer(response.into()));
             }
         };
         // The newest policy may be uncommitted, or replaced under another leader.
@@ -125,11 +125,11 @@ impl ClientService {
             || !raft.has_voters_in_log();
         let is_set = policy == replica.cleanup_policy() && policy == replica.committed_policy();
         if request.validate_only || is_set && is_current {
-            return answers.push(asker.answer(response.into()));
+            return answers.push(requester.answer(response.into()));
         }
         let response = PolicyResponse { response, place };
         let changes = request.resources[place].configs.clone();
-        self.change_policy(now, replica, asker, changes, response, answers);
+        self.change_policy(now, replica, requester, changes, response, answers);
     }
 
     /// The policy with these changes, if it may be so.
@@ -219,11 +219,6 @@ impl ClientService {
             }
             _ => Ok(Vec::new()),
         }
-    }
-
-    /// Sets what DescribeConfigs and DescribeLogDirs report about this node.
-    pub fn set_node_description(&mut self, node: NodeDescription) {
-        self.node = node;
     }
 
     pub(super) fn describe_log_dirs(

@@ -4,11 +4,11 @@
 //! connections. So a response that claims to be current waits for a round that began after its
 //! request arrived. Requests for the offsets of groups wait for their round in `groups`.
 
-use super::{Answer, Asker, ClientService};
+use super::{Answer, ClientService, Requester};
 use crate::now::Now;
 use crate::replica::Replica;
-use quorate_net::ApiRequest;
 use quorate_raft::{ErrorCode, Instant, Role, Round};
+use quorate_wire::ApiRequest;
 use std::collections::VecDeque;
 
 /// How long a request waits for a majority. Then the client looks for the leader again.
@@ -18,7 +18,7 @@ pub(super) const WAIT_MS: u64 = 2_000;
 const WAITING_MAX: usize = 16_384;
 
 struct Waiting {
-    asker: Asker,
+    requester: Requester,
     request: ApiRequest,
     round: Round,
     deadline: Instant,
@@ -33,18 +33,18 @@ impl Confirmations {
         self.0.front().map(|first| first.deadline)
     }
 
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Asker) -> bool) {
-        self.0.retain(|one| !is_gone(one.asker));
+    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.0.retain(|one| !is_gone(one.requester));
     }
 
     /// The leadership has ended.
-    pub(super) fn close(&mut self, answers: &mut Vec<Answer>) {
+    pub(super) fn close(&mut self, responses: &mut Vec<Answer>) {
         let all = self.0.drain(..);
-        answers.extend(all.map(|one| refusal(one.asker, &one.request)));
+        responses.extend(all.map(|one| refusal(one.requester, &one.request)));
     }
 }
 
-fn refusal(asker: Asker, request: &ApiRequest) -> Answer {
+fn refusal(requester: Requester, request: &ApiRequest) -> Answer {
     let error = match request {
         ApiRequest::ListOffsets(_) | ApiRequest::OffsetForLeaderEpoch(_) | ApiRequest::Fetch(_) => {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
@@ -52,7 +52,7 @@ fn refusal(asker: Asker, request: &ApiRequest) -> Answer {
         _ => ErrorCode::NOT_COORDINATOR,
     };
     let text = "no majority of the voters confirms that this node leads. Look for the leader";
-    asker.answer(asker.refusal(request, error, text))
+    requester.answer(requester.refusal(request, error, text))
 }
 
 impl ClientService {
@@ -85,22 +85,22 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         request: ApiRequest,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let has_room = self.confirmations.0.len() < WAITING_MAX;
         let Some(round) = replica.begin_round(now).filter(|_| has_room) else {
-            return answers.push(refusal(asker, &request));
+            return responses.push(refusal(requester, &request));
         };
         self.confirmations.0.push_back(Waiting {
-            asker,
+            requester,
             request,
             round,
             deadline: now.instant.plus_ms(WAIT_MS),
         });
         // An only voter is its own majority.
-        self.serve_confirmed(now, replica, answers);
+        self.serve_confirmed(now, replica, responses);
     }
 
     /// Serves the requests whose round is confirmed, and refuses those that have timed out.
@@ -108,26 +108,30 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         while let Some(first) = self.confirmations.0.front() {
             let is_confirmed = replica.raft().is_confirmed(first.round);
             let is_over = |first: &mut Waiting| is_confirmed || first.deadline <= now.instant;
-            let Some(Waiting { asker, request, .. }) = self.confirmations.0.pop_front_if(is_over)
+            let Some(Waiting {
+                requester, request, ..
+            }) = self.confirmations.0.pop_front_if(is_over)
             else {
                 return;
             };
             match request {
-                request if !is_confirmed => answers.push(refusal(asker, &request)),
+                request if !is_confirmed => responses.push(refusal(requester, &request)),
                 ApiRequest::ListOffsets(request) => {
-                    self.list_offsets(replica, asker, &request, answers);
+                    self.list_offsets(replica, requester, &request, responses);
                 }
-                ApiRequest::Fetch(request) => self.fetch(now, replica, asker, &request, answers),
+                ApiRequest::Fetch(request) => {
+                    self.fetch(now, replica, requester, &request, responses)
+                }
                 ApiRequest::OffsetForLeaderEpoch(request) => {
                     let response = self.offset_for_leader_epoch(replica, &request);
-                    answers.push(asker.answer(response.into()));
+                    responses.push(requester.answer(response.into()));
                 }
-                request => self.serve_group(now, replica, asker, request, answers),
+                request => self.serve_group(now, replica, requester, request, responses),
             }
         }
     }

@@ -1,32 +1,32 @@
 //! Answers questions about the cluster: who is there, who leads, how far each replica is.
 //!
-//! Every answer is made from what this node knows; nothing here waits or changes anything.
+//! Every response is made from what this node knows; nothing here waits or changes anything.
 
 use super::reassignments::code_of;
 use super::{ClientService, Lane};
 use crate::now::Now;
 use crate::replica::Replica;
 use quorate_net::raft_wire::{ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER};
-use quorate_net::wire::Uuid;
-use quorate_net::wire::describe_cluster::{
+use quorate_raft::{
+    Endpoint, ErrorCode, LeaderInfo, NodeId, Obstacle, Offset, ReplicaDescription, Role,
+    TargetDescription, Voter,
+};
+use quorate_wire::Uuid;
+use quorate_wire::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
-use quorate_net::wire::describe_quorum::{
+use quorate_wire::describe_quorum::{
     DescribeQuorumListener, DescribeQuorumNode, DescribeQuorumPartitionResponse,
     DescribeQuorumRequest, DescribeQuorumResponse, DescribeQuorumTopicResponse, DescribedReplica,
     DescribedTarget,
 };
-use quorate_net::wire::describe_topic_partitions::{
+use quorate_wire::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, DescribedPartition,
     DescribedTopic,
 };
-use quorate_net::wire::metadata::{
+use quorate_wire::metadata::{
     MetadataBroker, MetadataPartition, MetadataRequest, MetadataResponse, MetadataTopic,
     MetadataTopicRequest,
-};
-use quorate_raft::{
-    Endpoint, ErrorCode, LeaderInfo, NodeId, Obstacle, Offset, ReplicaDescription, Role,
-    TargetDescription, Voter,
 };
 use std::collections::BTreeSet;
 
@@ -209,7 +209,7 @@ impl ClientService {
             let partitions = topic.partitions.iter().map(|partition| {
                 let index = partition.partition_index;
                 let is_log = is_ours && index == 0;
-                // Once: a small request must not make an answer without bound.
+                // Once: a small request must not make a response without bound.
                 if is_log && !std::mem::replace(&mut described, true) {
                     return describe();
                 }

@@ -5,11 +5,11 @@
 use super::ClientService;
 use super::reads::epoch_fault;
 use crate::replica::Replica;
-use quorate_net::wire::offset_for_leader_epoch::{
+use quorate_raft::{Epoch, ErrorCode, Offset, OffsetAndEpoch, Role};
+use quorate_wire::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     OffsetForLeaderPartition, OffsetForLeaderTopicResult,
 };
-use quorate_raft::{Epoch, ErrorCode, Offset, OffsetAndEpoch, Role};
 
 impl ClientService {
     pub(super) fn offset_for_leader_epoch(

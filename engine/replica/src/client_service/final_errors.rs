@@ -16,9 +16,9 @@ mod recent;
 mod refused;
 
 pub(super) use open::OpenBatches;
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader};
 use quorate_raft::ErrorCode;
 use quorate_storage::ProducerBatch;
-use quorate_storage::format::{BATCH_HEADER_BYTES, BatchHeader};
 pub(super) use refused::{Judgement, RefusedBatches};
 
 /// Where the length of a batch stands in its header.

@@ -5,23 +5,23 @@
 //! no offsets, and refuses the rest with an error that clients do not retry.
 
 use super::confirmations::WAIT_MS;
-use super::{Answer, Asker, ClientService};
+use super::{Answer, ClientService, Requester};
 use crate::now::Now;
 use crate::replica::Replica;
+use quorate_format::CommittedOffset;
 use quorate_groups::{Coordinator as GroupCoordinator, OffsetLog, fetch_offsets};
-use quorate_net::throttle::Throttle;
-use quorate_net::wire::find_coordinator::{
+use quorate_problems::throttle::Throttle;
+use quorate_raft::{ErrorCode, Instant, Offset, Role, Round};
+use quorate_storage::GroupOffsets;
+use quorate_wire::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse, KEY_TYPE_GROUP,
     KEY_TYPE_TRANSACTION,
 };
-use quorate_net::wire::join_group::JoinGroupResponse;
-use quorate_net::wire::leave_group::LeaveGroupResponse;
-use quorate_net::wire::list_groups::ListGroupsResponse;
-use quorate_net::wire::sync_group::SyncGroupResponse;
-use quorate_net::{ApiRequest, ApiResponse};
-use quorate_raft::{ErrorCode, Instant, Offset, Role, Round};
-use quorate_storage::GroupOffsets;
-use quorate_storage::format::CommittedOffset;
+use quorate_wire::join_group::JoinGroupResponse;
+use quorate_wire::leave_group::LeaveGroupResponse;
+use quorate_wire::list_groups::ListGroupsResponse;
+use quorate_wire::sync_group::SyncGroupResponse;
+use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::{BTreeMap, VecDeque};
 
 /// First version that asks for several keys at a time.
@@ -39,7 +39,7 @@ const NO_GROUPS: &str = "a log that is shared with Kafka's nodes (records=kraft)
 
 /// A response that is true once the high watermark has reached `end`, and `round` is confirmed.
 struct Waiting {
-    asker: Asker,
+    requester: Requester,
     /// The response if this node stops leading first.
     refusal: ApiResponse,
     response: ApiResponse,
@@ -57,13 +57,13 @@ impl Waiting {
     }
 
     fn refuse(self) -> Answer {
-        self.asker.answer(self.refusal)
+        self.requester.answer(self.refusal)
     }
 }
 
 pub(super) struct Groups {
     /// It ends with the leadership.
-    coordinator: Option<GroupCoordinator<Asker>>,
+    coordinator: Option<GroupCoordinator<Requester>>,
     /// Changed members that the log has not taken yet. Meanwhile no member learns its place.
     unstored: BTreeMap<String, Vec<u8>>,
     waiting: VecDeque<Waiting>,
@@ -105,11 +105,11 @@ fn refusal_for_member(response: &ApiResponse) -> Option<ApiResponse> {
     })
 }
 
-fn send(responses: Vec<(Asker, ApiResponse)>, answers: &mut Vec<Answer>) {
+fn send(responses: Vec<(Requester, ApiResponse)>, answers: &mut Vec<Answer>) {
     answers.extend(
         responses
             .into_iter()
-            .map(|(asker, response)| asker.answer(response)),
+            .map(|(requester, response)| requester.answer(response)),
     );
 }
 
@@ -136,7 +136,7 @@ impl Groups {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        responses: Vec<(Asker, ApiResponse)>,
+        responses: Vec<(Requester, ApiResponse)>,
         answers: &mut Vec<Answer>,
     ) {
         let changes = self
@@ -157,12 +157,12 @@ impl Groups {
         });
         let (end, is_stored) = (replica.group_records_end(), self.unstored.is_empty());
         let is_committed = is_stored && replica.raft().high_watermark() >= Some(end);
-        for (asker, response) in responses {
+        for (requester, response) in responses {
             match refusal_for_member(&response).filter(|_| !is_committed) {
-                None => answers.push(asker.answer(response)),
-                Some(refusal) if !is_stored => answers.push(asker.answer(refusal)),
+                None => answers.push(requester.answer(response)),
+                Some(refusal) if !is_stored => answers.push(requester.answer(refusal)),
                 Some(refusal) => self.waiting.push_back(Waiting {
-                    asker,
+                    requester,
                     refusal,
                     response,
                     offsets: 1,
@@ -178,7 +178,7 @@ impl Groups {
         now: Now,
         replica: &mut Replica,
         topic: &str,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         self.load(now.instant, replica, topic);
         let due = self
@@ -190,17 +190,17 @@ impl Groups {
         {
             let mut out = Vec::new();
             coordinator.on_tick(now.instant, &mut out);
-            self.store_and_send(now, replica, out, answers);
+            self.store_and_send(now, replica, out, responses);
         }
         let now = now.instant;
         let is_late = |one: &mut Waiting| one.timeout().is_some_and(|at| at <= now);
         let leads = replica.raft().role() == Role::Leader;
         while let Some(high_watermark) = replica.raft().high_watermark().filter(|_| leads) {
-            self.release(replica, high_watermark, answers);
+            self.release(replica, high_watermark, responses);
             let Some(late) = self.waiting.pop_front_if(is_late) else {
                 break;
             };
-            answers.push(late.refuse());
+            responses.push(late.refuse());
         }
     }
 
@@ -209,30 +209,30 @@ impl Groups {
         &mut self,
         replica: &Replica,
         high_watermark: Offset,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let is_confirmed = |(round, _)| replica.raft().is_confirmed(round);
         let is_true =
             |one: &mut Waiting| one.end <= high_watermark && one.round.is_none_or(is_confirmed);
         while let Some(done) = self.waiting.pop_front_if(is_true) {
-            answers.push(done.asker.answer(done.response));
+            responses.push(done.requester.answer(done.response));
         }
     }
 
-    pub(super) fn close(&mut self, answers: &mut Vec<Answer>) {
+    pub(super) fn close(&mut self, responses: &mut Vec<Answer>) {
         let mut out = Vec::new();
         if let Some(coordinator) = self.coordinator.take() {
             coordinator.close(&mut out);
         }
         self.unstored.clear();
-        send(out, answers);
-        answers.extend(self.waiting.drain(..).map(Waiting::refuse));
+        send(out, responses);
+        responses.extend(self.waiting.drain(..).map(Waiting::refuse));
     }
 
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Asker) -> bool) {
-        self.waiting.retain(|one| !is_gone(one.asker));
+    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.waiting.retain(|one| !is_gone(one.requester));
         if let Some(coordinator) = &mut self.coordinator {
-            coordinator.forget(|asker| is_gone(*asker));
+            coordinator.forget(|requester| is_gone(*requester));
         }
     }
 }
@@ -331,14 +331,18 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         request: ApiRequest,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
-        if let Some(refusal) = self.refuse_group(now, replica, asker, &request) {
-            return answers.push(asker.answer(refusal));
+        if let Some(refusal) = self.refuse_group(now, replica, requester, &request) {
+            return responses.push(requester.answer(refusal));
         }
-        let (at, version, topic) = (now.instant, asker.origin.version, &self.identity.topic_name);
+        let (at, version, topic) = (
+            now.instant,
+            requester.origin.version,
+            &self.identity.topic_name,
+        );
         self.groups.load(at, replica, topic);
         let groups = self
             .groups
@@ -348,21 +352,23 @@ impl ClientService {
         let end_before = replica.group_records_end();
         let (log, mut out) = (&mut Log(replica, now), Vec::new());
         match request {
-            ApiRequest::JoinGroup(request) => groups.join(at, asker, version, request, &mut out),
-            ApiRequest::SyncGroup(request) => groups.sync(at, asker, &request, &mut out),
+            ApiRequest::JoinGroup(request) => {
+                groups.join(at, requester, version, request, &mut out)
+            }
+            ApiRequest::SyncGroup(request) => groups.sync(at, requester, &request, &mut out),
             ApiRequest::Heartbeat(request) => {
-                out.push((asker, groups.heartbeat(at, &request).into()))
+                out.push((requester, groups.heartbeat(at, &request).into()))
             }
             ApiRequest::LeaveGroup(request) => {
                 let response = groups.leave(at, &request, &mut out);
-                out.push((asker, response.into()));
+                out.push((requester, response.into()));
             }
             ApiRequest::ListGroups(request) => {
-                out.push((asker, groups.list(log.offsets(), &request).into()))
+                out.push((requester, groups.list(log.offsets(), &request).into()))
             }
             ApiRequest::DescribeGroups(request) => {
                 let response = groups.describe(log.offsets(), version, &request);
-                out.push((asker, response.into()));
+                out.push((requester, response.into()));
             }
             request => {
                 let response = match &request {
@@ -380,8 +386,8 @@ impl ClientService {
                     (round, at.plus_ms(WAIT_MS))
                 });
                 self.groups.waiting.push_back(Waiting {
-                    asker,
-                    refusal: asker.refusal(&request, ErrorCode::NOT_COORDINATOR, NOT_NOW),
+                    requester,
+                    refusal: requester.refusal(&request, ErrorCode::NOT_COORDINATOR, NOT_NOW),
                     response,
                     offsets: match &request {
                         ApiRequest::OffsetFetch(request) => request.groups.len().max(1),
@@ -391,10 +397,10 @@ impl ClientService {
                     round,
                 });
                 let high_watermark = replica.raft().high_watermark().unwrap_or_default();
-                self.groups.release(replica, high_watermark, answers);
+                self.groups.release(replica, high_watermark, responses);
             }
         }
-        self.groups.store_and_send(now, replica, out, answers);
+        self.groups.store_and_send(now, replica, out, responses);
     }
 
     /// The response if this node cannot coordinate now.
@@ -402,13 +408,13 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &Replica,
-        asker: Asker,
+        requester: Requester,
         request: &ApiRequest,
     ) -> Option<ApiResponse> {
         let (raft, has_groups) = (replica.raft(), self.has_groups(replica));
         let is_loading = || {
             let waiting: usize = self.groups.waiting.iter().map(|one| one.offsets).sum();
-            !self.is_in_office
+            !self.has_lease
                 || raft.high_watermark().is_none()
                 || replica.producers().is_none()
                 || waiting >= WAITING_OFFSETS_MAX
@@ -422,7 +428,7 @@ impl ClientService {
                 (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, NOT_NOW)
             }
             ApiRequest::OffsetFetch(request) if !has_groups => {
-                let (none, version) = (GroupOffsets::default(), asker.origin.version);
+                let (none, version) = (GroupOffsets::default(), requester.origin.version);
                 return Some(fetch_offsets(&none, "", version, request).into());
             }
             _ if !has_groups => {
@@ -444,6 +450,6 @@ impl ClientService {
             _ if is_loading() => (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, NOT_NOW),
             _ => return None,
         };
-        Some(asker.refusal(request, error, text))
+        Some(requester.refusal(request, error, text))
     }
 }

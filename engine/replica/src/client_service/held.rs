@@ -4,23 +4,23 @@
 //! leader that is not there yet, and most of them pause before they look again. Whoever waits is
 //! told who leads, in the order in which it asked, or is served if this leader stays.
 
-use super::{Answer, Asker, ClientService};
+use super::{Answer, ClientService, Requester};
 use crate::now::Now;
 use crate::replica::Replica;
-use quorate_net::wire::produce::ProduceRequest;
 use quorate_raft::{Instant, Role};
+use quorate_wire::produce::ProduceRequest;
 use std::collections::VecDeque;
 
 /// How long an append waits for a leader at most. Nobody stands that long unless elections fail.
 const PATIENCE_MS: u64 = 1_000;
 
-/// The appends that wait. Bounded as all that is not answered: by the connections' budget.
+/// The appends that wait. Bounded as all that gets no response: by the connections' budget.
 #[derive(Default)]
 pub(super) struct Held {
     /// Until when at most; `None` unless a hand-over is under way, or over without a new leader.
     until: Option<Instant>,
     /// Unchecked: what was checked before a hand-over may be another node's to check.
-    requests: VecDeque<(Asker, ProduceRequest)>,
+    requests: VecDeque<(Requester, ProduceRequest)>,
 }
 
 impl Held {
@@ -32,12 +32,12 @@ impl Held {
         self.until.filter(|_| !self.requests.is_empty())
     }
 
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Asker) -> bool) {
-        self.requests.retain(|(asker, _)| !is_gone(*asker));
+    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.requests.retain(|(requester, _)| !is_gone(*requester));
     }
 
-    pub(super) fn push(&mut self, asker: Asker, request: ProduceRequest) {
-        self.requests.push_back((asker, request));
+    pub(super) fn push(&mut self, requester: Requester, request: ProduceRequest) {
+        self.requests.push_back((requester, request));
     }
 
     /// Whether an append has to wait: for a leader, or for those that came before it.
@@ -71,14 +71,14 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let waits = !self.refuses_appends && self.held.is_open(now.instant, replica);
         if waits || self.held.requests.is_empty() {
             return;
         }
-        for (asker, request) in std::mem::take(&mut self.held.requests) {
-            self.take_produce(now, replica, asker, request, answers);
+        for (requester, request) in std::mem::take(&mut self.held.requests) {
+            self.take_produce(now, replica, requester, request, responses);
         }
     }
 }

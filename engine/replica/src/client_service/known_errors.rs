@@ -4,9 +4,9 @@
 //! One client needs other errors than the rest, see [`tell_kafka_python`].
 
 use super::final_errors::{is_promise, is_retriable};
-use quorate_net::ApiKey;
-use quorate_net::wire::produce::ProducePartitionResponse;
 use quorate_raft::ErrorCode;
+use quorate_wire::ApiKey;
+use quorate_wire::produce::ProducePartitionResponse;
 
 /// What a client that speaks `version` of `api` is told for `error`.
 pub(super) fn known_error(api: ApiKey, version: i16, error: ErrorCode) -> ErrorCode {

@@ -2,24 +2,24 @@
 
 use super::known_errors::known_error;
 use super::reads::epoch_fault;
-use super::{Answer, Asker, ClientService};
+use super::{Answer, ClientService, Requester};
 use crate::replica::Replica;
-use quorate_net::ApiKey;
-use quorate_net::wire::list_offsets::{
+use quorate_raft::{ErrorCode, Offset};
+use quorate_storage::TimeQuery;
+use quorate_wire::ApiKey;
+use quorate_wire::list_offsets::{
     EARLIEST_LOCAL_TIMESTAMP, EARLIEST_PENDING_UPLOAD_TIMESTAMP, EARLIEST_TIMESTAMP,
     FIRST_SEGMENT_TIMESTAMP, LATEST_TIERED_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
     ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse, MAX_TIMESTAMP,
 };
-use quorate_raft::{ErrorCode, Offset};
-use quorate_storage::TimeQuery;
 use std::collections::VecDeque;
 
 /// Searches that may wait. Further clients retry.
 const SEARCHES_MAX: usize = 1024;
 
 struct Search {
-    asker: Asker,
+    requester: Requester,
     query: TimeQuery,
     response: ListOffsetsResponse,
     /// The positions of the topic and the partition in the response.
@@ -35,13 +35,13 @@ pub(super) struct Searches {
 }
 
 impl Searches {
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Asker) -> bool) {
-        self.waiting.retain(|search| !is_gone(search.asker));
-        self.running.take_if(|search| is_gone(search.asker));
+    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.waiting.retain(|search| !is_gone(search.requester));
+        self.running.take_if(|search| is_gone(search.requester));
     }
 
-    /// Answers a finished search, and starts the next one.
-    pub(super) fn advance(&mut self, replica: &mut Replica, answers: &mut Vec<Answer>) {
+    /// Responds to a finished search, and starts the next one.
+    pub(super) fn advance(&mut self, replica: &mut Replica, responses: &mut Vec<Answer>) {
         loop {
             if !self.is_running {
                 let Some(next) = self.waiting.pop_front() else {
@@ -64,15 +64,15 @@ impl Searches {
                     partition.leader_epoch = record.epoch;
                 }
                 Ok(None) => {}
-                Err(error) => partition.error_code = for_client(search.asker, error),
+                Err(error) => partition.error_code = for_client(search.requester, error),
             }
-            answers.push(search.asker.answer(search.response.into()));
+            responses.push(search.requester.answer(search.response.into()));
         }
     }
 }
 
-fn for_client(asker: Asker, error: ErrorCode) -> ErrorCode {
-    known_error(ApiKey::ListOffsets, asker.origin.version, error)
+fn for_client(requester: Requester, error: ErrorCode) -> ErrorCode {
+    known_error(ApiKey::ListOffsets, requester.origin.version, error)
 }
 
 /// Whether a record that is committed later can change the response.
@@ -91,9 +91,9 @@ impl ClientService {
     pub(super) fn list_offsets(
         &mut self,
         replica: &Replica,
-        asker: Asker,
+        requester: Requester,
         request: &ListOffsetsRequest,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let mut response = ListOffsetsResponse::default();
         let mut search = None;
@@ -114,7 +114,7 @@ impl ClientService {
                     }
                     // Kafka refuses a repeated partition too.
                     Ok(Listed::ByTime(_)) => listed.error_code = ErrorCode::INVALID_REQUEST,
-                    Err(error) => listed.error_code = for_client(asker, error),
+                    Err(error) => listed.error_code = for_client(requester, error),
                 }
                 partitions.push(listed);
             }
@@ -125,12 +125,12 @@ impl ClientService {
         }
         match search {
             Some((query, at)) => self.searches.waiting.push_back(Search {
-                asker,
+                requester,
                 query,
                 response,
                 at,
             }),
-            None => answers.push(asker.answer(response.into())),
+            None => responses.push(requester.answer(response.into())),
         }
     }
 

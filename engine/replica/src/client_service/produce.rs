@@ -1,19 +1,18 @@
 //! Appends of clients: checked, appended, and answered after their commit, never before.
 
-use super::checks::{Verdicts, without_key};
 use super::final_errors::{Judgement, Numbered, is_promise, is_retriable};
 use super::known_errors::{known_error, tell_kafka_python};
-use super::{Answer, Asker, ClientService, Reply, positive_ms};
+use super::{Answer, ClientService, Reply, Requester, positive_ms};
 use crate::now::Now;
 use crate::replica::{ProduceError, Produced, Replica};
-use quorate_net::wire::Few;
-use quorate_net::wire::produce::{
-    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse, RecordError,
-};
-use quorate_net::{ApiKey, ApiResponse};
+use crate::work::batch_check::{Verdicts, without_key};
+use quorate_format::{BatchError, BatchInfo, Codec, Decompressor, check_produced};
 use quorate_raft::{ErrorCode, Instant, LeaderInfo, Offset, Role};
 use quorate_storage::SequenceError;
-use quorate_storage::format::{BatchError, BatchInfo, Codec, Decompressor, check_produced};
+use quorate_wire::produce::{
+    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse, RecordError,
+};
+use quorate_wire::{ApiKey, ApiResponse, Few};
 use std::collections::VecDeque;
 
 /// First version in which zstd is known to all readers (KIP-110;
@@ -25,7 +24,7 @@ const TIMEOUT_SWEEP_MS: u64 = 100;
 
 /// An append that is not committed yet.
 pub(super) struct Append {
-    asker: Asker,
+    requester: Requester,
     response: ProduceResponse,
     /// The batch of each partition in the response, if its producer is idempotent.
     batches: Few<Option<Numbered>>,
@@ -37,8 +36,8 @@ pub(super) struct Append {
 
 impl Append {
     /// Who waits for it.
-    pub(super) fn asker(&self) -> Asker {
-        self.asker
+    pub(super) fn requester(&self) -> Requester {
+        self.requester
     }
 
     /// The response for each batch, and its numbers.
@@ -84,8 +83,8 @@ impl Refusal {
         }
     }
 
-    fn of_replica(asker: Asker, error: ProduceError) -> Self {
-        let version = asker.origin.version;
+    fn of_replica(requester: Requester, error: ProduceError) -> Self {
+        let version = requester.origin.version;
         Self::new(
             known_error(ApiKey::Produce, version, error.error_code()),
             error,
@@ -119,10 +118,10 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         request: &ProduceRequest,
         verdicts: &Verdicts,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let mut response = ProduceResponse::default();
         let mut batches = Few::new();
@@ -134,12 +133,13 @@ impl ClientService {
             for partition in &topic.partition_data {
                 let place = batches.len();
                 let fault_of = || verdicts.of(place);
-                let fault = self.topic_fault(asker, &topic.name, topic.topic_id, partition.index);
+                let fault =
+                    self.topic_fault(requester, &topic.name, topic.topic_id, partition.index);
                 let records = partition.records.as_deref();
                 let numbered = records.filter(|_| fault.is_none()).and_then(Numbered::of);
                 let taken = match fault.or_else(|| self.node_fault(replica, request.acks)) {
                     Some(error) => Err(Refusal::bare(error)),
-                    None => self.append(now, replica, asker, records, numbered, fault_of),
+                    None => self.append(now, replica, requester, records, numbered, fault_of),
                 };
                 match &taken {
                     Ok(taken) => end = end.max(Some(taken.end)),
@@ -147,7 +147,7 @@ impl ClientService {
                         refused = Some(refusal.error_code);
                         if numbered.is_some() && !is_retriable(refusal.error_code) {
                             // An append before it may still get a retriable error.
-                            let awaited = self.end_awaited_by(asker);
+                            let awaited = self.end_awaited_by(requester);
                             is_behind_append |= awaited.is_some();
                             end = end.max(awaited);
                         }
@@ -163,14 +163,14 @@ impl ClientService {
             });
         }
         if request.acks == 0 {
-            answers.push(asker.reply(match refused {
+            responses.push(requester.reply(match refused {
                 Some(error) => Reply::HangUp(error),
                 None => Reply::Silence,
             }));
             return;
         }
         let mut append = Append {
-            asker,
+            requester,
             response,
             batches,
             end: end.unwrap_or_default(),
@@ -182,7 +182,7 @@ impl ClientService {
             return self.park(append);
         }
         self.name_leader_in_produce(&replica.raft().leader_info(), &mut append.response);
-        answers.push(self.finish_append(append));
+        responses.push(self.finish_append(append));
     }
 
     /// Why this node takes no batch of a request.
@@ -194,10 +194,10 @@ impl ClientService {
         (!leads).then_some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 
-    /// The end of the last append that waits on the connection of `asker`.
-    fn end_awaited_by(&self, asker: Asker) -> Option<Offset> {
+    /// The end of the last append that waits on the connection of `requester`.
+    fn end_awaited_by(&self, requester: Requester) -> Option<Offset> {
         let mut waiting = self.appends.iter();
-        let last = waiting.rfind(|append| append.asker.line() == asker.line());
+        let last = waiting.rfind(|append| append.requester.line() == requester.line());
         last.map(|append| append.end)
     }
 
@@ -216,7 +216,7 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         records: Option<&[u8]>,
         numbered: Option<Numbered>,
         fault_of: impl Fn() -> I,
@@ -227,18 +227,18 @@ impl ClientService {
                 "the request has no record batch",
             ));
         };
-        let checked = match asker.origin.slot.is_discarded() {
+        let checked = match requester.origin.slot.is_discarded() {
             true => Err(Refusal::new(
                 ErrorCode::MESSAGE_TOO_LARGE,
                 "the request is larger than quorate.frame.max.bytes. Send smaller batches",
             )),
             false => check_produced(records).map_err(Refusal::of_batch),
         };
-        let is_malformed = checked.is_err() && !asker.origin.slot.is_discarded();
-        let checked = checked.and_then(|info| self.check_rules(asker, records, info, fault_of));
+        let is_malformed = checked.is_err() && !requester.origin.slot.is_discarded();
+        let checked = checked.and_then(|info| self.check_rules(requester, records, info, fault_of));
         let append = |replica: &mut Replica, info: BatchInfo| {
             let produced = replica.append_produced(now, records, &info);
-            produced.map_err(|error| Refusal::of_replica(asker, error))
+            produced.map_err(|error| Refusal::of_replica(requester, error))
         };
         // The numbers of a corrupt batch prove nothing, and its retry may be sound.
         let is_corrupt = matches!(&checked, Err(no) if no.error_code == ErrorCode::CORRUPT_MESSAGE);
@@ -253,7 +253,9 @@ impl ClientService {
             }
             // The log takes any numbers of a producer that it may have forgotten. This one is new.
             Ok(None)
-                if self.open.is_behind_first(now.instant, asker.line(), &batch)
+                if self
+                    .open
+                    .is_behind_first(now.instant, requester.line(), &batch)
                     && !replica.knows_producer(batch.numbers.producer_id) =>
             {
                 Some(SequenceError::OutOfOrder {
@@ -264,15 +266,15 @@ impl ClientService {
             }
             Ok(None) => None,
             Err(ProduceError::Sequence(error @ SequenceError::OutOfOrder { .. })) => Some(error),
-            Err(error) => return Err(Refusal::of_replica(asker, error)),
+            Err(error) => return Err(Refusal::of_replica(requester, error)),
         };
-        let (line, epoch) = (asker.line(), replica.raft().epoch());
+        let (line, epoch) = (requester.line(), replica.raft().epoch());
         let judgement = self
             .refused
             .judge(now.instant, line, epoch, &batch, out_of_order);
         let gap_start = match judgement {
             Judgement::Next { gap_start } => gap_start,
-            Judgement::Sequence(error) => return Err(Refusal::of_replica(asker, error.into())),
+            Judgement::Sequence(error) => return Err(Refusal::of_replica(requester, error.into())),
             Judgement::BehindRefused => {
                 return Err(Refusal::new(
                     ErrorCode::NOT_ENOUGH_REPLICAS,
@@ -302,12 +304,12 @@ impl ClientService {
     /// Checks a well-formed batch against the rules of this log and of the request's version.
     fn check_rules<I: Iterator<Item = BatchError>>(
         &self,
-        asker: Asker,
+        requester: Requester,
         records: &[u8],
         info: BatchInfo,
         fault_of: impl Fn() -> I,
     ) -> Result<BatchInfo, Refusal> {
-        if info.codec == Codec::Zstd && asker.origin.version < ZSTD_SINCE_VERSION {
+        if info.codec == Codec::Zstd && requester.origin.version < ZSTD_SINCE_VERSION {
             return Err(Refusal::new(
                 ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
                 "zstd compression needs Produce version 7 or later",
@@ -324,17 +326,20 @@ impl ClientService {
 
     /// Makes the response. Every response to a Produce leaves through here.
     fn finish_append(&mut self, mut append: Append) -> Answer {
-        let (asker, arrived) = (append.asker, append.arrived);
+        let (requester, arrived) = (append.requester, append.arrived);
         for (partition, batch) in append.results() {
             let Some(batch) = batch else { continue };
             let error = partition.error_code;
-            if self.open.holds_back(arrived, asker.line(), &batch, error) {
+            if self
+                .open
+                .holds_back(arrived, requester.line(), &batch, error)
+            {
                 hold_back(partition);
-            } else if asker.origin.slot.is_kafka_python() {
+            } else if requester.origin.slot.is_kafka_python() {
                 tell_kafka_python(partition, batch.count());
             }
         }
-        asker.answer(ApiResponse::Produce(append.response))
+        requester.answer(ApiResponse::Produce(append.response))
     }
 
     fn name_leader_in_produce(&self, leader: &LeaderInfo, response: &mut ProduceResponse) {
@@ -354,25 +359,34 @@ impl ClientService {
         }
     }
 
-    /// Answers the appends below `high_watermark`.
-    pub(super) fn answer_committed(&mut self, high_watermark: Offset, answers: &mut Vec<Answer>) {
+    /// Responds to the appends below `high_watermark`.
+    pub(super) fn respond_to_committed(
+        &mut self,
+        high_watermark: Offset,
+        responses: &mut Vec<Answer>,
+    ) {
         while let Some(append) = self
             .appends
             .pop_front_if(|append| append.end <= high_watermark)
         {
-            answers.push(self.finish_append(append));
+            responses.push(self.finish_append(append));
         }
     }
 
     /// Tells whoever waits for a commit to look for the leader.
-    pub(super) fn fail_appends(&mut self, replica: &Replica, answers: &mut Vec<Answer>) {
+    pub(super) fn fail_appends(&mut self, replica: &Replica, responses: &mut Vec<Answer>) {
         for append in std::mem::take(&mut self.appends) {
-            answers.push(self.failed_append(replica, append, ErrorCode::NOT_LEADER_OR_FOLLOWER));
+            responses.push(self.failed_append(replica, append, ErrorCode::NOT_LEADER_OR_FOLLOWER));
         }
     }
 
-    /// Answers the appends that have waited long enough.
-    pub(super) fn sweep_appends(&mut self, now: Now, replica: &Replica, answers: &mut Vec<Answer>) {
+    /// Responds to the appends that have waited long enough.
+    pub(super) fn sweep_appends(
+        &mut self,
+        now: Now,
+        replica: &Replica,
+        responses: &mut Vec<Answer>,
+    ) {
         if now.instant < self.next_sweep || self.appends.is_empty() {
             return;
         }
@@ -383,7 +397,7 @@ impl ClientService {
             .partition(|append| append.deadline <= now.instant);
         self.appends = waiting;
         for append in late {
-            answers.push(self.failed_append(replica, append, ErrorCode::REQUEST_TIMED_OUT));
+            responses.push(self.failed_append(replica, append, ErrorCode::REQUEST_TIMED_OUT));
         }
     }
 

@@ -7,20 +7,8 @@
 
 use super::ClientService;
 use crate::replica::Replica;
-use quorate_net::wire::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use quorate_raft::ErrorCode;
-use std::fs::File;
-use std::io::{self, Read};
-
-/// A random number of the kernel's.
-///
-/// # Errors
-/// The kernel's random source cannot be read.
-pub fn random_u64() -> io::Result<u64> {
-    let mut bytes = [0; 8];
-    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(u64::from_ne_bytes(bytes))
-}
+use quorate_wire::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
 /// A source of producer ids: splitmix64 (Steele, Lea, Flood 2014), which comes around only after
 /// 2^64 numbers.
@@ -32,14 +20,6 @@ impl ProducerIds {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(seed)
-    }
-
-    /// A source that is like no other.
-    ///
-    /// # Errors
-    /// The kernel's random source cannot be read.
-    pub fn random() -> io::Result<Self> {
-        random_u64().map(Self::new)
     }
 
     /// The next id; never negative.
@@ -92,11 +72,5 @@ mod tests {
         let ids: HashSet<i64> = (0..1000).flat_map(|_| [one.next(), other.next()]).collect();
         assert_eq!(ids.len(), 2000);
         assert!(ids.iter().all(|id| *id >= 0));
-    }
-
-    #[test]
-    fn every_start_has_ids_of_its_own() {
-        let first = || ProducerIds::random().unwrap().next();
-        assert_ne!(first(), first());
     }
 }

@@ -6,9 +6,9 @@
 use super::reader::Reader;
 use crate::replica::{CommittedRead, ReadId, Replica};
 use bytes::{Buf, Bytes};
+use quorate_format::BatchHeader;
 use quorate_raft::{Instant, Offset};
 use quorate_storage::LARGE_READ_BYTES;
-use quorate_storage::format::BatchHeader;
 
 /// Records that no Fetch takes are dropped after this time.
 const KEEP_MS: u64 = 2_000;

@@ -1,15 +1,15 @@
 //! One Fetch of a consumer: decides whether the records that were read are enough for its response.
 
-use super::{Asker, Lane};
+use super::{Lane, Requester};
 use crate::replica::{Replica, end_of_batches};
 use bytes::Bytes;
-use quorate_net::wire::fetch::{FetchPartitionResponse, FetchRequest, FetchResponse};
+use quorate_format::BatchHeader;
 use quorate_raft::{Instant, Offset};
-use quorate_storage::format::BatchHeader;
+use quorate_wire::fetch::{FetchPartitionResponse, FetchRequest, FetchResponse};
 
 /// A Fetch with too little to read yet, or whose records are being read from the disk.
 pub(super) struct Reader {
-    pub asker: Asker,
+    pub requester: Requester,
     pub response: FetchResponse,
     /// The positions of the topic and the partition in the response.
     pub at: (usize, usize),
@@ -31,8 +31,10 @@ pub(super) struct Reader {
 
 /// Whether the client may be the `Reader` of segmentio/kafka-go, which shows control records as
 /// messages. Empty batches are no way out: it starts again at offset 1 after one.
-pub(super) fn shows_control_records(asker: Asker, request: &FetchRequest) -> bool {
-    asker.lane != Lane::Controllers && asker.origin.version == 10 && request.session_epoch == -1
+pub(super) fn shows_control_records(requester: Requester, request: &FetchRequest) -> bool {
+    requester.lane != Lane::Controllers
+        && requester.origin.version == 10
+        && request.session_epoch == -1
 }
 
 impl Reader {
@@ -43,7 +45,7 @@ impl Reader {
     /// The end of the log for this reader. Repairs, on controller listeners, need all records.
     pub(super) fn end(&self, replica: &Replica) -> Option<Offset> {
         let committed = replica.raft().high_watermark()?;
-        match self.asker.lane {
+        match self.requester.lane {
             Lane::Controllers => Some(committed),
             _ => Some(replica.visible_end()?.max(self.asked.min(committed))),
         }

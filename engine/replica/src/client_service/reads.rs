@@ -5,17 +5,17 @@
 
 use super::known_errors::known_error;
 use super::reader::{Reader, shows_control_records};
-use super::{Answer, Asker, ClientService, Lane, positive_ms};
+use super::{Answer, ClientService, Lane, Requester, positive_ms};
 use crate::now::Now;
 use crate::replica::{CommittedRead, ReadId, Replica};
 use bytes::Bytes;
 use quorate_net::connection_set::SHARE_BYTES;
-use quorate_net::wire::fetch::{
+use quorate_raft::{Epoch, ErrorCode, Instant, Offset};
+use quorate_wire::fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
     FetchTopicResponse,
 };
-use quorate_net::{ApiKey, ApiResponse};
-use quorate_raft::{Epoch, ErrorCode, Instant, Offset};
+use quorate_wire::{ApiKey, ApiResponse};
 
 /// Records in one response, at most. It is Kafka's default of `fetch.max.bytes`.
 const FETCH_BYTES_MAX: usize = 55 << 20;
@@ -31,9 +31,9 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        asker: Asker,
+        requester: Requester,
         request: &FetchRequest,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let mut response = FetchResponse::default();
         let mut found: Option<(usize, usize, &FetchPartition)> = None;
@@ -41,7 +41,7 @@ impl ClientService {
         for (topic_index, topic) in request.topics.iter().enumerate() {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for (index, partition) in topic.partitions.iter().enumerate() {
-                let fault = self.fetch_fault(replica, asker, topic, partition, found.is_some());
+                let fault = self.fetch_fault(replica, requester, topic, partition, found.is_some());
                 let cluster_id = request.cluster_id.as_deref();
                 let is_stranger = partition.is_repair && self.identity.refuses_cluster(cluster_id);
                 let refusal = is_stranger.then_some(ErrorCode::INCONSISTENT_CLUSTER_ID);
@@ -68,14 +68,14 @@ impl ClientService {
         let is_done = faulty || request.min_bytes <= 0;
         let wait_ms = if is_done { 0 } else { wait_ms };
         let Some((topic, partition, asked)) = found else {
-            self.name_leader_in_fetch(replica, asker.origin.version, &mut response);
-            answers.push(asker.answer(ApiResponse::Fetch(response)));
+            self.name_leader_in_fetch(replica, requester.origin.version, &mut response);
+            responses.push(requester.answer(ApiResponse::Fetch(response)));
             return;
         };
         let bytes_max = asked.partition_max_bytes.min(request.max_bytes);
         let bytes_max = usize::try_from(bytes_max).unwrap_or(0).min(FETCH_BYTES_MAX);
         let reader = Reader {
-            asker,
+            requester,
             response,
             at: (topic, partition),
             asked: asked.fetch_offset,
@@ -85,22 +85,22 @@ impl ClientService {
                 .unwrap_or(0)
                 .min(bytes_max),
             bytes_max,
-            hides_control: shows_control_records(asker, request),
-            is_repair: asked.is_repair && asker.lane == Lane::Controllers,
+            hides_control: shows_control_records(requester, request),
+            is_repair: asked.is_repair && requester.lane == Lane::Controllers,
             deadline: now.instant.plus_ms(wait_ms),
         };
-        self.read(now, replica, reader, answers);
+        self.read(now, replica, reader, responses);
     }
 
     fn fetch_fault(
         &self,
         replica: &Replica,
-        asker: Asker,
+        requester: Requester,
         topic: &FetchTopic,
         partition: &FetchPartition,
         again: bool,
     ) -> Option<ErrorCode> {
-        let fault = self.topic_fault(asker, &topic.topic, topic.topic_id, partition.partition);
+        let fault = self.topic_fault(requester, &topic.topic, topic.topic_id, partition.partition);
         if fault.is_some() {
             return fault;
         }
@@ -114,19 +114,19 @@ impl ClientService {
         epoch_fault(replica, partition.current_leader_epoch)
     }
 
-    /// Answers a reader, or parks it until there is something.
+    /// Responds to a reader, or parks it until there is something.
     fn read(
         &mut self,
         now: Now,
         replica: &mut Replica,
         mut reader: Reader,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         if self.room.last == 0 {
-            return answers.push(self.ended_wait(replica, reader));
+            return responses.push(self.ended_wait(replica, reader));
         }
         if reader.is_repair {
-            return self.read_for_repair(replica, reader, answers);
+            return self.read_for_repair(replica, reader, responses);
         }
         let may_wait = reader.deadline > now.instant;
         if !may_wait {
@@ -147,7 +147,7 @@ impl ClientService {
             match ahead.unwrap_or_else(read) {
                 CommittedRead::Records(records) => {
                     if let Some(records) = reader.take(replica, records) {
-                        return answers.push(self.full_read(replica, reader, records));
+                        return responses.push(self.full_read(replica, reader, records));
                     }
                 }
                 CommittedRead::Pending(id) => {
@@ -164,7 +164,7 @@ impl ClientService {
                 CommittedRead::NotLeader => break ErrorCode::NOT_LEADER_OR_FOLLOWER,
             }
         };
-        answers.push(self.failed_read(replica, reader, error));
+        responses.push(self.failed_read(replica, reader, error));
     }
 
     fn park_reader(&mut self, reader: Reader) {
@@ -178,20 +178,20 @@ impl ClientService {
     }
 
     /// Nobody reads any more for who is gone.
-    pub(super) fn forget_readers(&mut self, is_gone: &impl Fn(Asker) -> bool) {
-        self.parked.retain(|reader| !is_gone(reader.asker));
-        self.busy.retain(|reader| !is_gone(reader.asker));
-        self.reading.retain(|_, reader| !is_gone(reader.asker));
+    pub(super) fn forget_readers(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.parked.retain(|reader| !is_gone(reader.requester));
+        self.busy.retain(|reader| !is_gone(reader.requester));
+        self.reading.retain(|_, reader| !is_gone(reader.requester));
     }
 
     /// Reads for those that had to wait, in their order, as far as there is room.
-    fn retry_busy(&mut self, now: Now, replica: &mut Replica, answers: &mut Vec<Answer>) {
+    fn retry_busy(&mut self, now: Now, replica: &mut Replica, responses: &mut Vec<Answer>) {
         for _ in 0..self.busy.len() {
             let Some(reader) = self.busy.pop_front() else {
                 return;
             };
             let waiting = self.busy.len();
-            self.read(now, replica, reader, answers);
+            self.read(now, replica, reader, responses);
             if self.busy.len() > waiting {
                 // No room: back to the front of the line.
                 self.busy.rotate_right(1);
@@ -207,13 +207,13 @@ impl ClientService {
         replica: &mut Replica,
         id: ReadId,
         records: Result<Bytes, ErrorCode>,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let Some(mut reader) = self.reading.remove(&id) else {
             return self.ahead.on_read(id, records.ok());
         };
         match records {
-            _ if reader.is_repair => answers.push(self.repair_response(reader, records)),
+            _ if reader.is_repair => responses.push(self.repair_response(reader, records)),
             // A compacted log may have nothing more from there on.
             Ok(records) if records.is_empty() && reader.deadline > now.instant => {
                 self.park_reader(reader);
@@ -221,32 +221,36 @@ impl ClientService {
             Ok(records) if self.serves_reads(replica) => {
                 self.ahead.follow(now.instant, &reader, &records);
                 match reader.take(replica, vec![records]) {
-                    Some(records) => answers.push(self.full_read(replica, reader, records)),
-                    None => self.read(now, replica, reader, answers),
+                    Some(records) => responses.push(self.full_read(replica, reader, records)),
+                    None => self.read(now, replica, reader, responses),
                 }
             }
             // The log changed underneath, or is damaged: the client asks again.
             Err(error) if self.serves_reads(replica) => {
-                answers.push(self.failed_read(replica, reader, error));
+                responses.push(self.failed_read(replica, reader, error));
             }
-            _ => self.read(now, replica, reader, answers),
+            _ => self.read(now, replica, reader, responses),
         }
-        self.retry_busy(now, replica, answers);
+        self.retry_busy(now, replica, responses);
     }
 
     fn full_read(&mut self, replica: &Replica, mut reader: Reader, records: Vec<Bytes>) -> Answer {
         self.room.take(records.iter().map(Bytes::len).sum());
         reader.partition_mut().records = records;
         self.fill_offsets(replica, &mut reader);
-        reader.asker.answer(ApiResponse::Fetch(reader.response))
+        reader.requester.answer(ApiResponse::Fetch(reader.response))
     }
 
     fn failed_read(&self, replica: &Replica, mut reader: Reader, error: ErrorCode) -> Answer {
         reader.partition_mut().error_code =
-            known_error(ApiKey::Fetch, reader.asker.origin.version, error);
+            known_error(ApiKey::Fetch, reader.requester.origin.version, error);
         self.fill_offsets(replica, &mut reader);
-        self.name_leader_in_fetch(replica, reader.asker.origin.version, &mut reader.response);
-        reader.asker.answer(ApiResponse::Fetch(reader.response))
+        self.name_leader_in_fetch(
+            replica,
+            reader.requester.origin.version,
+            &mut reader.response,
+        );
+        reader.requester.answer(ApiResponse::Fetch(reader.response))
     }
 
     /// Versions before 16 cannot carry the leader's address, so they do not name it, as in Kafka.
@@ -281,23 +285,23 @@ impl ClientService {
         &mut self,
         now: Now,
         replica: &mut Replica,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         self.parked_until = None;
         for reader in std::mem::take(&mut self.parked) {
-            self.read(now, replica, reader, answers);
+            self.read(now, replica, reader, responses);
         }
     }
 
     /// Tells whoever waits for records to look for the leader.
-    pub(super) fn fail_readers(&mut self, replica: &Replica, answers: &mut Vec<Answer>) {
+    pub(super) fn fail_readers(&mut self, replica: &Replica, responses: &mut Vec<Answer>) {
         self.parked_until = None;
         for reader in std::mem::take(&mut self.parked) {
-            answers.push(self.failed_read(replica, reader, ErrorCode::NOT_LEADER_OR_FOLLOWER));
+            responses.push(self.failed_read(replica, reader, ErrorCode::NOT_LEADER_OR_FOLLOWER));
         }
     }
 
-    /// The answer to a reader that gets no records.
+    /// The response to a reader that gets no records.
     fn ended_wait(&self, replica: &Replica, reader: Reader) -> Answer {
         let error = match replica.raft().high_watermark() {
             Some(_) if self.serves_reads(replica) => ErrorCode::NONE,
@@ -307,14 +311,14 @@ impl ClientService {
         self.failed_read(replica, reader, error)
     }
 
-    /// Answers the readers that have waited long enough, and reads for those that the disk had no
-    /// room for. When memory for answers is used up nobody waits: other answers of the same
+    /// Responds to the readers that have waited long enough, and reads for those that the disk had
+    /// no room for. When memory for responses is used up nobody waits: other answers of the same
     /// connection may lie behind this one, and it is they that take the memory.
     pub(super) fn sweep_readers(
         &mut self,
         now: Now,
         replica: &mut Replica,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         let is_exhausted = self.room.last == 0;
         if self
@@ -324,14 +328,14 @@ impl ClientService {
             let due = |reader: &mut Reader| is_exhausted || reader.deadline <= now.instant;
             for mut reader in self.parked.extract_if(.., due).collect::<Vec<_>>() {
                 match reader.rewind() {
-                    true => self.read(now, replica, reader, answers),
-                    false => answers.push(self.ended_wait(replica, reader)),
+                    true => self.read(now, replica, reader, responses),
+                    false => responses.push(self.ended_wait(replica, reader)),
                 }
             }
             self.parked_until = self.parked.iter().map(|reader| reader.deadline).min();
         }
         if !self.busy.is_empty() && now.instant >= self.busy_retry {
-            self.retry_busy(now, replica, answers);
+            self.retry_busy(now, replica, responses);
         }
     }
 

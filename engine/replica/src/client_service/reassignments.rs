@@ -3,12 +3,12 @@
 use super::ClientService;
 use crate::now::Now;
 use crate::replica::Replica;
-use quorate_net::wire::TargetError;
-use quorate_net::wire::list_partition_reassignments::{
+use quorate_raft::{ErrorCode, NodeId, Obstacle, ReplicaKey, TargetDescription};
+use quorate_wire::TargetError;
+use quorate_wire::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, MovingPartition,
     MovingTopic,
 };
-use quorate_raft::{ErrorCode, NodeId, Obstacle, ReplicaKey, TargetDescription};
 
 /// The code by which programs are told what a target waits for.
 pub(super) fn code_of(target: &TargetDescription) -> ErrorCode {

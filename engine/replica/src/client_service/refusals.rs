@@ -1,17 +1,16 @@
 //! Responses to requests that change the quorum, done or refused.
 
-use quorate_net::wire::TargetError;
-use quorate_net::wire::add_raft_voter::AddRaftVoterResponse;
-use quorate_net::wire::alter_partition_reassignments::{
+use quorate_raft::ErrorCode;
+use quorate_wire::add_raft_voter::AddRaftVoterResponse;
+use quorate_wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsResponse, ReassignedPartitionResponse, ReassignedTopicResponse,
 };
-use quorate_net::wire::incremental_alter_configs::{
+use quorate_wire::incremental_alter_configs::{
     AlteredResourceResponse, IncrementalAlterConfigsResponse,
 };
-use quorate_net::wire::remove_raft_voter::RemoveRaftVoterResponse;
-use quorate_net::wire::update_features::{FeatureUpdateResult, UpdateFeaturesResponse};
-use quorate_net::{ApiRequest, ApiResponse};
-use quorate_raft::ErrorCode;
+use quorate_wire::remove_raft_voter::RemoveRaftVoterResponse;
+use quorate_wire::update_features::{FeatureUpdateResult, UpdateFeaturesResponse};
+use quorate_wire::{ApiRequest, ApiResponse, TargetError};
 
 /// Why nothing has changed.
 #[derive(Debug)]
@@ -43,7 +42,7 @@ pub(super) fn code_and_text(outcome: Result<(), Refusal>) -> (ErrorCode, Option<
     }
 }
 
-/// This node does not lead, and the leader does not answer.
+/// This node does not lead, and the leader does not respond.
 pub(super) fn not_led(request: &ApiRequest) -> ApiResponse {
     match request {
         ApiRequest::AddRaftVoter(_) => add_response(Err(not_leader())),

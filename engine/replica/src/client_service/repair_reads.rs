@@ -8,19 +8,19 @@ use super::reader::Reader;
 use super::{Answer, ClientService};
 use crate::replica::Replica;
 use bytes::Bytes;
-use quorate_net::ApiResponse;
 use quorate_raft::ErrorCode;
+use quorate_wire::ApiResponse;
 
 impl ClientService {
     pub(super) fn read_for_repair(
         &mut self,
         replica: &mut Replica,
         reader: Reader,
-        answers: &mut Vec<Answer>,
+        responses: &mut Vec<Answer>,
     ) {
         match replica.read_for_repair(reader.asked, reader.bytes_max) {
             Ok(id) => drop(self.reading.insert(id, reader)),
-            Err(error) => answers.push(self.repair_response(reader, Err(error))),
+            Err(error) => responses.push(self.repair_response(reader, Err(error))),
         }
     }
 
@@ -37,6 +37,6 @@ impl ClientService {
             }
             Err(error) => partition.error_code = error,
         }
-        reader.asker.answer(ApiResponse::Fetch(reader.response))
+        reader.requester.answer(ApiResponse::Fetch(reader.response))
     }
 }

@@ -1,12 +1,16 @@
 //! Refuses Kafka's administration of topics, and names the command that does the job here.
 
-use super::{Asker, ClientService};
-use quorate_net::wire::elect_leaders::ElectionTopic;
-use quorate_net::{ApiRequest, ApiResponse};
+use super::{ClientService, Requester};
 use quorate_raft::ErrorCode;
+use quorate_wire::elect_leaders::ElectionTopic;
+use quorate_wire::{ApiRequest, ApiResponse};
 
 impl ClientService {
-    pub(super) fn refuse_unsupported(&self, asker: Asker, mut request: ApiRequest) -> ApiResponse {
+    pub(super) fn refuse_unsupported(
+        &self,
+        requester: Requester,
+        mut request: ApiRequest,
+    ) -> ApiResponse {
         let own = &self.identity.topic_name;
         let text = match &mut request {
             ApiRequest::AlterConfigs(_) => {
@@ -26,7 +30,7 @@ impl ClientService {
             }
             _ => &format!("a quorum has one topic with one partition. Use the topic {own}"),
         };
-        let mut response = asker.refusal(&request, ErrorCode::POLICY_VIOLATION, text);
+        let mut response = requester.refusal(&request, ErrorCode::POLICY_VIOLATION, text);
         // Programs create their topic at each start, and expect this error.
         if let ApiResponse::CreateTopics(created) = &mut response {
             for topic in created.topics.iter_mut().filter(|topic| topic.name == *own) {

@@ -1,17 +1,17 @@
 //! What a replica tells its leader of itself (UpdateRaftVoter): where it is reached as a voter, and
-//! that it follows changes of the voters. Kafka's voters tell it again and again until they get an
-//! answer. Quorate's nodes say the same when they introduce themselves.
+//! that it follows changes of the voters. Kafka's voters tell it again and again until they get a
+//! response. Quorate's nodes say the same when they introduce themselves.
 
 use super::ClientService;
 use super::reads::epoch_fault;
 use crate::now::Now;
 use crate::replica::Replica;
-use quorate_net::KRAFT_VERSIONS;
-use quorate_net::wire::update_raft_voter::{
+use quorate_format::{LoggedVoter, VoterListener};
+use quorate_raft::{Endpoint, ErrorCode, ReplicaKey, Role};
+use quorate_wire::KRAFT_VERSIONS;
+use quorate_wire::update_raft_voter::{
     UpdateRaftVoterRequest, UpdateRaftVoterResponse, VoterUpdateLeader,
 };
-use quorate_raft::{Endpoint, ErrorCode, ReplicaKey, Role};
-use quorate_storage::format::{LoggedVoter, VoterListener};
 
 impl ClientService {
     pub(super) fn update_raft_voter(

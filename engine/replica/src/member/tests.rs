@@ -4,19 +4,26 @@ mod dropped_responses;
 mod final_errors;
 
 use super::*;
+use crate::client_service::ServiceOptions;
 use crate::client_service::{BatchRules, ProducerIds};
+use crate::replica::{ReplicaOptions, StoredLog};
+use bytes::Bytes;
+use quorate_format::{BatchBuilder, NewRecord};
+use quorate_net::Slot;
 use quorate_net::connection_set::ConnectionId;
 use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
-use quorate_net::wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
-use quorate_net::{ApiKey, ApiResponse, Slot};
 use quorate_raft::{
     Config, Endpoint, ErrorCode, Introduction, LeaderInfo, LogState, Outputs, Raft, ReplicaKey,
     VoteResponse, Voter, VoterSet,
 };
-use quorate_storage::format::{BatchBuilder, NewRecord};
+use quorate_raft::{
+    DirectoryId, ElectionState, Epoch, NodeId, Offset, Request, RequestId, Response,
+};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Flushed, GroupLocation, LogConfig, open_log};
+use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
+use quorate_wire::{ApiKey, ApiResponse};
 use std::sync::Arc;
 
 const TOPIC: &str = "__cluster_metadata";
@@ -93,8 +100,19 @@ impl Driven {
             bytes_max: 1 << 20,
             for_kraft: false,
         };
-        let service = ClientService::new(Arc::new(identity), directory, ProducerIds::new(1), rules);
-        let replica = Replica::new(raft, outputs, log.index, log.producers, 1 << 20, now);
+        let service = ClientService::start(
+            Arc::new(identity),
+            directory,
+            ProducerIds::new(1),
+            ServiceOptions::with_rules(rules),
+        );
+        let replica = Replica::start(
+            raft,
+            outputs,
+            StoredLog::plain(log.index, log.producers),
+            ReplicaOptions::default(),
+            now,
+        );
         let mut driven = Self {
             member: Member::new(replica, service),
             now,
@@ -119,20 +137,20 @@ impl Driven {
 
     fn turn(&mut self) {
         self.member.finish_turn(self.now);
-        while let Some(action) = self.member.next_action(self.now) {
-            self.carry_out(action);
+        while let Some(work) = self.member.next_work(self.now) {
+            self.carry_out(work);
         }
     }
 
-    fn carry_out(&mut self, action: Action) {
+    fn carry_out(&mut self, work: Work) {
         let now = self.now;
-        match action {
-            Action::PersistElection(seq, _) => {
+        match work {
+            Work::PersistElection(seq, _) => {
                 let stored = self.member.on_election_persisted(now, seq, Ok(()));
                 stored.expect("a healthy disk");
             }
-            Action::StoreHolders(version, ..) => self.stored_holders.push(version),
-            Action::Send(to, id, Request::Vote(vote)) => {
+            Work::StoreHolders(version, ..) => self.stored_holders.push(version),
+            Work::Send(to, id, Request::Vote(vote)) => {
                 let granted = Response::Vote(VoteResponse {
                     error: ErrorCode::NONE,
                     leader: LeaderInfo {
@@ -144,19 +162,19 @@ impl Driven {
                 let replica = &mut self.member.replica;
                 replica.on_response(now, to.id, id, &granted, &Bytes::new());
             }
-            Action::Log(LogCommand::Append(batch)) => self.appended = batch.end_offset,
-            Action::Log(LogCommand::Close(producers)) => {
+            Work::Log(LogCommand::Append(batch)) => self.appended = batch.end_offset,
+            Work::Log(LogCommand::Close(producers)) => {
                 assert!(producers.is_some());
                 self.is_log_closed = true;
             }
-            Action::Answer(answer) => {
+            Work::Answer(answer) => {
                 let Some(ApiResponse::Produce(response)) = answer.response() else {
                     panic!("{answer:?}")
                 };
                 let partition = &response.responses[0].partition_responses[0];
                 self.told.push(partition.error_code);
             }
-            Action::Send(..) | Action::Committed(_) | Action::Became(..) => {}
+            Work::Send(..) | Work::Committed(_) | Work::Became(..) => {}
             other => panic!("{other:?}"),
         }
     }

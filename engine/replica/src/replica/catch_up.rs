@@ -4,17 +4,14 @@
 //!
 //! It still is faster than the log grows, so it comes to an end under any load.
 
-use super::{Effect, ReadId, Replica};
+use super::{ReadId, Replica};
+use crate::work::Work;
 use quorate_raft::Instant;
 use quorate_storage::{ReadPlan, SnapshotRead};
 use std::collections::VecDeque;
 
 /// Clients are at it if one appended so short a time ago.
 const BUSY_MS: u64 = 50;
-
-/// What goes out in a second beside clients' appends, unless somebody says otherwise: to all
-/// replicas together, and beyond twice what is appended meanwhile.
-const BYTES_PER_S: u64 = 32 << 20;
 
 /// What goes out at once beside them: the replica flushes as much at once, and commits wait for it.
 const BYTES_AT_ONCE: usize = 128 * 1024;
@@ -25,7 +22,7 @@ const BURST_BYTES: i64 = 1024 * 1024;
 
 /// What a replica gets from the disk.
 #[derive(Debug)]
-pub(super) enum DiskRead {
+pub(crate) enum DiskRead {
     /// Records of the log.
     Log(ReadPlan),
     /// A piece of a snapshot.
@@ -34,8 +31,8 @@ pub(super) enum DiskRead {
 
 /// When which read may begin.
 #[derive(Debug)]
-pub(super) struct CatchUp<R = (ReadId, DiskRead)> {
-    bytes_per_s: u64,
+pub(crate) struct CatchUp<R = (ReadId, DiskRead)> {
+    pub(crate) bytes_per_s: u64,
     busy_until: Instant,
     /// Bytes that may go out beside clients' appends; below 0 if the last were more.
     budget: i64,
@@ -45,9 +42,9 @@ pub(super) struct CatchUp<R = (ReadId, DiskRead)> {
 }
 
 impl<R> CatchUp<R> {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(bytes_per_s: u64) -> Self {
         Self {
-            bytes_per_s: BYTES_PER_S,
+            bytes_per_s: bytes_per_s.max(1),
             busy_until: Instant(0),
             budget: 0,
             at: Instant(0),
@@ -123,12 +120,6 @@ impl<R> CatchUp<R> {
 }
 
 impl Replica {
-    /// What replicas that are read from the disk for get in a second while clients append, at least
-    /// 1. Without a call it is 32 MiB.
-    pub fn set_catch_up_rate(&mut self, bytes_per_s: u64) {
-        self.catch_up.bytes_per_s = bytes_per_s.max(1);
-    }
-
     /// Begins the read for a replica, or holds it until it is its turn.
     pub(super) fn read_in_turn(&mut self, now: Instant, id: ReadId, read: DiskRead) {
         self.catch_up.hold((id, read));
@@ -138,9 +129,9 @@ impl Replica {
     /// Begins the reads whose turn it is.
     pub(super) fn begin_held_reads(&mut self, now: Instant) {
         while let Some((id, read)) = self.catch_up.next(now) {
-            self.effects.push(match read {
-                DiskRead::Log(plan) => Effect::Read { id, plan },
-                DiskRead::Snapshot(read) => Effect::ReadSnapshot { id, read },
+            self.emit(match read {
+                DiskRead::Log(plan) => Work::Read(id, plan),
+                DiskRead::Snapshot(read) => Work::ReadSnapshot(id, read),
             });
         }
     }
@@ -150,12 +141,14 @@ impl Replica {
 mod tests {
     use super::*;
 
+    const BYTES_PER_S: u64 = 32 << 20;
+
     const MIB: usize = 1 << 20;
 
     /// Bytes that a replica gets in a second that asks again at once, while `appended` bytes are
     /// appended each millisecond.
     fn sent_in_a_second(appended: usize) -> usize {
-        let mut catch_up = CatchUp::new();
+        let mut catch_up = CatchUp::new(BYTES_PER_S);
         let mut sent = 0;
         catch_up.hold(());
         for ms in 0..1000 {
@@ -187,7 +180,7 @@ mod tests {
 
     #[test]
     fn a_distant_replica_gets_as_much() {
-        let mut catch_up = CatchUp::<()>::new();
+        let mut catch_up = CatchUp::<()>::new(BYTES_PER_S);
         let mut sent = 0;
         for ms in 0..1000 {
             let now = Instant(0).plus_ms(ms);
@@ -204,7 +197,7 @@ mod tests {
 
     #[test]
     fn what_a_replica_got_before_clients_came_is_not_held_against_it() {
-        let mut catch_up = CatchUp::new();
+        let mut catch_up = CatchUp::new(BYTES_PER_S);
         catch_up.on_sent(1000 * MIB);
         let now = Instant(0).plus_ms(1000);
         catch_up.on_append(now, 100);

@@ -13,14 +13,15 @@
 //! Records that all voters have hidden stay hidden under each later policy. Their tombstones may be
 //! gone. A node that was away compacts that far before it serves those offsets.
 
+use super::Replica;
 use super::cleanup_mutant::CleanupMutant;
 use super::clock_check::{ClockCheck, ClockWarning, SteadyClock};
-use super::{Effect, Replica};
 use crate::now::Now;
+use crate::work::Work;
+use quorate_format::{Cleanup, CleanupPolicy, filler_batch};
 use quorate_raft::{
     CleanupProgress, CleanupReport, Epoch, Instant, Offset, Peer, Request, RequestId, Role,
 };
-use quorate_storage::format::{Cleanup, CleanupPolicy, filler_batch};
 use quorate_storage::{Ages, SnapshotInfo, SnapshotPlan};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -111,11 +112,11 @@ impl Cleaner {
 /// waits longer. A short `delete.retention.ms` asks for haste.
 fn compaction_delay_ms(policy: &CleanupPolicy, state_bytes: u64) -> u64 {
     let relaxed_ms = 30_000 + state_bytes / 64;
-    let hasty_ms = deletions_ms(policy).max(3_000) + state_bytes / 4096;
+    let hasty_ms = tombstones_ms(policy).max(3_000) + state_bytes / 4096;
     relaxed_ms.min(hasty_ms)
 }
 
-fn deletions_ms(policy: &CleanupPolicy) -> u64 {
+fn tombstones_ms(policy: &CleanupPolicy) -> u64 {
     policy.delete_retention_ms.max(0).unsigned_abs()
 }
 
@@ -123,7 +124,7 @@ fn deletions_ms(policy: &CleanupPolicy) -> u64 {
 fn age_limit_ms(policy: &CleanupPolicy) -> Option<u64> {
     match policy.cleanup {
         Cleanup::Keep => None,
-        Cleanup::Compact => Some(deletions_ms(policy) + READ_AHEAD_MS),
+        Cleanup::Compact => Some(tombstones_ms(policy) + READ_AHEAD_MS),
         Cleanup::Delete => u64::try_from(policy.retention_ms).ok(),
     }
 }
@@ -138,7 +139,7 @@ impl Replica {
         {
             fetch.cleanup = Some(CleanupReport::new(now.wall_ms, self.reported_end()));
         }
-        self.effects.push(Effect::Send { to, id, request });
+        self.emit(Work::Send(to, id, request));
     }
 
     /// What the leader of this epoch has removed, if it says so.
@@ -311,8 +312,8 @@ impl Replica {
             && self.is_current(now);
         let old = age_ms.filter(|_| may_expire);
         let old = old.map(|age_ms| ages.compacted.older_than(ages.running_ms, age_ms));
-        let deletions_end = old.unwrap_or_default().min(compacted_end);
-        let progress = CleanupProgress::new(self.earliest_offset(), compacted_end, deletions_end);
+        let tombstones_end = old.unwrap_or_default().min(compacted_end);
+        let progress = CleanupProgress::new(self.earliest_offset(), compacted_end, tombstones_end);
         let has_news =
             policy.cleanup != Cleanup::Keep || progress.earliest.max(compacted_end) > Offset(0);
         self.cleaner.decided = has_news.then_some((self.raft.epoch(), progress));
@@ -401,7 +402,7 @@ impl Replica {
 
     fn has_tombstones_before(&self, end: Offset) -> bool {
         self.snapshot()
-            .is_some_and(|info| info.first_deletion() < end)
+            .is_some_and(|info| info.first_tombstone() < end)
     }
 
     /// A log that is not compacted any more compacts only as far as other replicas have: all
@@ -415,7 +416,7 @@ impl Replica {
         let (end, policy) = self.order_snapshot(now, (committed, policy), false)?;
         Some(
             self.new_plan(policy, end, now.wall_ms)
-                .with_deletions_end(Offset(0)),
+                .with_tombstones_end(Offset(0)),
         )
     }
 
@@ -427,10 +428,10 @@ impl Replica {
     ) -> Option<SnapshotPlan> {
         let (start, is_current) = (self.snapshot_start(), self.is_current(now));
         let told = self.cleanup_progress();
-        let deletions_end = told.map_or(Offset(0), |told| told.deletions_end);
+        let tombstones_end = told.map_or(Offset(0), |told| told.tombstones_end);
         let is_dirty = self.data_end().min(committed) > start
             || self.may_repeat_keys()
-            || self.has_tombstones_before(deletions_end);
+            || self.has_tombstones_before(tombstones_end);
         let since = self.cleaner.dirty_since.unwrap_or(now.instant);
         self.cleaner.dirty_since = is_dirty.then_some(since);
         let delay_ms = compaction_delay_ms(&policy, self.snapshot().map_or(0, |info| info.bytes));
@@ -456,7 +457,7 @@ impl Replica {
         Some(
             match self.cleaner.is_mutant(CleanupMutant::DeletionsExpireAlone) {
                 true => plan,
-                false => plan.with_deletions_end(deletions_end),
+                false => plan.with_tombstones_end(tombstones_end),
             },
         )
     }

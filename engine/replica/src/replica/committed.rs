@@ -1,7 +1,8 @@
 //! Committed records for consumers: from memory, from the log, or from the snapshot that has the
 //! beginning of a compacted log.
 
-use super::{CONSUMER_READS_MAX, Effect, PendingRead, READS_MAX, ReadId, Replica};
+use super::{CONSUMER_READS_MAX, PendingRead, READS_MAX, ReadId, Replica};
+use crate::work::{Emitted, Work};
 use bytes::Bytes;
 use quorate_raft::{ErrorCode, Offset, Role};
 use quorate_storage::{ReadError, SnapshotInfo, SnapshotRead};
@@ -13,7 +14,7 @@ pub enum CommittedRead {
     Records(Vec<Bytes>),
     /// Nothing there yet: wait for the next commit.
     AtEnd,
-    /// On its way from the disk: an [`Effect::ConsumerRead`] with this id follows.
+    /// On its way from the disk: an `ConsumerRead` with this id follows.
     Pending(ReadId),
     /// Not now: enough reads of the disk are under way, or the log is being cut. Ask again.
     Busy,
@@ -120,7 +121,7 @@ impl Replica {
         let read = PendingRead::Compacted { below, bytes_max };
         self.reads.insert(id, (self.raft.generation(), read));
         let read = SnapshotRead::records(self.index.dir(), snapshot, from, below, bytes_max);
-        self.effects.push(Effect::ReadSnapshot { id, read });
+        self.emit(Work::ReadSnapshot(id, read));
     }
 
     /// A read of the snapshot is done. If the snapshot has nothing more, the log goes on.
@@ -150,7 +151,7 @@ impl Replica {
                         Some(plan) => {
                             let read = (self.raft.generation(), PendingRead::Consumer);
                             self.reads.insert(id, read);
-                            return self.effects.push(Effect::Read { id, plan });
+                            return self.emit(Work::Read(id, plan));
                         }
                         None => Ok(Bytes::new()),
                     },
@@ -158,6 +159,6 @@ impl Replica {
             }
             Err(error) => Err(self.on_snapshot_unreadable(error)),
         };
-        self.effects.push(Effect::ConsumerRead { id, records });
+        self.emitted.push(Emitted::ConsumerRead(id, records));
     }
 }

@@ -1,14 +1,15 @@
 //! Responses to the Fetches of other replicas, with records from memory or from the disk.
 
 use super::catch_up::DiskRead;
-use super::{Effect, PendingRead, READS_MAX, Replica, end_of_batches};
+use super::{PendingRead, READS_MAX, Replica, end_of_batches};
+use crate::work::Work;
 use bytes::Bytes;
 use quorate_raft::{
     ErrorCode, FetchResponse, Instant, Offset, ReplicaKey, RequestToken, Response, Role,
 };
 
 impl Replica {
-    /// Attaches records to a Fetch answer: from memory, else by a read of the disk.
+    /// Attaches records to a Fetch response: from memory, else by a read of the disk.
     pub(super) fn respond_fetch(
         &mut self,
         now: Instant,
@@ -42,14 +43,10 @@ impl Replica {
             }
             self.tell_end(token, &mut response, tell_end, &records);
         }
-        self.effects.push(Effect::Respond {
-            token,
-            response: Response::Fetch(response),
-            records,
-        });
+        self.emit(Work::Respond(token, Response::Fetch(response), records));
     }
 
-    pub(super) fn answer_from_disk(
+    pub(super) fn respond_from_disk(
         &mut self,
         token: RequestToken,
         mut response: FetchResponse,
@@ -71,14 +68,10 @@ impl Replica {
         }
         self.tell_end(token, &mut response, tell_end, &parts);
         let response = Response::Fetch(response);
-        self.effects.push(Effect::Respond {
-            token,
-            response,
-            records: parts,
-        });
+        self.emit(Work::Respond(token, response, parts));
     }
 
-    /// A session goes on where the records of an answer end.
+    /// A session goes on where the records of a response end.
     pub(super) fn tell_end(
         &mut self,
         token: RequestToken,

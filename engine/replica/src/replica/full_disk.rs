@@ -5,8 +5,9 @@
 //! core hands the leadership over; and an election for which there is no room is saved again until
 //! there is, so that a vote comes late instead of never.
 
-use super::{Effect, Replica};
+use super::Replica;
 use crate::now::Now;
+use crate::work::Work;
 use quorate_raft::{ElectionSeq, ElectionState, Instant};
 
 /// Time between two tries of what found no room.
@@ -56,7 +57,7 @@ impl Replica {
             asked: Some((seq, election)),
             again_at: None,
         };
-        self.effects.push(Effect::PersistElection { seq, election });
+        self.emit(Work::PersistElection(seq, election));
     }
 
     /// There was no room for election `seq`. It is saved again in a while, unless a newer one is to
@@ -73,7 +74,7 @@ impl Replica {
         if last.again_at.is_some_and(|at| at <= now.instant) {
             last.again_at = None;
             let (seq, election) = last.asked.expect("it found no room");
-            self.effects.push(Effect::PersistElection { seq, election });
+            self.emit(Work::PersistElection(seq, election));
         }
     }
 

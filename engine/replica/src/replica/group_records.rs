@@ -4,8 +4,8 @@
 
 use super::Replica;
 use crate::now::Now;
+use quorate_format::{CommittedOffset, group_members_batch, group_offset_batch};
 use quorate_raft::{ErrorCode, Offset, Role};
-use quorate_storage::format::{CommittedOffset, group_members_batch, group_offset_batch};
 use quorate_storage::{GroupMembers, GroupOffsets};
 
 /// Records of groups may take this much of the log, however small `log.max.bytes` is.

@@ -2,15 +2,16 @@
 //! stores.
 
 use super::catch_up::DiskRead;
-use super::snapshot_tasks::{FileWork, Piece, SnapshotTask, Store, WholeSnapshot};
 use super::snapshots::{LOADED_MS, PRESENT_MS};
-use super::{Effect, PendingRead, READS_MAX, Replica, voters_record};
+use super::{PendingRead, READS_MAX, Replica, voters_record};
 use crate::now::Now;
+use crate::work::Work;
+use crate::work::snapshot_tasks::{FileWork, Piece, SnapshotTask, Store, WholeSnapshot};
 use bytes::Bytes;
 use quorate_raft::{
     ErrorCode, FetchSnapshotResponse, Generation, OffsetAndEpoch, RequestToken, Response,
 };
-use quorate_storage::{Download, DownloadError, ReadError, SnapshotRead};
+use quorate_storage::{Download, DownloadError, LogCommand, ReadError, SnapshotRead};
 
 impl Replica {
     /// Removes the file of a download that the core has given up.
@@ -57,11 +58,11 @@ impl Replica {
         match result {
             Ok(bytes) => {
                 self.catch_up.on_sent(bytes.len());
-                self.effects.push(Effect::Respond {
+                self.emit(Work::Respond(
                     token,
-                    response: Response::FetchSnapshot(response),
-                    records: vec![bytes],
-                });
+                    Response::FetchSnapshot(response),
+                    vec![bytes],
+                ));
             }
             Err(error) => {
                 let error = self.on_snapshot_unreadable(error);
@@ -77,11 +78,11 @@ impl Replica {
         error: ErrorCode,
     ) {
         response.error = error;
-        self.effects.push(Effect::Respond {
+        self.emit(Work::Respond(
             token,
-            response: Response::FetchSnapshot(response),
-            records: Vec::new(),
-        });
+            Response::FetchSnapshot(response),
+            Vec::new(),
+        ));
     }
 
     /// Has the piece stored that has just come.
@@ -112,8 +113,7 @@ impl Replica {
             limits: snapshots.limits,
         };
         let piece = Piece(FileWork::Store(Box::new(store)));
-        self.effects
-            .push(Effect::Snapshot(SnapshotTask::Store(piece)));
+        self.emit(Work::Snapshot(SnapshotTask::Store(piece)));
     }
 
     pub(super) fn on_piece_stored(
@@ -199,10 +199,10 @@ impl Replica {
         if let Some(set) = info.voters {
             self.note_set(&set);
         }
-        self.effects.push(Effect::ReplaceLog {
+        self.emit(Work::Log(LogCommand::Replace {
             at,
             generation,
             names_voters,
-        });
+        }));
     }
 }

@@ -9,8 +9,8 @@ use super::visible_end::ControlRuns;
 use super::{PendingRead, ReadId, Replica};
 use crate::now::Now;
 use bytes::Bytes;
+use quorate_format::{BatchHeader, BatchInfo, batches};
 use quorate_raft::{ErrorCode, Instant, LeaderInfo, Offset, Role};
-use quorate_storage::format::{BatchHeader, BatchInfo, batches};
 use quorate_storage::{
     ProducerBatch, ProducerSnapshot, ProducerStates, SequenceCheck, SequenceError, StampedBatch,
     sequence_after,
@@ -380,7 +380,7 @@ impl Replica {
 
     /// Takes what the log said of producers at an earlier end: see
     /// [`OpenedLog`](quorate_storage::OpenedLog).
-    pub fn know_earlier_producers(&mut self, now: Now, earlier: (Offset, ProducerStates)) {
+    pub(crate) fn take_earlier_producers(&mut self, now: Now, earlier: (Offset, ProducerStates)) {
         let (end, mut states) = earlier;
         let is_behind = self
             .producers

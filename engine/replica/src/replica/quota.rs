@@ -6,9 +6,9 @@
 //! Tombstones pass too, because only they can make a compacted log smaller.
 
 use super::Replica;
+use quorate_format::{Cleanup, Decompressor};
 use quorate_raft::Offset;
 use quorate_storage::SnapshotInfo;
-use quorate_storage::format::{Cleanup, Decompressor};
 
 /// Tombstones may take a tenth more than the quota, and this much: the last batch that was taken
 /// may have passed the quota by as much.
@@ -74,11 +74,6 @@ impl LogSize {
 }
 
 impl Replica {
-    /// Bounds what clients may append. Without a call there is no bound.
-    pub fn set_log_bytes_max(&mut self, max: Option<u64>) {
-        self.log_bytes_max = max;
-    }
-
     /// The size of the log.
     #[must_use]
     pub fn log_size(&self) -> LogSize {

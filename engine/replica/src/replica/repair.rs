@@ -2,19 +2,20 @@
 //! background, and taken from another voter while this replica goes on. `snapshot_repair.rs`
 //! does the same for snapshots.
 
-use super::{Effect, PendingRead, ReadId, Replica, end_of_batches};
+use super::{PendingRead, ReadId, Replica, end_of_batches};
 use crate::now::Now;
+use crate::work::Work;
 use bytes::Bytes;
 use quorate_raft::{Endpoint, ErrorCode, Instant, Offset, OffsetRange};
 use quorate_storage::{ReadPlan, Repaired, SegmentRepair, StorageError};
 use std::collections::BTreeMap;
 
 /// The log is looked at in pieces of this size, with a pause after each.
-pub(super) const LOOK_BYTES: usize = 1024 * 1024;
-pub(super) const LOOK_PAUSE_MS: u64 = 250;
+pub(super) const SCRUB_BYTES: usize = 1024 * 1024;
+pub(super) const SCRUB_PAUSE_MS: u64 = 250;
 
 /// After a look at the whole log comes a longer one.
-pub(super) const LOOK_AGAIN_MS: u64 = 24 * 3600 * 1000;
+pub(super) const SCRUB_AGAIN_MS: u64 = 24 * 3600 * 1000;
 
 /// Before a repair is tried again for which nobody had the records: twice as long each time, up to
 /// the longest.
@@ -27,7 +28,7 @@ const TRIES_UNTOLD: u32 = 4;
 /// The tries of a repair.
 #[derive(Debug, Default)]
 pub(super) struct Tries {
-    /// Tries for which nobody who answered had the records.
+    /// Tries for which nobody who responded had the records.
     failed: u32,
     pub(super) next_at: Instant,
 }
@@ -58,9 +59,9 @@ pub(super) struct Damage {
     is_repairing: bool,
     tries: Tries,
     /// The next offset to be looked at.
-    look_next: Offset,
-    look_at: Instant,
-    is_looking: bool,
+    scrub_next: Offset,
+    scrub_at: Instant,
+    is_scrubbing: bool,
 }
 
 /// How the repair of damaged records goes on.
@@ -97,14 +98,14 @@ impl Replica {
         is_here.then(|| self.index.plan(from, bytes_max, committed))?
     }
 
-    /// Starts a read of the segments for a voter that repairs its log. [`Effect::ConsumerRead`]
+    /// Starts a read of the segments for a voter that repairs its log. `ConsumerRead`
     /// follows.
     pub(crate) fn read_for_repair(
         &mut self,
         from: Offset,
         bytes_max: usize,
     ) -> Result<ReadId, ErrorCode> {
-        let bytes_max = bytes_max.min(LOOK_BYTES);
+        let bytes_max = bytes_max.min(SCRUB_BYTES);
         let plan = self.index.plan(from, bytes_max, self.index.flushed_end());
         let plan = plan.filter(|_| self.may_read_disk() && self.has_room_for_consumer());
         let plan = plan.ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
@@ -118,9 +119,9 @@ impl Replica {
         }
         let damage = &self.damage;
         let repair = !damage.known.is_empty() && !damage.is_repairing;
-        let look = (!damage.is_looking).then_some(damage.look_at);
+        let scrub = (!damage.is_scrubbing).then_some(damage.scrub_at);
         let repair = repair.then_some(damage.tries.next_at);
-        Instant::earliest([repair, look, self.snapshot_check_deadline()])
+        Instant::earliest([repair, scrub, self.snapshot_check_deadline()])
     }
 
     /// Records could not be read.
@@ -148,7 +149,7 @@ impl Replica {
             self.damage.known.retain(|base, _| *base >= start);
             self.tell_core_of_repair(now);
         }
-        self.look_on(now);
+        self.scrub(now);
         let is_due = !self.damage.is_repairing && self.damage.tries.next_at <= now.instant;
         let Some((&base, &range)) = self.damage.known.first_key_value().filter(|_| is_due) else {
             return;
@@ -165,37 +166,37 @@ impl Replica {
                 .filter_map(|voter| self.raft.address_of(voter.key.id).cloned())
                 .collect();
             self.damage.is_repairing = true;
-            self.effects.push(Effect::Repair { repair, others });
+            self.emit(Work::Repair(repair, others));
         }
     }
 
     /// Reads the next piece of the log, only to see that it can be read.
-    fn look_on(&mut self, now: Now) {
+    fn scrub(&mut self, now: Now) {
         let damage = &mut self.damage;
-        if damage.is_looking || damage.look_at > now.instant {
+        if damage.is_scrubbing || damage.scrub_at > now.instant {
             return;
         }
-        damage.look_at = now.instant.plus_ms(LOOK_PAUSE_MS);
-        damage.look_next = damage.look_next.max(self.index.log_start());
+        damage.scrub_at = now.instant.plus_ms(SCRUB_PAUSE_MS);
+        damage.scrub_next = damage.scrub_next.max(self.index.log_start());
         let end = self.index.flushed_end();
-        match self.index.plan(damage.look_next, LOOK_BYTES, end) {
+        match self.index.plan(damage.scrub_next, SCRUB_BYTES, end) {
             Some(plan) => {
-                damage.is_looking = true;
-                self.start_read(plan, PendingRead::Look);
+                damage.is_scrubbing = true;
+                self.start_read(plan, PendingRead::Scrub);
             }
             None => {
-                damage.look_next = Offset(0);
-                damage.look_at = now.instant.plus_ms(LOOK_AGAIN_MS);
+                damage.scrub_next = Offset(0);
+                damage.scrub_at = now.instant.plus_ms(SCRUB_AGAIN_MS);
             }
         }
     }
 
     /// A piece of the log was read, or not.
-    pub(super) fn on_looked(&mut self, records: Option<&Bytes>, damaged: Option<OffsetRange>) {
-        self.damage.is_looking = false;
+    pub(super) fn on_scrubbed(&mut self, records: Option<&Bytes>, damaged: Option<OffsetRange>) {
+        self.damage.is_scrubbing = false;
         let end = records.and_then(|bytes| end_of_batches(bytes));
         let next = end.or(damaged.map(|range| range.end));
-        self.damage.look_next = next.unwrap_or(self.damage.look_next);
+        self.damage.scrub_next = next.unwrap_or(self.damage.scrub_next);
     }
 
     /// A repair is over.

@@ -7,10 +7,11 @@
 //! Only the check declares a snapshot damaged. Another read may have failed because the file was
 //! replaced meanwhile, so such a failure only moves the check to that position.
 
-use super::repair::{LOOK_AGAIN_MS, LOOK_BYTES, LOOK_PAUSE_MS, Tries};
-use super::snapshot_tasks::FileWork;
-use super::{Effect, PendingRead, ReadId, RepairState, Replica};
+use super::repair::{SCRUB_AGAIN_MS, SCRUB_BYTES, SCRUB_PAUSE_MS, Tries};
+use super::{PendingRead, ReadId, RepairState, Replica};
 use crate::now::Now;
+use crate::work::Work;
+use crate::work::snapshot_tasks::FileWork;
 use quorate_raft::{ErrorCode, Instant, Offset, OffsetAndEpoch, OffsetRange};
 use quorate_storage::{ReadError, SnapshotError, SnapshotRead};
 use std::path::Path;
@@ -95,11 +96,11 @@ impl Replica {
         };
     }
 
-    /// A read of a snapshot has failed. Returns what the asker is told.
+    /// A read of a snapshot has failed. Returns what the requester is told.
     pub(super) fn on_snapshot_unreadable(&mut self, error: ReadError) -> ErrorCode {
         let is_newest = self.suspect_snapshot(&error);
         if !is_newest || matches!(error, ReadError::Gone { .. }) {
-            // The asker asks again, and gets the newest one.
+            // The requester asks again, and gets the newest one.
             return ErrorCode::KAFKA_STORAGE_ERROR;
         }
         // A sound voter is about to lead: whoever asked looks for it and asks again.
@@ -107,7 +108,7 @@ impl Replica {
             true => ErrorCode::KAFKA_STORAGE_ERROR,
             false => super::told_of(&error),
         };
-        self.effects.push(Effect::ReadFault(error));
+        self.emit(Work::ReadFault(error));
         code
     }
 
@@ -122,7 +123,7 @@ impl Replica {
             return;
         };
         check.has_failed = !matches!(&fault, ReadError::Storage(error) if !error.is_damage());
-        self.effects.push(Effect::ReadFault(fault));
+        self.emit(Work::ReadFault(fault));
     }
 
     /// Checks the newest snapshot, and has it replaced if it is damaged.
@@ -168,22 +169,22 @@ impl Replica {
         let Some(newest) = newest.filter(|_| is_due && check.reading.is_none()) else {
             return;
         };
-        let piece = LOOK_BYTES as u64;
+        let piece = SCRUB_BYTES as u64;
         let start = check.suspect.take().unwrap_or_else(|| {
             let start = check.next;
             let is_last = start + piece >= newest.bytes;
             let pause_ms = match is_last {
-                true => newest.bytes.div_ceil(piece) * LOOK_PAUSE_MS * CHECK_AGAIN_TIMES,
-                false => LOOK_PAUSE_MS,
+                true => newest.bytes.div_ceil(piece) * SCRUB_PAUSE_MS * CHECK_AGAIN_TIMES,
+                false => SCRUB_PAUSE_MS,
             };
             check.next = if is_last { 0 } else { start + piece };
-            check.check_at = now.instant.plus_ms(pause_ms.min(LOOK_AGAIN_MS));
+            check.check_at = now.instant.plus_ms(pause_ms.min(SCRUB_AGAIN_MS));
             start
         });
         let read = SnapshotRead::check(self.index.dir(), newest, start..start + piece);
         let id = self.note_read(PendingRead::SnapshotCheck);
         self.snapshot_check.reading = Some(id);
-        self.effects.push(Effect::ReadSnapshot { id, read });
+        self.emit(Work::ReadSnapshot(id, read));
     }
 
     fn ask_for_snapshot(&mut self, now: Now) {
@@ -216,7 +217,7 @@ impl Replica {
         let was_damaged = self.is_snapshot_damaged();
         let check = SnapshotCheck {
             id: next,
-            check_at: now.instant.plus_ms(LOOK_PAUSE_MS),
+            check_at: now.instant.plus_ms(SCRUB_PAUSE_MS),
             ..SnapshotCheck::default()
         };
         let before = std::mem::replace(&mut self.snapshot_check, check).id;

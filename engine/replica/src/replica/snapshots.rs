@@ -5,19 +5,17 @@
 //! together stay within a few times the state. The log then begins with the segment that holds the
 //! end of the snapshot, or earlier as long as another replica reads there.
 
-use super::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
-use super::{Effect, RepairState, Replica};
+use super::{RepairState, Replica};
 use crate::now::Now;
+use crate::work::Work;
+use crate::work::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
+use quorate_format::{Cleanup, CleanupPolicy};
 use quorate_raft::{Epoch, Instant, Offset, OffsetAndEpoch, Role, StoredSnapshot};
-use quorate_storage::format::{Cleanup, CleanupPolicy};
 use quorate_storage::{
-    Download, LoggedSet, ProducerLimits, ReadError, SnapshotError, SnapshotInfo,
+    Download, LogCommand, LoggedSet, ProducerLimits, ReadError, SnapshotError, SnapshotInfo,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-/// Log between two snapshots, at least, unless somebody says otherwise. As in Kafka.
-const INTERVAL_BYTES: u64 = 20 << 20;
 
 /// Between two looks whether there is anything to do.
 const LOOK_MS: u64 = 250;
@@ -56,7 +54,7 @@ pub struct LogKeeping {
 
 /// What a replica knows of snapshots.
 #[derive(Debug)]
-pub(super) struct Snapshots {
+pub(crate) struct Snapshots {
     /// Those on the disk, ascending.
     pub(super) stored: Vec<SnapshotInfo>,
     /// What the log says of itself, and where, ascending.
@@ -64,7 +62,7 @@ pub(super) struct Snapshots {
     /// For the next record that says it.
     pub(super) wanted: Option<CleanupPolicy>,
     pub(super) limits: ProducerLimits,
-    interval_bytes: u64,
+    pub(crate) interval_bytes: u64,
     pub(super) look_at: Instant,
     ask_leader_at: Instant,
     /// Bytes that were read for the snapshot that is being made, and about how many there are.
@@ -88,7 +86,7 @@ impl Default for Snapshots {
             policies: Vec::new(),
             wanted: None,
             limits: ProducerLimits::default(),
-            interval_bytes: INTERVAL_BYTES,
+            interval_bytes: 0,
             look_at: Instant(0),
             ask_leader_at: Instant(0),
             making: None,
@@ -165,7 +163,11 @@ impl Snapshots {
 impl Replica {
     /// Says which snapshot is the newest, with its producers, and what is to be remembered of
     /// producers. To be called before the first turn.
-    pub fn know_snapshot(&mut self, snapshot: Option<WholeSnapshot>, limits: ProducerLimits) {
+    pub(crate) fn take_snapshot(
+        &mut self,
+        snapshot: Option<WholeSnapshot>,
+        limits: ProducerLimits,
+    ) {
         self.snapshots.limits = limits;
         if let Some(WholeSnapshot { info, producers }) = snapshot {
             self.producers.set_floor(info.id.offset, producers);
@@ -180,11 +182,6 @@ impl Replica {
             self.snapshots.stored = vec![info];
             self.tell_core_of_snapshots();
         }
-    }
-
-    /// Lets so much log come between two snapshots, at least. Without a call it is 20 MiB.
-    pub fn set_snapshot_interval(&mut self, bytes: u64) {
-        self.snapshots.interval_bytes = bytes;
     }
 
     /// How much of the log is kept, as the newest record says it, committed or not.
@@ -295,7 +292,7 @@ impl Replica {
         {
             self.snapshots.proven = base;
             let producers = quorate_storage::ProducerSnapshot::shared(Arc::clone(states), at);
-            self.effects.push(Effect::Prove(producers));
+            self.emit(Work::Log(LogCommand::Prove(producers)));
         }
     }
 
@@ -315,7 +312,7 @@ impl Replica {
             limits,
             progress,
         };
-        self.effects.push(Effect::Snapshot(task));
+        self.emit(Work::Snapshot(task));
     }
 
     /// Work on snapshots is done.
@@ -353,7 +350,7 @@ impl Replica {
             Err(SnapshotError::Read(error)) if self.was_removed(&error) => {}
             Err(SnapshotError::Read(error)) if self.index.unreadable(&error).is_some() => {
                 self.unreadable = self.unreadable.or(self.index.unreadable(&error));
-                self.effects.push(Effect::ReadFault(error));
+                self.emit(Work::ReadFault(error));
             }
             Ok(None) | Err(_) => {}
         }
@@ -411,12 +408,12 @@ impl Replica {
         };
         let epoch = self.index.epoch_before(base).unwrap_or(Epoch(0));
         self.snapshots.trimming_to = Some(base);
-        self.effects.push(Effect::Trim {
+        self.emit(Work::Log(LogCommand::Trim {
             start: OffsetAndEpoch {
                 offset: base,
                 epoch,
             },
-        });
+        }));
     }
 
     /// Where the slowest replica reads that does not need a snapshot.

@@ -6,11 +6,12 @@
 //! - When space is scarce, a snapshot is due at once.
 //! - A snapshot that fails is tried again soon. After a lack of room it covers less of the log.
 
-use super::snapshot_tasks::{FileWork, Piece, SnapshotTask};
-use super::{Effect, Replica};
+use super::Replica;
 use crate::now::Now;
+use crate::work::Work;
+use crate::work::snapshot_tasks::{FileWork, Piece, SnapshotTask};
+use quorate_format::{Cleanup, CleanupPolicy};
 use quorate_raft::{Instant, Offset};
-use quorate_storage::format::{Cleanup, CleanupPolicy};
 use quorate_storage::{SnapshotError, is_no_room};
 use std::sync::{Arc, OnceLock};
 
@@ -114,7 +115,7 @@ impl Replica {
     pub(super) fn work_on_files(&mut self, work: FileWork) {
         self.space.pending += 1;
         let task = SnapshotTask::Store(Piece(work));
-        self.effects.push(Effect::Snapshot(task));
+        self.emit(Work::Snapshot(task));
     }
 
     pub(super) fn on_files_done(&mut self, now: Now) {
@@ -168,7 +169,16 @@ impl Replica {
     pub(super) fn care_for_space(&mut self, now: Now) {
         self.remove_old_snapshots(now);
         let cleanup = self.cleanup_policy().cleanup;
-        if cleanup == Cleanup::Keep && self.space.failed_in_a_row > 0 {
+        let is_needless = match cleanup {
+            Cleanup::Keep => true,
+            // A snapshot that is still due would have been tried again by now.
+            Cleanup::Delete => {
+                self.snapshots.making.is_none()
+                    && self.space.make_at.plus_ms(RETRY_MS) <= now.instant
+            }
+            Cleanup::Compact => false,
+        };
+        if is_needless && self.space.failed_in_a_row > 0 {
             self.space.forget_failures();
             self.tell_core_of_room(now);
         }
@@ -226,7 +236,7 @@ impl Replica {
         self.space.pending += 1;
         let dir = self.index.dir().to_path_buf();
         let task = SnapshotTask::Remove { dir, below };
-        self.effects.push(Effect::Snapshot(task));
+        self.emit(Work::Snapshot(task));
     }
 
     /// The first offset that the next snapshot takes from the log.

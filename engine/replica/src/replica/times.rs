@@ -1,6 +1,7 @@
 //! Searches by timestamp, one at a time, on a background thread.
 
-use super::{Effect, Replica, SnapshotTask};
+use super::{Replica, SnapshotTask};
+use crate::work::Work;
 use quorate_raft::ErrorCode;
 use quorate_storage::{ReadError, TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 
@@ -27,7 +28,7 @@ impl Replica {
             unflushed: unflushed.unwrap_or_default(),
         };
         let known = std::mem::take(&mut self.times.known);
-        self.effects.push(Effect::Snapshot(SnapshotTask::Search(
+        self.emit(Work::Snapshot(SnapshotTask::Search(
             Box::new(search),
             known,
         )));
@@ -42,7 +43,7 @@ impl Replica {
             self.suspect_snapshot(&error);
             if !matches!(error, ReadError::Gone { .. }) {
                 self.unreadable = self.unreadable.or(self.index.unreadable(&error));
-                self.effects.push(Effect::ReadFault(error));
+                self.emit(Work::ReadFault(error));
             }
             // Clients retry. By then the records are repaired, or a new snapshot has them.
             ErrorCode::OFFSET_NOT_AVAILABLE

@@ -5,13 +5,13 @@
 
 use super::Replica;
 use crate::now::Now;
-use quorate_net::KRAFT_VERSIONS;
+use quorate_format::{LoggedVoter, LoggedVoters, VoterListener, voters_batch};
 use quorate_raft::{
     Endpoint, Epoch, NodeId, Offset, Reassignment, ReplicaKey, Voter, VoterChange,
     VoterChangeError, VoterSet, VotersRecord,
 };
-use quorate_storage::format::{LoggedVoter, LoggedVoters, VoterListener, voters_batch};
 use quorate_storage::{LoggedSet, StampedBatch};
+use quorate_wire::KRAFT_VERSIONS;
 
 /// What is known of voters beyond their address.
 #[derive(Debug, Default)]
@@ -56,7 +56,7 @@ pub fn voters_record(listener: &str, set: &LoggedSet) -> Option<VotersRecord> {
 impl Replica {
     /// Says at which listener voters reach each other, and what the log says of them. To be called
     /// before the first turn.
-    pub fn know_voters(&mut self, listener: &str, sets: &[LoggedSet]) {
+    pub(crate) fn take_voters(&mut self, listener: &str, sets: &[LoggedSet]) {
         listener.clone_into(&mut self.voter_details.listener);
         for set in sets {
             self.note_set(set);
@@ -64,7 +64,7 @@ impl Replica {
     }
 
     /// Says the id that the cluster is to have if the log does not name one.
-    pub fn propose_cluster_id(&mut self, id: &str) {
+    pub(crate) fn take_cluster_id(&mut self, id: &str) {
         let known = &mut self.voter_details.cluster_id;
         known.get_or_insert_with(|| id.to_owned());
     }

@@ -21,7 +21,7 @@ on_both_engines! {
 
 const ROUNDS: u64 = 20_000;
 
-/// The loop answers each number put before it; the other side waits for the answer, then goes on.
+/// The loop answers each number put before it; the other side waits for the response, then goes on.
 /// One lost wake-up and the loop sleeps out its patience.
 fn ping_pong(engine: Engine, wait: Wait, pause: impl Fn(u64)) {
     let (asked, answered) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));

@@ -1,8 +1,8 @@
 //! Batches, as far as checkers tell them apart: by the client that sent them, and by their place
 //! and content in a log.
 
+use quorate_format::{BatchError, BatchHeader, batches};
 use quorate_raft::{Epoch, Offset};
-use quorate_storage::format::{BatchError, BatchHeader, batches};
 
 /// One batch of one client, sent once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,9 +2,9 @@
 //! agrees with the clocks of those who watched.
 //!
 //! The log is an object with two operations: append a batch, and read the batch at an offset, which
-//! waits until there is one. Since every answer names an offset, no search for an order is needed:
-//! a history is linearizable if and only if no batch was known to a client, as committed, before
-//! one that stands in front of it was even sent.
+//! waits until there is one. Since every response names an offset, no search for an order is
+//! needed: a history is linearizable if and only if no batch was known to a client, as committed,
+//! before one that stands in front of it was even sent.
 
 use super::{LogCopy, SameMap, Violation};
 use crate::queue::Nanos;

@@ -4,8 +4,8 @@
 //! was in force. A node may remove that much at any later time, and nothing more.
 
 use super::{LogCopy, SameMap, Violation};
+use quorate_format::{Cleanup, CleanupPolicy};
 use quorate_raft::{NodeId, Offset};
-use quorate_storage::format::{Cleanup, CleanupPolicy};
 
 /// What the policies look at in a batch.
 #[derive(Clone, Copy, Debug)]

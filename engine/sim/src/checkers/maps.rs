@@ -77,8 +77,8 @@ impl ReaderMap {
 mod tests {
     use super::super::log_copy::tests::{entry, log};
     use super::*;
+    use quorate_format::{BatchBuilder, NewRecord, stamp};
     use quorate_raft::Epoch;
-    use quorate_storage::format::{BatchBuilder, NewRecord, stamp};
 
     /// A value of one key at offset 0, another one at 1, and its tombstone at 2.
     fn finish(read: &[usize], end: i64, now: Nanos) -> Result<(), Violation> {

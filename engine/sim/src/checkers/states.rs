@@ -2,11 +2,9 @@
 //! has to say the same as all records before its end.
 
 use super::{LogCopy, SameMap, Violation};
+use quorate_format::{BatchHeader, CommittedOffset, Decompressor, batches, group_offset_in};
 use quorate_raft::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
-use quorate_storage::GroupOffsets;
-use quorate_storage::format::{BatchHeader, Decompressor, batches};
-use quorate_storage::format::{CommittedOffset, group_offset_in};
-use quorate_storage::{ProducerBatch, ProducerStates, SequenceCheck};
+use quorate_storage::{GroupOffsets, ProducerBatch, ProducerStates, SequenceCheck};
 use std::collections::BTreeMap;
 
 /// A record without its place: its key, and a sum of its value. `None` deletes the key.
@@ -172,7 +170,7 @@ impl States {
     }
 
     /// `node` has a snapshot of the records from `first` to `end`. It stands for `found`, and was
-    /// made at `now_ms`. Tombstones stay for `deletions_ms`, from the first snapshot on that has
+    /// made at `now_ms`. Tombstones stay for `tombstones_ms`, from the first snapshot on that has
     /// them.
     ///
     /// # Errors
@@ -183,12 +181,12 @@ impl States {
         (first, end): (Offset, Offset),
         found: &State,
         now_ms: i64,
-        deletions_ms: i64,
+        tombstones_ms: i64,
     ) -> Result<(), Violation> {
         let expected = self.state_between(first, end);
         let may_lack = |(offset, value): &(Offset, Option<u64>)| {
             let has_expired =
-                |(end, at): &(Offset, i64)| end > offset && at + deletions_ms <= now_ms;
+                |(end, at): &(Offset, i64)| end > offset && at + tombstones_ms <= now_ms;
             value.is_none() && self.made.iter().any(has_expired)
         };
         let differs = |(key, record): &(&Vec<u8>, &(Offset, Option<u64>))| match found.get(*key) {

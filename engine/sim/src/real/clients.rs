@@ -5,17 +5,16 @@
 //! know it is asked on and on, and must not pass its past off as the present.
 
 use super::judge::Judge;
-use quorate_net::ApiResponse;
-use quorate_net::client::blocking_client::BlockingClient;
-use quorate_net::wire::Uuid;
-use quorate_net::wire::fetch::{FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic};
-use quorate_net::wire::init_producer_id::InitProducerIdRequest;
-use quorate_net::wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
+use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_sim::checkers::Violation;
 use quorate_sim::{Batches, Produced, Rng};
 use quorate_storage::sequence_after;
 use quorate_testbed::TOPIC;
+use quorate_wire::fetch::{FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic};
+use quorate_wire::init_producer_id::InitProducerIdRequest;
+use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
+use quorate_wire::{ApiResponse, Uuid};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,7 +27,7 @@ const PATIENCE: Duration = Duration::from_millis(800);
 const PACE_MS: u64 = 8;
 /// Before somebody who was refused asks again.
 const RETRY: Duration = Duration::from_millis(10);
-/// How long a reader lets a voter hold its answer, in ms.
+/// How long a reader lets a voter hold its response, in ms.
 const READ_WAIT_MS: i32 = 50;
 const READ_BYTES: i32 = 256 * 1024;
 /// Of 1000 reads, those that begin somewhere else.
@@ -183,8 +182,8 @@ impl Producer {
         let request = InitProducerIdRequest::default().into();
         while !self.is_over() {
             match self.ask(&request) {
-                Ok(ApiResponse::InitProducerId(answer)) if answer.error_code.is_none() => {
-                    return Some((answer.producer_id, answer.producer_epoch));
+                Ok(ApiResponse::InitProducerId(response)) if response.error_code.is_none() => {
+                    return Some((response.producer_id, response.producer_epoch));
                 }
                 _ => self.look_elsewhere(),
             }
@@ -225,10 +224,10 @@ impl Producer {
             .into(),
             ..ProduceRequest::default()
         };
-        let Ok(ApiResponse::Produce(answer)) = self.ask(&request.into()) else {
+        let Ok(ApiResponse::Produce(response)) = self.ask(&request.into()) else {
             return Told::Unknown;
         };
-        let partitions = answer
+        let partitions = response
             .responses
             .iter()
             .flat_map(|topic| &topic.partition_responses);
@@ -247,7 +246,7 @@ impl Producer {
         }
     }
 
-    fn ask(&mut self, request: &quorate_net::ApiRequest) -> io::Result<ApiResponse> {
+    fn ask(&mut self, request: &quorate_wire::ApiRequest) -> io::Result<ApiResponse> {
         ask(&mut self.connection, self.servers[self.target].1, request)
     }
 
@@ -276,16 +275,16 @@ impl Reader {
                 self.position = Offset(below.cast_signed());
             }
             match self.read() {
-                Some(answer) => {
+                Some(response) => {
                     let (node, from) = (self.server.0, self.position);
-                    self.position = self.judge.on_read(node, from, known, &answer);
+                    self.position = self.judge.on_read(node, from, known, &response);
                 }
                 None => sleep(RETRY),
             }
         }
     }
 
-    /// An answer that says something of the log; `None` from who does not lead, or not at all.
+    /// A response that says something of the log; `None` from who does not lead, or not at all.
     fn read(&mut self) -> Option<FetchPartitionResponse> {
         let request = FetchRequest {
             max_wait_ms: READ_WAIT_MS,
@@ -302,11 +301,11 @@ impl Reader {
             }],
             ..FetchRequest::default()
         };
-        let answer = ask(&mut self.connection, self.server.1, &request.into());
-        let Ok(ApiResponse::Fetch(answer)) = answer else {
+        let response = ask(&mut self.connection, self.server.1, &request.into());
+        let Ok(ApiResponse::Fetch(response)) = response else {
             return None;
         };
-        let partitions = answer
+        let partitions = response
             .responses
             .into_iter()
             .flat_map(|topic| topic.partitions);
@@ -321,15 +320,21 @@ impl Reader {
 fn ask(
     connection: &mut Option<BlockingClient>,
     port: u16,
-    request: &quorate_net::ApiRequest,
+    request: &quorate_wire::ApiRequest,
 ) -> io::Result<ApiResponse> {
     let mut client = match connection.take() {
         Some(client) => client,
-        None => BlockingClient::open("127.0.0.1", port, "quorate-sim", PATIENCE)?,
+        None => BlockingClient::connect(
+            "127.0.0.1",
+            port,
+            "quorate-sim",
+            PATIENCE,
+            &Default::default(),
+        )?,
     };
-    let answer = client.ask(request)?;
+    let response = client.ask(request)?;
     *connection = Some(client);
-    Ok(answer)
+    Ok(response)
 }
 
 fn wall_ms() -> i64 {

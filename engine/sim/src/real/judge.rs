@@ -4,24 +4,23 @@
 //! and what was on it between two looks.
 
 use bytes::Bytes;
-use quorate_net::wire::DecodeError;
-use quorate_net::wire::fetch::FetchPartitionResponse;
-use quorate_net::{ApiRequest, ApiResponse};
 use quorate_raft::{Epoch, ErrorCode, Instant, NodeId, Offset};
 use quorate_sim::checkers::{
-    Acknowledged, Committed, Contents, DurableLog, Entry, History, Leaders, LogCopy, Offices, OpId,
-    Violation, Votes, entries_of,
+    Acknowledged, Committed, Contents, DurableLog, Entry, History, Leaders, Leaderships, LogCopy,
+    OpId, Violation, Votes, entries_of,
 };
 use quorate_sim::{MS, Nanos, Produced};
 use quorate_storage::{FileDisk, read_quorum_state};
 use quorate_testbed::Witness;
+use quorate_wire::fetch::FetchPartitionResponse;
+use quorate_wire::{ApiRequest, ApiResponse, DecodeError};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time;
 
 /// How long a leader waits for a majority before it gives up: 1.5 fetch timeouts, in ms.
-const OFFICE_PATIENCE_MS: u64 = 3_000;
+const LEADERSHIP_PATIENCE_MS: u64 = 3_000;
 
 /// What was seen, to show that there was something to judge.
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,7 +50,7 @@ struct Case {
     committed: Committed,
     acknowledged: Acknowledged,
     history: History,
-    offices: Offices,
+    leaderships: Leaderships,
     /// The last position that each voter said to have flushed, and the epoch before it.
     fetched: BTreeMap<NodeId, (Offset, Epoch)>,
     /// What readers were shown since the logs were last compared.
@@ -164,18 +163,18 @@ impl Judge {
         node: NodeId,
         from: Offset,
         known: Offset,
-        answer: &FetchPartitionResponse,
+        response: &FetchPartitionResponse,
     ) -> Offset {
         let now = self.now();
-        let records: Bytes = answer.records.concat().into();
+        let records: Bytes = response.records.concat().into();
         let mut end = from;
         self.judge(|case| {
-            if answer.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
+            if response.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
                 return Err(Violation::ReaderThrownOut { node, offset: from });
             }
             case.seen.ends += 1;
-            if answer.high_watermark < known {
-                let end = answer.high_watermark;
+            if response.high_watermark < known {
+                let end = response.high_watermark;
                 return Err(Violation::StaleEnd { node, end, known });
             }
             for entry in entries_of(&records).unwrap_or_default() {
@@ -203,12 +202,12 @@ impl Judge {
         self.judge(|case| {
             let is_new = case.leaders.on_leader(node, epoch)?;
             case.seen.leaders += u64::from(is_new);
-            case.offices.on_leads(
+            case.leaderships.on_leads(
                 instant(asked),
                 node,
                 epoch,
                 others_needed,
-                OFFICE_PATIENCE_MS,
+                LEADERSHIP_PATIENCE_MS,
             )
         });
     }
@@ -218,7 +217,7 @@ impl Judge {
         self.look_at_election(node);
         self.judge(|case| {
             case.seen.logs += 1;
-            case.offices.on_stopped(node);
+            case.leaderships.on_stopped(node);
             for batch in log.entries() {
                 case.contents.on_batch(node, *batch)?;
             }
@@ -315,24 +314,27 @@ impl Witness for Judge {
                     let position = (partition.fetch_offset, partition.last_fetched_epoch);
                     let mut case = self.case();
                     case.fetched.insert(from, position);
-                    case.offices.on_fetch(now, to, from);
+                    case.leaderships.on_fetch(now, to, from);
                 }
             }
             _ => {}
         }
     }
 
-    fn on_answer(&self, from: NodeId, to: NodeId, request: &ApiRequest, answer: &ApiResponse) {
-        match answer {
-            ApiResponse::Vote(answer) => {
-                let mut partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
+    fn on_answer(&self, from: NodeId, to: NodeId, request: &ApiRequest, response: &ApiResponse) {
+        match response {
+            ApiResponse::Vote(response) => {
+                let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
                 let is_granted = partitions.any(|partition| partition.vote_granted);
                 if let Some(epoch) = vote_asked_for(request).filter(|_| is_granted) {
                     self.on_vote(from, to, epoch);
                 }
             }
-            ApiResponse::Fetch(answer) => {
-                let mut partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
+            ApiResponse::Fetch(response) => {
+                let mut partitions = response
+                    .responses
+                    .iter()
+                    .flat_map(|topic| &topic.partitions);
                 if partitions.any(|partition| partition.diverging_epoch.epoch >= Epoch(0)) {
                     // It will cut its log, and what it said of it is void.
                     self.case().fetched.remove(&to);

@@ -2,10 +2,10 @@
 
 use super::clients::Server;
 use super::judge::Judge;
-use quorate_net::client::describe_client::DescribeClient;
-use quorate_net::wire::describe_quorum::DescribeQuorumPartitionResponse;
+use quorate_client::describe_client::DescribeClient;
 use quorate_raft::{Endpoint, NodeId, Offset};
 use quorate_testbed::TOPIC;
+use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 
 /// Between two questions to a voter.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long it may take to answer.
+/// How long it may take to respond.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// An answer is of no use after this.
+/// A response is of no use after this.
 const FRESH: Duration = Duration::from_millis(500);
 
 /// What leaders say, by their ids.
@@ -49,7 +49,7 @@ impl Watch {
         watch
     }
 
-    /// What the leader of the newest epoch says, if one has answered of late.
+    /// What the leader of the newest epoch says, if one has responded of late.
     pub(super) fn leader(&self) -> Option<DescribeQuorumPartitionResponse> {
         let claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
         let fresh = claims.values().filter(|(at, _)| at.elapsed() < FRESH);
@@ -82,7 +82,8 @@ fn ask_on(
     stop: &AtomicBool,
 ) -> io::Result<()> {
     let host = "127.0.0.1".into();
-    let mut client = DescribeClient::open(&Endpoint { host, port }, PATIENCE)?;
+    let mut client =
+        DescribeClient::connect(&Endpoint { host, port }, PATIENCE, &Default::default())?;
     while !stop.load(Ordering::Acquire) {
         let asked = judge.now();
         let claim = client.ask(TOPIC)?.filter(|claim| claim.leader_id == id);

@@ -129,7 +129,7 @@ fn a_write_that_makes_its_file_longer_is_lost_with_the_new_length() {
     }
 }
 
-/// Names in the directory after each answer to whether the first of two removals is kept.
+/// Names in the directory after each response to whether the first of two removals is kept.
 fn names_after(entries: EntryOrder, keeps_first: bool) -> Vec<String> {
     let disk = SimDisk::new();
     disk.create_dir_all(dir()).unwrap();

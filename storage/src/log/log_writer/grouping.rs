@@ -7,11 +7,11 @@
 
 use super::{End, Entry, InFlight, LogWriter, Sent, Waiting};
 use crate::disk::Disk;
-use crate::format::{GroupSums, MARK_BYTES, Mark, RunningSums};
-use crate::log::group::{GroupEnd, GroupIo, GroupLocation};
 use crate::log::index_file::IndexBuilder;
 use crate::log::seal::{SealAt, Spare};
+use crate::log::write_group::{GroupEnd, GroupIo, GroupLocation};
 use crate::segment::{BLOCK_BYTES, Layout, block_floor};
+use quorate_format::{GroupSums, MARK_BYTES, Mark, RunningSums};
 use quorate_raft::Offset;
 use quorate_ring::AlignedBuf;
 use std::mem;

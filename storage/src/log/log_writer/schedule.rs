@@ -5,7 +5,7 @@ use super::{Entry, InFlight, Io, LogWriter, SpareState, State, Waiting};
 use crate::disk::Disk;
 use crate::log::job::{Close, Job, Kind, Truncate};
 use crate::log::known_end::KnownEnd;
-use crate::log::proof::ProofPlan;
+use crate::log::recovery_point::RecoveryPointPlan;
 use crate::log::seal::{STEP_BYTES_MAX, Spare, SpareInProgress};
 use crate::segment::Layout;
 use quorate_raft::{Epoch, EpochStart, Offset};
@@ -87,8 +87,8 @@ impl<D: Disk> LogWriter<D> {
         if mem::take(&mut self.wants_note) && self.has_unnoted_end() {
             return Some(self.start_note());
         }
-        if let Some(proof) = self.start_proof() {
-            return Some(proof);
+        if let Some(point) = self.start_recovery_point() {
+            return Some(point);
         }
         if self.waits_for_room() {
             self.trim_without_roll();
@@ -196,11 +196,11 @@ impl<D: Disk> LogWriter<D> {
     }
 
     /// The job that notes what the next start need not read, once all of that is sealed.
-    fn start_proof(&mut self) -> Option<Io<D>> {
+    fn start_recovery_point(&mut self) -> Option<Io<D>> {
         let flushed = self.flushed.offset;
         let is_ready = self.unfinished.is_none() && !self.waits_for_room();
         let producers = self
-            .wanted_proof
+            .wanted_recovery_point
             .take_if(|wanted| is_ready && wanted.end <= flushed)?;
         let holder = self
             .segments
@@ -209,7 +209,7 @@ impl<D: Disk> LogWriter<D> {
         let mut voters = self.voter_sets.clone();
         voters.truncate_to(self.segments[holder]);
         self.is_noting = true;
-        let plan = ProofPlan {
+        let plan = RecoveryPointPlan {
             segments: self.segments[..holder].to_vec(),
             voters: voters.encode(),
             producers,

@@ -29,11 +29,11 @@
 use super::{
     BATCHES_KEPT, KNOWN_MAX, Kept, Producer, ProducerLimits, ProducerStates, data_end_before,
 };
-use crate::format::{crc32c, join_states, split_states};
-use crate::log::group_bytes::GroupBytes;
-use crate::log::group_members::GroupMembers;
-use crate::log::group_offsets::GroupOffsets;
+use crate::log::consumer_groups::bytes::GroupBytes;
+use crate::log::consumer_groups::members::GroupMembers;
+use crate::log::consumer_groups::offsets::GroupOffsets;
 use bytes::{Buf, BufMut};
+use quorate_format::{crc32c, join_states, split_states};
 use quorate_raft::{Instant, Offset};
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Producer states against a twin that remembers every batch and looks through all of them.
 
 use super::*;
-use crate::format::{BatchBuilder, NewRecord};
 use proptest::prelude::*;
+use quorate_format::{BatchBuilder, NewRecord};
 
 const LIMITS: ProducerLimits = ProducerLimits {
     ids_max: 3,
@@ -274,7 +274,7 @@ impl Twin {
         ids.len() > LIMITS.ids_max
     }
 
-    /// What the answer must be, for numbers far from their end.
+    /// What the response must be, for numbers far from their end.
     fn check(&self, batch: &ProducerBatch) -> Option<SequenceCheck> {
         let memory = self.memory(batch.producer_id);
         let Some((last, _)) = memory.last() else {

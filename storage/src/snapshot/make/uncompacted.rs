@@ -5,10 +5,10 @@
 
 use super::{Pace, SnapshotError, read_batches};
 use crate::disk::Disk;
-use crate::format::{BatchError, BatchHeader, Retainer};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::key_map::KeyMap;
 use crate::snapshot::latest::Latest;
+use quorate_format::{BatchError, BatchHeader, Retainer};
 use quorate_raft::Offset;
 use std::path::Path;
 
@@ -26,7 +26,7 @@ pub(super) fn read_latest<D: Disk>(
     mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, BatchError>,
 ) -> Result<(), SnapshotError> {
     // Only compaction notes the first tombstone.
-    if snapshot.first_deletion.is_some() {
+    if snapshot.first_tombstone.is_some() {
         return read_batches(disk, path, snapshot, pace, see);
     }
     let replaced = find_replaced(disk, path, snapshot, keys_max, pace)?;
@@ -92,9 +92,9 @@ fn find_replaced<D: Disk>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::{BatchBuilder, NewRecord, SnapshotHeader, SnapshotPlace};
     use crate::sim_disk::SimDisk;
     use crate::snapshot::write::SnapshotWriter;
+    use quorate_format::{BatchBuilder, NewRecord, SnapshotHeader, SnapshotPlace};
     use quorate_raft::{Epoch, OffsetAndEpoch};
 
     #[test]
@@ -127,7 +127,7 @@ mod tests {
         for keys_max in 1..8 {
             let mut offsets = Vec::new();
             let see = |header: &BatchHeader, batch: &[u8]| {
-                let note = |record: crate::format::KeyedRecord<'_>| offsets.push(record.offset.0);
+                let note = |record: quorate_format::KeyedRecord<'_>| offsets.push(record.offset.0);
                 Retainer::default().look_at(header, batch, note)?;
                 Ok(true)
             };

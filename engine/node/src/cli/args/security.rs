@@ -1,8 +1,9 @@
 //! The arguments of the commands for users, rules and certificates.
 
+use super::Bootstrap;
 use super::{Access, Addresses, addresses};
-use clap::{ArgGroup, Args, Subcommand};
-use quorate_net::security::{Rule, parse_rules, user_name};
+use clap::{Args, Subcommand};
+use quorate_security::{Rule, parse_rules, user_name};
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
@@ -76,23 +77,13 @@ pub(in super::super) struct CopyArgs {
 /// The files of all nodes, or one file.
 #[derive(Debug, Args)]
 #[group(skip)]
-#[command(group = ArgGroup::new("place").required(true)
-    .args(["bootstrap_server", "bootstrap_controller", "file"]))]
 pub(in super::super) struct Place {
-    /// Client listeners of any nodes, to find all nodes
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
-    pub bootstrap_server: Option<Addresses>,
-    /// Controller listeners of any nodes, instead of client listeners
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
-    pub bootstrap_controller: Option<Addresses>,
+    #[command(flatten)]
+    pub bootstrap: Bootstrap,
     /// A file of users or rules, instead of those of running nodes
     #[arg(long, value_name = "FILE")]
+    #[arg(conflicts_with_all = ["bootstrap_server", "bootstrap_controller"])]
     pub file: Option<PathBuf>,
-    /// Name of the log's topic (quorum.topic.name)
-    #[arg(long, value_name = "NAME", default_value = "__cluster_metadata")]
-    pub topic: String,
-    #[command(flatten)]
-    pub access: Access,
 }
 
 #[derive(Debug, Args)]

@@ -1,4 +1,4 @@
-//! The same requests to Kafka's raft server and to ours, and the answers field by field.
+//! The same requests to Kafka's raft server and to ours, and the responses field by field.
 //!
 //! Both are voter 1 of 1, 2 and 3. The other two take connections and say nothing, and no timer
 //! ends within the test: only requests change a state. Each script begins in an epoch of its own.
@@ -6,13 +6,13 @@
 use crate::common::{TestResult, s, voter, voters, wait_for};
 use crate::quorum::{RAFT_CLUSTER_ID, RAFT_TOPIC, RAFT_TOPIC_ID};
 use crate::toolchain::{Toolchain, with};
-use quorate_net::wire::LeaderEndpoint;
-use quorate_net::wire::begin_quorum_epoch as begin;
-use quorate_net::wire::end_quorum_epoch as end;
-use quorate_net::wire::{Uuid, fetch, vote};
-use quorate_net::{ApiRequest, ApiResponse, Outbound};
+use quorate_client::outbound::Outbound;
 use quorate_raft::{Epoch, NodeId, Offset};
 use quorate_testbed::{Voters, VotersBuilder};
+use quorate_wire::{
+    ApiRequest, ApiResponse, LeaderEndpoint, Uuid, begin_quorum_epoch as begin,
+    end_quorum_epoch as end, fetch, vote,
+};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -222,7 +222,7 @@ impl Author {
             max_wait_ms: self.one_of(&[0, 500, -1]),
             max_bytes: 1 << 20,
             topics: vec![fetch::FetchTopic {
-                topic_id: Uuid(quorate::config::uuid::decode(RAFT_TOPIC_ID).expect("an id")),
+                topic_id: Uuid(quorate_config::uuid::decode(RAFT_TOPIC_ID).expect("an id")),
                 partitions: vec![partition],
                 ..Default::default()
             }],
@@ -231,7 +231,7 @@ impl Author {
     }
 }
 
-/// The answer as clients understand it: no list of aborted transactions is an empty one.
+/// The response as clients understand it: no list of aborted transactions is an empty one.
 fn understood(mut response: ApiResponse) -> ApiResponse {
     if let ApiResponse::Fetch(fetch) = &mut response {
         let topics = fetch.responses.iter_mut();
@@ -242,7 +242,7 @@ fn understood(mut response: ApiResponse) -> ApiResponse {
     response
 }
 
-/// Whether the answers to the last request differ in the one way that is meant: a follower whose
+/// Whether the responses to the last request differ in the one way that is meant: a follower whose
 /// leader has resigned grants pre-votes here, and in Kafka goes on refusing them.
 fn differ_as_meant(script: &[ApiRequest], ours: &ApiResponse, theirs: &ApiResponse) -> bool {
     let has_resigned =

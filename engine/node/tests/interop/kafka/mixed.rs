@@ -136,7 +136,7 @@ fn keep(examples: &BTreeMap<String, Vec<u8>>) {
     for (kind, bytes) in examples {
         writeln!(frames, "{kind} {}", hex(bytes)).expect("a string");
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../net/testdata/nodes.txt");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../net/wire/testdata/nodes.txt");
     fs::write(path, frames).expect("a file to write");
 }
 

@@ -2,32 +2,27 @@
 
 use crate::versions::{GROUP, TOPIC};
 use bytes::Bytes;
-use quorate_net::ApiRequest;
-use quorate_net::wire::ApiKey;
-use quorate_net::wire::alter_configs::{AlterConfigsRequest, ReplacedConfig, ReplacedResource};
-use quorate_net::wire::create_partitions::{
+use quorate_raft::Offset;
+use quorate_wire::alter_configs::{AlterConfigsRequest, ReplacedConfig, ReplacedResource};
+use quorate_wire::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsTopic, PartitionReplicas,
 };
-use quorate_net::wire::create_topics::{
-    CreateTopicsRequest, NewPartition, NewTopic, NewTopicConfig,
-};
-use quorate_net::wire::delete_groups::DeleteGroupsRequest;
-use quorate_net::wire::delete_records::{
+use quorate_wire::create_topics::{CreateTopicsRequest, NewPartition, NewTopic, NewTopicConfig};
+use quorate_wire::delete_groups::DeleteGroupsRequest;
+use quorate_wire::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use quorate_net::wire::delete_topics::{DeleteTopicsRequest, TopicToDelete};
-use quorate_net::wire::describe_groups::DescribeGroupsRequest;
-use quorate_net::wire::describe_topic_partitions::{
-    Cursor, DescribeTopicPartitionsRequest, TopicName,
-};
-use quorate_net::wire::elect_leaders::{ElectLeadersRequest, ElectionTopic};
-use quorate_net::wire::heartbeat::HeartbeatRequest;
-use quorate_net::wire::leave_group::{LeaveGroupRequest, LeavingMember};
-use quorate_net::wire::list_groups::ListGroupsRequest;
-use quorate_net::wire::offset_delete::OffsetDeleteRequest;
-use quorate_net::wire::offset_fetch::OffsetFetchTopic;
-use quorate_net::wire::sync_group::{MemberAssignment, SyncGroupRequest};
-use quorate_raft::Offset;
+use quorate_wire::delete_topics::{DeleteTopicsRequest, TopicToDelete};
+use quorate_wire::describe_groups::DescribeGroupsRequest;
+use quorate_wire::describe_topic_partitions::{Cursor, DescribeTopicPartitionsRequest, TopicName};
+use quorate_wire::elect_leaders::{ElectLeadersRequest, ElectionTopic};
+use quorate_wire::heartbeat::HeartbeatRequest;
+use quorate_wire::leave_group::{LeaveGroupRequest, LeavingMember};
+use quorate_wire::list_groups::ListGroupsRequest;
+use quorate_wire::offset_delete::OffsetDeleteRequest;
+use quorate_wire::offset_fetch::OffsetFetchTopic;
+use quorate_wire::sync_group::{MemberAssignment, SyncGroupRequest};
+use quorate_wire::{ApiKey, ApiRequest};
 
 const MEMBER: &str = "member-1";
 const TIMEOUT_MS: i32 = 10_000;

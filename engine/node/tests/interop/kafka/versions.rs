@@ -1,67 +1,65 @@
 //! Each version of each API that we advertise, asked of a Kafka node: it must read what our codecs
-//! write, and we what it answers.
+//! write, and we what it responds.
 //!
-//! `REWRITE=1` keeps the frames in `net/testdata/versions.txt`, where the tests of the codecs find
-//! them without Kafka.
+//! `REWRITE=1` keeps the frames in `net/wire/testdata/versions.txt`, where the tests of the codecs
+//! find them without Kafka.
 
 use crate::common::{TestResult, batch, s, wait_for};
 use crate::metadata::Kafka;
 use crate::questions::about_groups_and_topics;
 use bytes::Bytes;
-use quorate_net::frame::{FRAME_BYTES_MAX, FrameReader, write_frame};
-use quorate_net::wire::add_raft_voter::AddRaftVoterRequest;
-use quorate_net::wire::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
-use quorate_net::wire::alter_user_scram_credentials::{
-    AlterUserScramCredentialsRequest, ScramDeletion,
-};
-use quorate_net::wire::api_versions::ApiVersionsRequest;
-use quorate_net::wire::begin_quorum_epoch::{
-    BeginQuorumEpochPartition, BeginQuorumEpochRequest, BeginQuorumEpochTopic,
-};
-use quorate_net::wire::create_acls::{AclCreation, CreateAclsRequest};
-use quorate_net::wire::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
-use quorate_net::wire::describe_acls::DescribeAclsRequest;
-use quorate_net::wire::describe_cluster::{DescribeClusterRequest, ENDPOINT_TYPE_CONTROLLER};
-use quorate_net::wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use quorate_net::wire::describe_log_dirs::DescribeLogDirsRequest;
-use quorate_net::wire::describe_quorum::{
-    DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic,
-};
-use quorate_net::wire::describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
-use quorate_net::wire::end_quorum_epoch::{
-    EndQuorumEpochPartition, EndQuorumEpochRequest, EndQuorumEpochTopic,
-};
-use quorate_net::wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use quorate_net::wire::fetch_snapshot::{
-    FetchSnapshotPartition, FetchSnapshotRequest, FetchSnapshotTopic,
-};
-use quorate_net::wire::find_coordinator::FindCoordinatorRequest;
-use quorate_net::wire::incremental_alter_configs::IncrementalAlterConfigsRequest;
-use quorate_net::wire::init_producer_id::InitProducerIdRequest;
-use quorate_net::wire::join_group::{JoinGroupProtocol, JoinGroupRequest};
-use quorate_net::wire::list_offsets::{
-    LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
-use quorate_net::wire::list_partition_reassignments::ListPartitionReassignmentsRequest;
-use quorate_net::wire::metadata::{MetadataRequest, MetadataTopicRequest};
-use quorate_net::wire::offset_commit::{
-    OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic,
-};
-use quorate_net::wire::offset_fetch::{OffsetFetchGroup, OffsetFetchRequest, OffsetFetchTopic};
-use quorate_net::wire::offset_for_leader_epoch::{
-    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
-use quorate_net::wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
-use quorate_net::wire::remove_raft_voter::RemoveRaftVoterRequest;
-use quorate_net::wire::sasl_authenticate::SaslAuthenticateRequest;
-use quorate_net::wire::sasl_handshake::SaslHandshakeRequest;
-use quorate_net::wire::update_features::UpdateFeaturesRequest;
-use quorate_net::wire::update_raft_voter::UpdateRaftVoterRequest;
-use quorate_net::wire::vote::{VotePartition, VoteRequest, VoteTopic};
-use quorate_net::wire::{ApiKey, Reader, RequestHeader, ResponseHeader, Uuid, Writer};
-use quorate_net::{ApiRequest, ApiResponse, ListenerKind};
 use quorate_raft::Epoch;
 use quorate_testbed::{MachineLock, PortBlock};
+use quorate_wire::add_raft_voter::AddRaftVoterRequest;
+use quorate_wire::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
+use quorate_wire::alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramDeletion};
+use quorate_wire::api_versions::ApiVersionsRequest;
+use quorate_wire::begin_quorum_epoch::{
+    BeginQuorumEpochPartition, BeginQuorumEpochRequest, BeginQuorumEpochTopic,
+};
+use quorate_wire::create_acls::{AclCreation, CreateAclsRequest};
+use quorate_wire::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
+use quorate_wire::describe_acls::DescribeAclsRequest;
+use quorate_wire::describe_cluster::{DescribeClusterRequest, ENDPOINT_TYPE_CONTROLLER};
+use quorate_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use quorate_wire::describe_log_dirs::DescribeLogDirsRequest;
+use quorate_wire::describe_quorum::{
+    DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic,
+};
+use quorate_wire::describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
+use quorate_wire::end_quorum_epoch::{
+    EndQuorumEpochPartition, EndQuorumEpochRequest, EndQuorumEpochTopic,
+};
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quorate_wire::fetch_snapshot::{
+    FetchSnapshotPartition, FetchSnapshotRequest, FetchSnapshotTopic,
+};
+use quorate_wire::find_coordinator::FindCoordinatorRequest;
+use quorate_wire::frame::{FRAME_BYTES_MAX, FrameReader, write_frame};
+use quorate_wire::incremental_alter_configs::IncrementalAlterConfigsRequest;
+use quorate_wire::init_producer_id::InitProducerIdRequest;
+use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupRequest};
+use quorate_wire::list_offsets::{
+    LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use quorate_wire::list_partition_reassignments::ListPartitionReassignmentsRequest;
+use quorate_wire::metadata::{MetadataRequest, MetadataTopicRequest};
+use quorate_wire::offset_commit::{OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic};
+use quorate_wire::offset_fetch::{OffsetFetchGroup, OffsetFetchRequest, OffsetFetchTopic};
+use quorate_wire::offset_for_leader_epoch::{
+    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
+use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
+use quorate_wire::sasl_authenticate::SaslAuthenticateRequest;
+use quorate_wire::sasl_handshake::SaslHandshakeRequest;
+use quorate_wire::update_features::UpdateFeaturesRequest;
+use quorate_wire::update_raft_voter::UpdateRaftVoterRequest;
+use quorate_wire::vote::{VotePartition, VoteRequest, VoteTopic};
+use quorate_wire::{
+    ApiKey, ApiRequest, ApiResponse, ListenerKind, Reader, RequestHeader, ResponseHeader, Uuid,
+    Writer,
+};
 use std::collections::HashSet;
 use std::fmt::Write as _;
 use std::io::{Read, Write};
@@ -74,7 +72,7 @@ pub const GROUP: &str = "readers";
 const METADATA_TOPIC: &str = "__cluster_metadata";
 const METADATA_TOPIC_ID: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
-/// A request frame and its answer, as they were on the wire.
+/// A request frame and its response, as they were on the wire.
 struct Exchange {
     request: Vec<u8>,
     answer: Vec<u8>,
@@ -84,7 +82,7 @@ struct Exchange {
 /// Asks the server at `address`, on a connection of its own.
 ///
 /// # Panics
-/// If it does not answer, or in a way that our codecs do not write again as it was.
+/// If it does not respond, or in a way that our codecs do not write again as it was.
 fn ask(address: &str, version: i16, request: &ApiRequest) -> Exchange {
     let api = request.api();
     let what = format!("{api} v{version}");
@@ -500,7 +498,8 @@ fn kafka_understands_and_answers_every_version_that_we_advertise() -> TestResult
     println!("{count} frames");
     assert!(left_out.is_empty(), "Kafka does not offer {left_out:?}");
     if env::var_os("REWRITE").is_some() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../net/testdata/versions.txt");
+        let path =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../net/wire/testdata/versions.txt");
         fs::write(path, frames)?;
     }
     Ok(())

@@ -5,13 +5,12 @@ use crate::common::{Finished, TOPIC, TestResult, run, s, voters, wait_for};
 use crate::metadata::{CLUSTER_ID, Kafka};
 use crate::quorum::{Kind, Quorum};
 use crate::toolchain::{Ready, Toolchain, with};
-use quorate::config::uuid;
-use quorate_net::ApiResponse;
-use quorate_net::client::blocking_client::BlockingClient;
-use quorate_net::wire::LeaderEndpoint;
-use quorate_net::wire::add_raft_voter::AddRaftVoterRequest;
+use quorate_client::blocking_client::BlockingClient;
+use quorate_config::uuid;
 use quorate_raft::DirectoryId;
 use quorate_testbed::Voters;
+use quorate_wire::add_raft_voter::AddRaftVoterRequest;
+use quorate_wire::{ApiResponse, LeaderEndpoint};
 use std::fs;
 use std::path::Path;
 
@@ -120,7 +119,7 @@ fn add_kafkas(quorum: &Quorum, leader: i32, id: i32) {
         ..Default::default()
     };
     let (host, port) = address(leader);
-    let client = BlockingClient::open(&host, port, "test", s(15));
+    let client = BlockingClient::connect(&host, port, "test", s(15), &Default::default());
     let answer = client.expect("a leader").ask(&request.into());
     let ApiResponse::AddRaftVoter(answer) = answer.expect("an answer") else {
         panic!("another answer");

@@ -2,8 +2,9 @@
 //! must be the same bytes.
 
 use bytes::Bytes;
-use quorate_net::wire::{ApiKey, Reader, RequestHeader, ResponseHeader, Writer};
-use quorate_net::{ApiRequest, ApiResponse};
+use quorate_wire::{
+    ApiKey, ApiRequest, ApiResponse, Reader, RequestHeader, ResponseHeader, Writer,
+};
 use std::collections::{BTreeMap, HashMap};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

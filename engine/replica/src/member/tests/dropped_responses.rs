@@ -1,10 +1,10 @@
 //! A response that the core drops changes nothing in the replica either.
 
 use super::*;
-use quorate_raft::FetchResponse;
-use quorate_storage::format::{
+use quorate_format::{
     Cleanup, CleanupPolicy, LoggedVoter, LoggedVoters, VoterListener, voters_batch,
 };
+use quorate_raft::FetchResponse;
 
 /// A replaced leader may answer an old Fetch with a record that is never committed.
 #[test]

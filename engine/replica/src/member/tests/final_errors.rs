@@ -44,7 +44,7 @@ impl Driven {
     }
 
     fn set_full(&mut self, is_full: bool) {
-        self.member.replica.set_log_bytes_max(is_full.then_some(0));
+        self.member.replica.log_bytes_max = is_full.then_some(0);
     }
 
     /// A leader at which the batch with sequence number 0 is committed, but has timed out.

@@ -172,7 +172,7 @@ fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<CleanupMutant>) -
     let late = quorum.follower();
     quorum.kill(late);
     let leader = quorum.leader();
-    quorum.replica(leader).set_snapshot_interval(1 << 30);
+    quorum.replica(leader).snapshots.interval_bytes = 1 << 30;
     quorum.set(policy);
     (0..8).for_each(|_| fill(&mut quorum));
     quorum.set(&["cleanup.policy=keep"]);
@@ -255,6 +255,24 @@ fn report_from_before_a_jump_of_the_leaders_clock_confirms_nothing() {
     quorum.nodes[leader].clock_ahead_ms = HOUR_MS;
     quorum.pass(15_000);
     assert_eq!(earliest(&mut quorum, leader), 0);
+}
+
+#[test]
+fn failed_snapshot_that_is_not_due_any_more_leaves_no_full_disk() {
+    let mut quorum = Quorum::new(DELETE);
+    let follower = quorum.follower();
+    let now = quorum.now(follower);
+    let error = quorate_storage::StorageError {
+        operation: quorate_storage::Operation::Write,
+        path: "snapshot".into(),
+        position: 0,
+        source: std::io::Error::from_raw_os_error(28),
+    };
+    let replica = quorum.replica(follower);
+    replica.note_snapshot(now, Err(&error.into()));
+    assert!(replica.is_disk_full());
+    quorum.pass(3_000);
+    assert!(!quorum.replica(follower).is_disk_full());
 }
 
 #[test]

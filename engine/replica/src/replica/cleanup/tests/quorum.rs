@@ -1,15 +1,17 @@
 //! Three replicas on simulated disks. Messages and disk operations take no time.
 
 use crate::now::Now;
-use crate::replica::{CommittedRead, Effect, Replica, SnapshotTask, WholeSnapshot, voters_record};
+use crate::replica::{CommittedRead, Replica, SnapshotTask, WholeSnapshot, voters_record};
+use crate::replica::{ReplicaOptions, StoredLog};
+use crate::work::{Emitted, Work};
 use bytes::Bytes;
+use quorate_format::{
+    BatchBuilder, CleanupPolicy, Decompressor, LoggedVoter, LoggedVoters, NewRecord, VoterListener,
+    batches,
+};
 use quorate_raft::{
     Config, DirectoryId, ElectionState, Endpoint, Instant, LogState, NodeId, Offset, Outputs, Raft,
     ReplicaKey, Request, RequestFailure, RequestId, RequestToken, Response, Role,
-};
-use quorate_storage::format::{
-    BatchBuilder, CleanupPolicy, Decompressor, LoggedVoter, LoggedVoters, NewRecord, VoterListener,
-    batches,
 };
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
@@ -40,7 +42,7 @@ pub struct Node {
     /// It reports that it has compacted all, so it holds no tombstone back.
     pub claims_compaction: bool,
     is_damaged: bool,
-    held: Vec<Effect>,
+    held: Vec<Work>,
 }
 
 #[derive(Default)]
@@ -117,10 +119,17 @@ impl Quorum {
             producers: snapshot_producers(disk, log.index.dir(), &info, limits).unwrap(),
             info,
         });
-        let mut replica = Replica::new(raft, out, log.index, log.producers, 1 << 20, now);
-        replica.know_voters(LISTENER, &sets);
-        replica.know_snapshot(snapshot, limits);
-        replica.set_snapshot_interval(32 * 1024);
+        let stored = StoredLog {
+            voters: sets,
+            snapshot,
+            ..StoredLog::plain(log.index, log.producers)
+        };
+        let options = ReplicaOptions {
+            listener: LISTENER.to_owned(),
+            snapshot_interval_bytes: 32 * 1024,
+            ..ReplicaOptions::default()
+        };
+        let replica = Replica::start(raft, out, stored, options, now);
         self.nodes[node].running = Some((replica, log.writer));
     }
 
@@ -261,8 +270,8 @@ impl Quorum {
                 let Node { running, held, .. } = &mut self.nodes[node];
                 if let Some((replica, _)) = running {
                     replica.on_tick(now);
-                    for effect in std::mem::take(held) {
-                        self.carry_out(node, effect, true);
+                    for work in std::mem::take(held) {
+                        self.carry_out(node, work, true);
                     }
                 }
             }
@@ -293,54 +302,41 @@ impl Quorum {
             }
         }
         replica.finish_turn(now);
-        let mut effects = Vec::new();
-        replica.take_effects(&mut effects);
-        let has_worked = !effects.is_empty();
-        for effect in effects {
-            self.carry_out(node, effect, false);
+        let emitted = std::mem::take(&mut replica.emitted);
+        let has_worked = !emitted.is_empty();
+        for emitted in emitted {
+            match emitted {
+                Emitted::Work(work) => self.carry_out(node, work, false),
+                Emitted::ConsumerRead(_, records) => self.consumed = records.unwrap(),
+                Emitted::ShutdownComplete => {}
+            }
         }
         has_worked
     }
 
-    fn carry_out(&mut self, node: usize, effect: Effect, was_held: bool) {
+    fn carry_out(&mut self, node: usize, work: Work, was_held: bool) {
         let now = self.now(node);
         let own = &mut self.nodes[node];
         let (replica, writer) = own.running.as_mut().unwrap();
-        match effect {
-            Effect::Send { .. } if own.is_slow && !was_held => own.held.push(effect),
-            Effect::Snapshot(SnapshotTask::Make { .. }) if own.holds_snapshots => {
-                own.held.push(effect)
+        match work {
+            Work::Send(..) if own.is_slow && !was_held => own.held.push(work),
+            Work::Snapshot(SnapshotTask::Make { .. }) if own.holds_snapshots => own.held.push(work),
+            Work::Log(LogCommand::Trim { .. }) if own.holds_trims => own.held.push(work),
+            Work::Send(to, id, request) => self.send(node, to.id, id, request),
+            Work::Respond(token, response, records) => {
+                self.respond(node, token, response, &records)
             }
-            Effect::Trim { .. } if own.holds_trims => own.held.push(effect),
-            Effect::Send { to, id, request } => self.send(node, to.id, id, request),
-            Effect::Respond {
-                token,
-                response,
-                records,
-            } => self.respond(node, token, response, &records),
-            Effect::Append(batch) => writer.append(batch),
-            Effect::Truncate {
-                end_offset,
-                generation,
-            } => writer.truncate(end_offset, generation),
-            Effect::Trim { start } => writer.trim(start),
-            Effect::Prove(producers) => writer.on_command(LogCommand::Prove(producers)),
-            Effect::ReplaceLog {
-                at,
-                generation,
-                names_voters,
-            } => writer.replace(at, generation, names_voters),
-            Effect::PersistElection { seq, election } => {
+            Work::Log(command) => writer.on_command(command),
+            Work::PersistElection(seq, election) => {
                 own.election = election;
                 replica.on_election_persisted(now, seq);
             }
-            Effect::Read { id, plan } => replica.on_read(id, plan.run(&own.disk)),
-            Effect::ReadSnapshot { id, read } => replica.on_read(id, read.run(&own.disk)),
-            Effect::Snapshot(task) => {
+            Work::Read(id, plan) => replica.on_read(id, plan.run(&own.disk)),
+            Work::ReadSnapshot(id, read) => replica.on_read(id, read.run(&own.disk)),
+            Work::Snapshot(task) => {
                 replica.on_snapshot_done(now, task.run(&own.disk, &mut |_| true));
             }
-            Effect::ConsumerRead { records, .. } => self.consumed = records.unwrap(),
-            Effect::ReadFault(error) if !own.is_damaged => panic!("{error}"),
+            Work::ReadFault(error) if !own.is_damaged => panic!("{error}"),
             _ => {}
         }
     }

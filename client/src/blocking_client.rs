@@ -1,0 +1,126 @@
+//! Asks a node one thing after the other, over a plain blocking socket.
+//!
+//! For threads that may wait: supervisors, the admin listener, and programs that test a quorum from
+//! outside. It decides nothing and tries nothing again.
+
+use crate::outbound::Outbound;
+use quorate_security::{Channel, ClientSecurity};
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::io::{self, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::time::Duration;
+
+/// Connects to the first address of a name that responds.
+fn connect(host: &str, port: u16, patience: Duration) -> io::Result<TcpStream> {
+    let mut failure = io::Error::from(io::ErrorKind::NotFound);
+    for address in (host, port).to_socket_addrs()? {
+        match TcpStream::connect_timeout(&address, patience) {
+            Ok(stream) => return Ok(stream),
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
+
+/// A connection to one node.
+pub struct BlockingClient {
+    stream: TcpStream,
+    channel: Channel,
+    outbound: Outbound,
+    asked: i32,
+}
+
+impl BlockingClient {
+    /// Connects as `name` and learns what the node speaks. Each step and each response may take as
+    /// long as `patience`.
+    ///
+    /// # Errors
+    /// It cannot be found or reached, refuses this client, or does not respond.
+    pub fn connect(
+        host: &str,
+        port: u16,
+        name: &str,
+        patience: Duration,
+        security: &ClientSecurity,
+    ) -> io::Result<Self> {
+        let opened = Self::open_as(host, port, name, patience, security);
+        match (opened, security.plain()) {
+            (Err(_), Some(plain)) => Self::open_as(host, port, name, patience, &plain),
+            (opened, _) => opened,
+        }
+    }
+
+    fn open_as(
+        host: &str,
+        port: u16,
+        name: &str,
+        patience: Duration,
+        security: &ClientSecurity,
+    ) -> io::Result<Self> {
+        let channel = security.channel(host).map_err(io::Error::other)?;
+        let stream = connect(host, port, patience)?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(patience))?;
+        stream.set_write_timeout(Some(patience))?;
+        let mut client = Self {
+            stream,
+            channel,
+            outbound: Outbound::new(name).with_login(security.login()),
+            asked: 0,
+        };
+        while !client.outbound.is_ready() {
+            // Nothing was asked yet, so nothing but the negotiation gets a response.
+            client.exchange()?;
+        }
+        Ok(client)
+    }
+
+    /// The response to `request`. After an error the connection is of no use any more.
+    ///
+    /// # Errors
+    /// It does not respond, or not in the protocol.
+    pub fn ask(&mut self, request: &ApiRequest) -> io::Result<ApiResponse> {
+        self.asked = self.asked.wrapping_add(1);
+        let enqueued = self.outbound.enqueue(request, self.asked);
+        enqueued.map_err(io::Error::other)?;
+        loop {
+            if let Some(response) = self.exchange()? {
+                return Ok(response);
+            }
+        }
+    }
+
+    /// Sends what is to be sent and reads once.
+    fn exchange(&mut self) -> io::Result<Option<ApiResponse>> {
+        self.write()?;
+        self.read()?;
+        let response = self.outbound.next_response().map_err(io::Error::other)?;
+        Ok(response.map(|(_, response)| response))
+    }
+
+    fn write(&mut self) -> io::Result<()> {
+        if let Some(output) = self.channel.take_output(&mut self.outbound) {
+            self.stream.write_all(&output)?;
+            self.channel.recycle(output, &mut self.outbound);
+        }
+        Ok(())
+    }
+
+    fn read(&mut self) -> io::Result<()> {
+        let mut bytes = [0; 16 << 10];
+        // A socket with a timeout does not restart a read after a signal.
+        let count = loop {
+            match self.stream.read(&mut bytes) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                read => break read?,
+            }
+        };
+        match count {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            count => {
+                let taken = self.channel.received(&bytes[..count], &mut self.outbound);
+                taken.map_err(io::Error::other)
+            }
+        }
+    }
+}

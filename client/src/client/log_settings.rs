@@ -1,0 +1,88 @@
+//! How much of its log a quorum keeps: `cleanup.policy` and the settings that belong to it.
+
+use crate::session::Session;
+use crate::tries::Tries;
+use crate::{Client, ClientError};
+use quorate_wire::ApiKey;
+use quorate_wire::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, TOPIC_RESOURCE,
+};
+use quorate_wire::incremental_alter_configs::{
+    AlteredConfig, AlteredResource, DELETE, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse,
+};
+
+impl Client {
+    /// The settings of the log that say how much of it is kept, as name and value.
+    ///
+    /// # Errors
+    /// If no leader responds before the deadline.
+    pub async fn log_settings(&mut self) -> Result<Vec<(String, String)>, ClientError> {
+        at_leader!(self, |session| session.log_settings())
+    }
+
+    /// Changes settings of the log. Without a value a setting gets its default. Returns when the
+    /// change is committed.
+    ///
+    /// # Errors
+    /// `Server` with the leader's reason; otherwise if no leader does it before the deadline.
+    pub async fn change_log_settings(
+        &mut self,
+        settings: &[(String, Option<String>)],
+    ) -> Result<(), ClientError> {
+        at_leader!(self, |session| session.change_log_settings(settings))
+    }
+}
+
+impl Session {
+    async fn log_settings(&mut self) -> Result<Vec<(String, String)>, ClientError> {
+        let request = DescribeConfigsRequest {
+            resources: vec![DescribeConfigsResource {
+                resource_type: TOPIC_RESOURCE,
+                resource_name: self.topic.clone(),
+                configuration_keys: None,
+            }],
+            ..Default::default()
+        };
+        let response: DescribeConfigsResponse = self.transport.call(request, self.limit).await?;
+        let result = response.results.into_iter().next();
+        let result = result.ok_or_else(|| self.incomplete(ApiKey::DescribeConfigs))?;
+        self.check(
+            ApiKey::DescribeConfigs,
+            result.error_code,
+            result.error_message,
+        )?;
+        let configs = result
+            .configs
+            .into_iter()
+            .filter(|config| !config.read_only);
+        let settings = configs.map(|config| (config.name, config.value.unwrap_or_default()));
+        Ok(settings.collect())
+    }
+
+    async fn change_log_settings(
+        &mut self,
+        settings: &[(String, Option<String>)],
+    ) -> Result<(), ClientError> {
+        let configs = settings.iter().map(|(name, value)| AlteredConfig {
+            name: name.clone(),
+            config_operation: if value.is_some() { 0 } else { DELETE },
+            value: value.clone(),
+        });
+        let request = IncrementalAlterConfigsRequest {
+            sender: Vec::new(),
+            resources: vec![AlteredResource {
+                resource_type: TOPIC_RESOURCE,
+                resource_name: self.topic.clone(),
+                configs: configs.collect(),
+            }],
+            validate_only: false,
+        };
+        let response: IncrementalAlterConfigsResponse =
+            self.transport.call(request, self.limit).await?;
+        let api = ApiKey::IncrementalAlterConfigs;
+        let result = response.responses.into_iter().next();
+        let result = result.ok_or_else(|| self.incomplete(api))?;
+        self.check(api, result.error_code, result.error_message)
+    }
+}

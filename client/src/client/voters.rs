@@ -1,0 +1,207 @@
+//! Changes of the voters (KIP-853, KIP-455). The leader takes them on listeners of either kind.
+
+use crate::quorum_info::QuorumInfo;
+use crate::session::Session;
+use crate::tries::Tries;
+use crate::{Client, ClientError};
+use quorate_raft::{DirectoryId, ErrorCode, NodeId};
+use quorate_wire::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
+use quorate_wire::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignedPartition,
+    ReassignedTopic,
+};
+use quorate_wire::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+use quorate_wire::update_features::{FeatureUpdate, UpdateFeaturesRequest, UpdateFeaturesResponse};
+use quorate_wire::{ApiKey, KRAFT_VERSION_FEATURE};
+use std::time::Duration;
+
+/// The leader answers this much before the client gives the connection up.
+const MARGIN: Duration = Duration::from_millis(500);
+
+impl Client {
+    /// State of the quorum, as its leader sees it.
+    ///
+    /// # Errors
+    /// If no leader responds before the deadline.
+    pub async fn quorum_info(&mut self) -> Result<QuorumInfo, ClientError> {
+        at_leader!(self, |session| session.quorum_info())
+    }
+
+    /// Makes a node that replicates the log a voter. Returns when that is committed.
+    ///
+    /// # Errors
+    /// `Server` with the leader's reason; otherwise if no leader does it before the deadline.
+    pub async fn add_voter(&mut self, id: NodeId) -> Result<(), ClientError> {
+        let info = self.quorum_info().await?;
+        if info.voters.iter().any(|voter| voter.id == id) {
+            let message = "it is a voter already. To replace its data directory, remove it first";
+            return Err(self.refuse(ApiKey::AddRaftVoter, ErrorCode::DUPLICATE_VOTER, message));
+        }
+        let added = at_leader!(self, |session| session.add_observer(id));
+        // The leader may have another reason for its refusal.
+        if let Err(error) = &added
+            && error.error_code() == Some(ErrorCode::INVALID_REQUEST)
+            && !info.observers.iter().any(|observer| observer.id == id)
+        {
+            let message = "it does not fetch from the leader. Start it first, with the cluster id \
+                           of this quorum";
+            return Err(self.refuse(ApiKey::AddRaftVoter, ErrorCode::VOTER_NOT_FOUND, message));
+        }
+        // An earlier try may have done it, and its response been lost.
+        done_before(added, ErrorCode::DUPLICATE_VOTER)
+    }
+
+    /// Makes a voter an observer. Returns when that is committed.
+    ///
+    /// # Errors
+    /// As [`Self::add_voter`].
+    pub async fn remove_voter(&mut self, id: NodeId) -> Result<(), ClientError> {
+        let info = self.quorum_info().await?;
+        let Some(voter) = info.voters.iter().find(|voter| voter.id == id) else {
+            let message = "it is not a voter";
+            return Err(self.refuse(ApiKey::RemoveRaftVoter, ErrorCode::VOTER_NOT_FOUND, message));
+        };
+        let directory_id = voter.directory_id;
+        let removed = at_leader!(self, |session| session.remove_voter(id, directory_id));
+        done_before(removed, ErrorCode::VOTER_NOT_FOUND)
+    }
+
+    /// Moves the voters from the configuration into the log (kraft.version 1), so that they can
+    /// change. There is no way back.
+    ///
+    /// # Errors
+    /// As [`Self::add_voter`].
+    pub async fn upgrade_voters(&mut self) -> Result<(), ClientError> {
+        at_leader!(self, |session| session.upgrade_voters())
+    }
+
+    /// Has the leader bring the voters to `target`, step by step. Returns when the target is
+    /// committed; [`Self::quorum_info`] shows the steps. `None` leads the voters back to those
+    /// before.
+    ///
+    /// # Errors
+    /// As [`Self::add_voter`].
+    pub async fn reassign_voters(&mut self, target: Option<&[NodeId]>) -> Result<(), ClientError> {
+        at_leader!(self, |session| session.reassign_voters(target))
+    }
+
+    fn refuse(&self, api: ApiKey, error: ErrorCode, message: &str) -> ClientError {
+        let address = self.leader_address().or(self.bootstrap.first());
+        ClientError::Server {
+            address: address.expect("a client has an address").clone(),
+            api,
+            error,
+            message: Some(message.to_owned()),
+        }
+    }
+}
+
+fn done_before(done: Result<(), ClientError>, code: ErrorCode) -> Result<(), ClientError> {
+    match done {
+        Err(error) if error.error_code() == Some(code) => Ok(()),
+        other => other,
+    }
+}
+
+impl Session {
+    fn patience_ms(&self) -> i32 {
+        let patience = self.limit.saturating_sub(MARGIN);
+        i32::try_from(patience.as_millis()).unwrap_or(i32::MAX)
+    }
+
+    async fn quorum_info(&mut self) -> Result<QuorumInfo, ClientError> {
+        let response = self.describe_quorum().await?;
+        let topic = response.topics.first();
+        let partition = topic.and_then(|topic| topic.partitions.first());
+        let partition = partition.ok_or_else(|| self.incomplete(ApiKey::DescribeQuorum))?;
+        Ok(QuorumInfo::of(partition))
+    }
+
+    /// Makes the observer `id` a voter. The leader also remembers data directories that the node
+    /// had before: the one that fetched last counts.
+    async fn add_observer(&mut self, id: NodeId) -> Result<(), ClientError> {
+        let info = self.quorum_info().await?;
+        let known = info.observers.iter().filter(|observer| observer.id == id);
+        let newest = known.max_by_key(|observer| observer.last_fetch_ms);
+        let directory_id = newest.map_or(DirectoryId::UNDEFINED, |newest| newest.directory_id);
+        self.add_voter(id, directory_id).await
+    }
+
+    async fn add_voter(
+        &mut self,
+        voter_id: NodeId,
+        voter_directory_id: DirectoryId,
+    ) -> Result<(), ClientError> {
+        let request = AddRaftVoterRequest {
+            sender: Vec::new(),
+            cluster_id: None,
+            timeout_ms: self.patience_ms(),
+            voter_id,
+            voter_directory_id,
+            // The leader knows them from the node itself.
+            listeners: Vec::new(),
+            ack_when_committed: true,
+        };
+        let response: AddRaftVoterResponse = self.transport.call(request, self.limit).await?;
+        let (error, message) = (response.error_code, response.error_message);
+        self.check(ApiKey::AddRaftVoter, error, message)
+    }
+
+    async fn remove_voter(
+        &mut self,
+        voter_id: NodeId,
+        voter_directory_id: DirectoryId,
+    ) -> Result<(), ClientError> {
+        let request = RemoveRaftVoterRequest {
+            sender: Vec::new(),
+            cluster_id: None,
+            voter_id,
+            voter_directory_id,
+        };
+        // The leader may hand over first, which takes an election.
+        let limit = self.limit.max(Duration::from_secs(12));
+        let response: RemoveRaftVoterResponse = self.transport.call(request, limit).await?;
+        let (error, message) = (response.error_code, response.error_message);
+        self.check(ApiKey::RemoveRaftVoter, error, message)
+    }
+
+    async fn upgrade_voters(&mut self) -> Result<(), ClientError> {
+        let update = FeatureUpdate {
+            feature: KRAFT_VERSION_FEATURE.to_owned(),
+            max_version_level: 1,
+            ..Default::default()
+        };
+        let request = UpdateFeaturesRequest {
+            timeout_ms: self.patience_ms(),
+            feature_updates: vec![update],
+            validate_only: false,
+        };
+        let response: UpdateFeaturesResponse = self.transport.call(request, self.limit).await?;
+        let (error, message) = (response.error_code, response.error_message);
+        self.check(ApiKey::UpdateFeatures, error, message)
+    }
+
+    async fn reassign_voters(&mut self, target: Option<&[NodeId]>) -> Result<(), ClientError> {
+        let api = ApiKey::AlterPartitionReassignments;
+        let partition = ReassignedPartition {
+            partition_index: 0,
+            replicas: target.map(<[NodeId]>::to_vec),
+        };
+        let topic = ReassignedTopic {
+            name: self.topic.clone(),
+            partitions: vec![partition],
+        };
+        let request = AlterPartitionReassignmentsRequest {
+            timeout_ms: self.patience_ms(),
+            topics: vec![topic],
+            ..Default::default()
+        };
+        let response: AlterPartitionReassignmentsResponse =
+            self.transport.call(request, self.limit).await?;
+        self.check(api, response.error_code, response.error_message)?;
+        let topic = response.responses.into_iter().next();
+        let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
+        let partition = partition.ok_or_else(|| self.incomplete(api))?;
+        self.check(api, partition.error_code, partition.error_message)
+    }
+}

@@ -1,0 +1,167 @@
+//! How a client finds the leader: Metadata on client listeners, DescribeCluster on controllers'
+//! (KIP-919). Whoever answers names the leader and the others, which are asked when it is gone.
+
+use crate::error::{Address, ClientError};
+use crate::transport::Transport;
+use quorate_raft::{ErrorCode, NodeId};
+use quorate_wire::describe_cluster::{
+    DescribeClusterRequest, DescribeClusterResponse, ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER,
+};
+use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
+use quorate_wire::{ApiKey, ListenerKind, Uuid};
+use std::time::Duration;
+
+/// What a node tells about the cluster.
+pub(crate) struct Cluster {
+    pub(crate) leader_id: NodeId,
+    pub(crate) nodes: Vec<(NodeId, Address)>,
+    /// Zero on controller listeners, which do not tell it.
+    pub(crate) topic_id: Uuid,
+}
+
+impl Cluster {
+    pub(crate) fn leader(&self) -> Option<&Address> {
+        let leader = self.nodes.iter().find(|(id, _)| *id == self.leader_id);
+        leader.map(|(_, address)| address)
+    }
+}
+
+/// Asks the node behind `transport`.
+pub(crate) async fn ask(
+    transport: &mut Transport,
+    kind: ListenerKind,
+    topic: &str,
+    limit: Duration,
+) -> Result<Cluster, ClientError> {
+    match kind {
+        ListenerKind::Client => {
+            let response = transport.call(metadata_request(topic), limit).await?;
+            from_metadata(transport.address(), response)
+        }
+        ListenerKind::Controller => {
+            let response = transport.call(cluster_request(kind), limit).await?;
+            from_cluster(transport.address(), response)
+        }
+    }
+}
+
+/// The name of the only topic of the node behind `transport`. Controller listeners name none, and
+/// neither does a node that hides it from this user.
+pub(crate) async fn only_topic(
+    transport: &mut Transport,
+    kind: ListenerKind,
+    limit: Duration,
+) -> Result<Option<String>, ClientError> {
+    if kind == ListenerKind::Controller {
+        return Ok(None);
+    }
+    let all = MetadataRequest {
+        topics: None,
+        ..metadata_request("")
+    };
+    let response: MetadataResponse = transport.call(all, limit).await?;
+    let only = <[_; 1]>::try_from(response.topics).ok();
+    Ok(only.and_then(|[topic]| topic.name))
+}
+
+/// A DescribeCluster request for the endpoints of this kind of listener.
+pub(crate) fn cluster_request(kind: ListenerKind) -> DescribeClusterRequest {
+    let endpoint_type = match kind {
+        ListenerKind::Client => ENDPOINT_TYPE_BROKER,
+        ListenerKind::Controller => ENDPOINT_TYPE_CONTROLLER,
+    };
+    DescribeClusterRequest {
+        endpoint_type,
+        ..Default::default()
+    }
+}
+
+fn metadata_request(topic: &str) -> MetadataRequest {
+    let by_name = MetadataTopicRequest {
+        name: Some(topic.to_owned()),
+        ..Default::default()
+    };
+    MetadataRequest {
+        topics: Some(vec![by_name]),
+        allow_auto_topic_creation: false,
+        ..Default::default()
+    }
+}
+
+fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluster, ClientError> {
+    let api = ApiKey::Metadata;
+    let incomplete = || ClientError::Incomplete {
+        address: address.clone(),
+        api,
+    };
+    check(address, api, response.error_code, None)?;
+    let topic = response.topics.first().ok_or_else(incomplete)?;
+    let leader_id = if topic.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
+        // Administrators need no rights on the topic. The leader is the controller, too.
+        response.controller_id
+    } else {
+        check(address, api, topic.error_code, None)?;
+        let mut partitions = topic.partitions.iter();
+        let partition = partitions
+            .find(|p| p.partition_index == 0)
+            .ok_or_else(incomplete)?;
+        check(address, api, partition.error_code, None)?;
+        partition.leader_id
+    };
+    let nodes = response.brokers.into_iter();
+    Ok(Cluster {
+        leader_id,
+        nodes: nodes
+            .filter_map(|node| known(node.node_id, node.host, node.port))
+            .collect(),
+        topic_id: topic.topic_id,
+    })
+}
+
+fn from_cluster(
+    address: &Address,
+    response: DescribeClusterResponse,
+) -> Result<Cluster, ClientError> {
+    let message = response.error_message;
+    check(
+        address,
+        ApiKey::DescribeCluster,
+        response.error_code,
+        message,
+    )?;
+    let nodes = response.brokers.into_iter();
+    Ok(Cluster {
+        leader_id: response.controller_id,
+        nodes: nodes
+            .filter_map(|node| known(node.broker_id, node.host, node.port))
+            .collect(),
+        topic_id: Uuid::ZERO,
+    })
+}
+
+fn known(id: NodeId, host: String, port: i32) -> Option<(NodeId, Address)> {
+    let port = u16::try_from(port).ok()?;
+    Some((id, Address { host, port }))
+}
+
+/// Turns an error code of a response into an error.
+pub(crate) fn check(
+    address: &Address,
+    api: ApiKey,
+    error: ErrorCode,
+    message: Option<String>,
+) -> Result<(), ClientError> {
+    if error.is_none() {
+        return Ok(());
+    }
+    // Metadata hides the id of the topic from such a user.
+    let is_hidden = error == ErrorCode::UNKNOWN_TOPIC_ID;
+    let hint =
+        || is_hidden.then(|| "a rule may deny DESCRIBE on the topic to this user".to_owned());
+    Err(ClientError::Server {
+        address: address.clone(),
+        api,
+        error,
+        message: message.or_else(hint),
+    })
+}

@@ -1,0 +1,102 @@
+//! Host names to addresses, by the system's resolver.
+
+use crate::error::Address;
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::{io, thread};
+use tokio::sync::oneshot;
+
+type Found = io::Result<Vec<SocketAddr>>;
+
+/// The lookups of one client.
+///
+/// The resolver blocks, and cannot be cancelled. A lookup that outlasts its call is therefore kept
+/// for the next one, so that a client never has two for the same address. It has a thread of its
+/// own: a tokio loop would wait for it at its end.
+#[derive(Default)]
+pub(crate) struct Lookups(Vec<(Address, oneshot::Receiver<Found>)>);
+
+impl Lookups {
+    /// All addresses of a host, in the resolver's order.
+    pub(crate) async fn resolve(&mut self, address: &Address) -> Found {
+        if let Ok(ip) = address.host.parse::<IpAddr>() {
+            return Ok(vec![SocketAddr::new(ip, address.port)]);
+        }
+        self.resolve_by(address, system_resolver).await
+    }
+
+    async fn resolve_by(&mut self, address: &Address, resolver: fn(&Address) -> Found) -> Found {
+        let under_way = self.0.iter().position(|(asked, _)| asked == address);
+        let index = match under_way {
+            Some(index) => index,
+            None => {
+                self.0.push((address.clone(), start(address, resolver)?));
+                self.0.len() - 1
+            }
+        };
+        let found = (&mut self.0[index].1).await;
+        self.0.swap_remove(index);
+        found.unwrap_or_else(|_| Err(io::Error::other("the name lookup ended without a result")))
+    }
+}
+
+fn start(
+    address: &Address,
+    resolver: fn(&Address) -> Found,
+) -> io::Result<oneshot::Receiver<Found>> {
+    let (result, found) = oneshot::channel();
+    let address = address.clone();
+    thread::Builder::new()
+        .name("quorate-lookup".into())
+        .spawn(move || {
+            // The client may have been dropped meanwhile.
+            let _ = result.send(resolver(&address));
+        })?;
+    Ok(found)
+}
+
+fn system_resolver(address: &Address) -> Found {
+    let found = (address.host.as_str(), address.port).to_socket_addrs()?;
+    Ok(found.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::{Condvar, Mutex};
+    use std::time::Duration;
+
+    static STARTED: AtomicUsize = AtomicUsize::new(0);
+    static RELEASED: Mutex<bool> = Mutex::new(false);
+    static CHANGED: Condvar = Condvar::new();
+
+    fn slow_resolver(address: &Address) -> Found {
+        STARTED.fetch_add(1, Ordering::Relaxed);
+        drop(CHANGED.wait_while(RELEASED.lock().unwrap(), |released| !*released));
+        Ok(vec![SocketAddr::from(([127, 0, 0, 1], address.port))])
+    }
+
+    #[test]
+    fn lookup_that_outlasts_its_call_is_used_by_the_next_call() {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
+        runtime.block_on(async {
+            let host = "a.slow.host".to_owned();
+            let address = Address { host, port: 9 };
+            let mut lookups = Lookups::default();
+            for _ in 0..3 {
+                let lookup = lookups.resolve_by(&address, slow_resolver);
+                let limited = tokio::time::timeout(Duration::from_millis(10), lookup).await;
+                assert!(limited.is_err(), "the resolver is held");
+            }
+            *RELEASED.lock().unwrap() = true;
+            CHANGED.notify_all();
+            let found = lookups.resolve_by(&address, slow_resolver).await.unwrap();
+            assert_eq!(found, [SocketAddr::from(([127, 0, 0, 1], 9))]);
+            assert_eq!(STARTED.load(Ordering::Relaxed), 1);
+            assert!(lookups.0.is_empty());
+        });
+    }
+}

@@ -1,0 +1,222 @@
+//! One TCP connection of a client: `Outbound` on a socket.
+//!
+//! A connection where anything failed, or whose caller was cancelled, must be dropped: bytes may be
+//! missing.
+
+use crate::error::{Address, ClientError};
+use crate::lookup::Lookups;
+use crate::outbound::Outbound;
+use crate::stream::Stream;
+use quorate_security::{Channel, ClientSecurity, SecurityError};
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::future::Future;
+use std::io;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Room for one read, in bytes.
+const RECEIVE_BYTES: usize = 64 << 10;
+
+pub(crate) struct Transport {
+    stream: Stream,
+    address: Address,
+    channel: Channel,
+    protocol: Outbound,
+    /// When its login ends, if it does.
+    ends: Option<Instant>,
+    receive_buffer: Vec<u8>,
+    next_correlation_id: i32,
+}
+
+impl Transport {
+    /// Connects and negotiates versions.
+    pub(crate) async fn connect(
+        address: &Address,
+        lookups: &mut Lookups,
+        client_id: &str,
+        limit: Duration,
+        security: &ClientSecurity,
+    ) -> Result<Self, ClientError> {
+        let connecting = async {
+            let stream = connect_any(address, lookups, limit).await;
+            let stream = stream.map_err(|error| ClientError::Connect {
+                address: address.clone(),
+                error,
+            })?;
+            let channel = security.channel(&address.host);
+            let mut transport = Self {
+                stream,
+                address: address.clone(),
+                channel: channel.map_err(|error| refused(address, error))?,
+                protocol: Outbound::new(client_id).with_login(security.login()),
+                ends: None,
+                receive_buffer: Vec::with_capacity(RECEIVE_BYTES),
+                next_correlation_id: 1,
+            };
+            transport.negotiate().await?;
+            let lifetime_ms = transport.protocol.login_lifetime_ms();
+            if lifetime_ms > 0 {
+                let lifetime = Duration::from_millis(lifetime_ms);
+                transport.ends = Some(Instant::now() + lifetime * 4 / 5);
+            }
+            Ok(transport)
+        };
+        within(limit, address, connecting).await
+    }
+
+    /// Whether its login ends soon, so that another connection must follow.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.ends.is_some_and(|end| Instant::now() >= end)
+    }
+
+    /// Where it goes.
+    pub(crate) fn address(&self) -> &Address {
+        &self.address
+    }
+
+    /// Asks and waits for the response. Nothing else may be in flight.
+    pub(crate) async fn call<R: TryFrom<ApiResponse>>(
+        &mut self,
+        request: impl Into<ApiRequest>,
+        limit: Duration,
+    ) -> Result<R, ClientError> {
+        self.queue(&request.into())?;
+        self.answer(limit).await
+    }
+
+    /// Adds a request to what the next [`Transport::answer`] sends.
+    pub(crate) fn queue(&mut self, request: &ApiRequest) -> Result<(), ClientError> {
+        let id = self.next_correlation_id;
+        self.next_correlation_id = id.wrapping_add(1);
+        self.protocol
+            .enqueue(request, id)
+            .map_err(|error| ClientError::Unsupported {
+                address: self.address.clone(),
+                error,
+            })
+    }
+
+    /// Sends what is queued and waits for the response to the oldest request.
+    ///
+    /// # Panics
+    /// If that request was one of another API.
+    pub(crate) async fn answer<R: TryFrom<ApiResponse>>(
+        &mut self,
+        limit: Duration,
+    ) -> Result<R, ClientError> {
+        let address = self.address.clone();
+        let response = within(limit, &address, self.await_response()).await?;
+        match R::try_from(response) {
+            Ok(response) => Ok(response),
+            Err(_) => panic!("the caller waits for an answer to something else"),
+        }
+    }
+
+    async fn negotiate(&mut self) -> Result<(), ClientError> {
+        while !self.protocol.is_ready() {
+            self.send().await?;
+            self.receive().await?;
+            let early = self
+                .protocol
+                .next_response()
+                .map_err(|error| self.protocol_fault(error))?;
+            assert!(early.is_none(), "nothing was asked yet");
+        }
+        Ok(())
+    }
+
+    async fn await_response(&mut self) -> Result<ApiResponse, ClientError> {
+        self.send().await?;
+        loop {
+            let answer = self.protocol.next_response();
+            if let Some((_, response)) = answer.map_err(|error| self.protocol_fault(error))? {
+                return Ok(response);
+            }
+            self.receive().await?;
+        }
+    }
+
+    async fn send(&mut self) -> Result<(), ClientError> {
+        while let Some(output) = self.channel.take_output(&mut self.protocol) {
+            let result = self.stream.write_all(&output).await;
+            self.channel.recycle(output, &mut self.protocol);
+            result.map_err(|error| self.disconnected(error))?;
+        }
+        Ok(())
+    }
+
+    async fn receive(&mut self) -> Result<(), ClientError> {
+        self.receive_buffer.clear();
+        match self.stream.read(&mut self.receive_buffer).await {
+            Ok(0) if !self.channel.is_open() => {
+                let words = "it ended the TLS handshake. Check that its listener is encrypted, and \
+                             that the node is not locked";
+                Err(self.disconnected(io::Error::new(io::ErrorKind::UnexpectedEof, words)))
+            }
+            Ok(0) => Err(self.disconnected(io::ErrorKind::UnexpectedEof.into())),
+            Ok(_) => {
+                let taken = self
+                    .channel
+                    .received(&self.receive_buffer, &mut self.protocol);
+                taken.map_err(|error| refused(&self.address, error))
+            }
+            Err(error) => Err(self.disconnected(error)),
+        }
+    }
+
+    fn disconnected(&self, error: io::Error) -> ClientError {
+        ClientError::Disconnected {
+            address: self.address.clone(),
+            error,
+        }
+    }
+
+    fn protocol_fault(&self, error: crate::outbound::OutboundError) -> ClientError {
+        ClientError::Protocol {
+            address: self.address.clone(),
+            error,
+        }
+    }
+}
+
+/// The two sides do not accept each other.
+fn refused(address: &Address, error: SecurityError) -> ClientError {
+    ClientError::Connect {
+        address: address.clone(),
+        error: io::Error::new(io::ErrorKind::InvalidData, error),
+    }
+}
+
+async fn within<T>(
+    limit: Duration,
+    address: &Address,
+    work: impl Future<Output = Result<T, ClientError>>,
+) -> Result<T, ClientError> {
+    match tokio::time::timeout(limit, work).await {
+        Ok(result) => result,
+        Err(_) => Err(ClientError::Timeout {
+            address: address.clone(),
+            limit,
+        }),
+    }
+}
+
+/// Connects to the first of the host's addresses that takes the connection. Each has its part of
+/// `limit`: one that is silent must not keep the others from being tried.
+async fn connect_any(
+    address: &Address,
+    lookups: &mut Lookups,
+    limit: Duration,
+) -> io::Result<Stream> {
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
+    let candidates = lookups.resolve(address).await?;
+    let parts = u32::try_from(candidates.len() + 1).unwrap_or(u32::MAX);
+    for candidate in candidates {
+        match tokio::time::timeout(limit / parts, Stream::connect(candidate)).await {
+            Ok(Ok(stream)) => return Ok(stream),
+            Ok(Err(error)) => last = error,
+            Err(_) => last = io::ErrorKind::TimedOut.into(),
+        }
+    }
+    Err(last)
+}

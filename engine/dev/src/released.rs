@@ -1,0 +1,15 @@
+//! Paths and functions of release 0.2.0 that the code no longer uses.
+
+use crate::{DevError, DevOptions, run_quorum};
+
+#[deprecated(note = "use `run_quorum`")]
+#[doc(hidden)]
+pub fn run(options: &DevOptions) -> Result<(), DevError> {
+    run_quorum(options, false)
+}
+
+#[deprecated(note = "use `run_quorum`")]
+#[doc(hidden)]
+pub fn run_secured(options: &DevOptions) -> Result<(), DevError> {
+    run_quorum(options, true)
+}

@@ -1,0 +1,89 @@
+//! Notices that this node belongs to another cluster than the voters.
+
+use quorate_raft::{ErrorCode, NodeId, Response, VoterSet, is_probe};
+use std::collections::BTreeSet;
+
+/// Peers that refused this node's cluster id, until one takes it.
+#[derive(Default)]
+pub(super) struct ClusterRefusals {
+    by: BTreeSet<NodeId>,
+    is_taken: bool,
+}
+
+impl ClusterRefusals {
+    /// Counts a response. Who has refused this node, if that is a majority of `voters` and nobody
+    /// ever took it: a single stray node cannot make others believe that they are in the wrong
+    /// place, not even if it is a bootstrap server as well, which answers by another id. An
+    /// observer that knows no voters goes by its bootstrap servers.
+    pub(super) fn on_answer(
+        &mut self,
+        from: NodeId,
+        response: &Response,
+        voters: &VoterSet,
+    ) -> Option<BTreeSet<NodeId>> {
+        // Probes ask the same nodes again, and addresses that other clusters may use by now.
+        if is_probe(from) {
+            return None;
+        }
+        if response.error() != ErrorCode::INCONSISTENT_CLUSTER_ID {
+            self.is_taken = true;
+            return None;
+        }
+        if self.by.insert(from) {
+            tracing::error!(
+                peer = from,
+                "a peer belongs to another cluster. Compare cluster.id in the meta.properties of \
+                 both nodes"
+            );
+        }
+        let knows_none = voters.voters().is_empty();
+        let counts = |id: &&NodeId| knows_none || voters.get(**id).is_some();
+        let refusing: BTreeSet<NodeId> = self.by.iter().filter(counts).copied().collect();
+        (!self.is_taken && refusing.len() >= voters.majority()).then_some(refusing)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_raft::{Endpoint, EpochResponse, LeaderInfo, ReplicaKey, Voter};
+
+    fn voters() -> VoterSet {
+        let endpoint = Endpoint {
+            host: "h".into(),
+            port: 1,
+        };
+        let voter = |id| Voter {
+            key: ReplicaKey::of(id),
+            endpoint: endpoint.clone(),
+        };
+        VoterSet::new((1..=3).map(voter).collect())
+    }
+
+    fn answer(error: ErrorCode) -> Response {
+        Response::BeginQuorumEpoch(EpochResponse {
+            error,
+            leader: LeaderInfo::default(),
+        })
+    }
+
+    #[test]
+    fn a_node_is_in_the_wrong_cluster_only_if_a_majority_says_so_and_nobody_took_it() {
+        let refusal = answer(ErrorCode::INCONSISTENT_CLUSTER_ID);
+        let mut stray = ClusterRefusals::default();
+        // The same voter again, which is a bootstrap server as well.
+        for id in [2, 2, -2] {
+            assert_eq!(stray.on_answer(id, &refusal, &voters()), None);
+        }
+        let refusing = stray.on_answer(3, &refusal, &voters());
+        assert_eq!(refusing, Some(BTreeSet::from([2, 3])));
+        let mut rightful = ClusterRefusals::default();
+        let taken = answer(ErrorCode::NONE);
+        for (id, response) in [(2, &taken), (3, &refusal), (2, &refusal)] {
+            assert_eq!(rightful.on_answer(id, response, &voters()), None);
+        }
+        let mut observer = ClusterRefusals::default();
+        let refusing = observer.on_answer(-2, &refusal, &VoterSet::default());
+        assert_eq!(refusing, Some(BTreeSet::from([-2])));
+    }
+}

@@ -1,0 +1,49 @@
+//! Connects the core with the thread that stores the history of the log.
+
+use super::RaftLoop;
+use crate::loops::history_writer::HistoryWriter;
+use quorate_problems::rejected::history_name;
+use quorate_replica::Now;
+
+impl RaftLoop {
+    /// The loop of a replica that knows its history needs this thread.
+    pub(crate) fn with_history_writer(mut self, writer: HistoryWriter) -> Self {
+        self.history_writer = Some(writer);
+        self
+    }
+
+    pub(super) fn take_history_result(&mut self, now: Now) {
+        let writer = self.history_writer.as_ref();
+        if let Some(result) = writer.and_then(HistoryWriter::next_result) {
+            let stored = self.member.on_history_written(now, result);
+            self.check_stored(now, stored);
+        }
+    }
+
+    pub(super) fn store_history(&mut self, now: Now) {
+        let Some(writer) = &self.history_writer else {
+            return;
+        };
+        let Some(write) = self.member.replica.next_history_write(now) else {
+            return;
+        };
+        if write.needs_fsync && write.content.history.is_known() {
+            tracing::info!("this log has {}", history_name(write.content.history));
+        }
+        if let Some(version) = write.log_version {
+            tracing::info!("storing log version {version}, which older releases refuse");
+        }
+        writer.write(write);
+    }
+
+    /// A node that stops cleanly notes all that it knows to be committed.
+    pub(super) fn close_history(&mut self) {
+        if let Some(writer) = self
+            .history_writer
+            .take()
+            .filter(|_| self.failure.is_none())
+        {
+            writer.close(self.member.replica.raft().pending_history_write());
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Reports the processes that this node refuses, or does not reach where they say that they are.
+
+use super::RaftLoop;
+use quorate_net::connection_set::ConnectionId;
+use quorate_observe::metrics::refusal_of;
+use quorate_problems::{Problem, ProblemKind, Problems, refused, rejected};
+use quorate_raft::{ErrorCode, Instant, NodeId, Response};
+use quorate_replica::Now;
+use quorate_wire::{ApiRequest, ApiResponse};
+
+/// How often an address that is not reached is reported.
+const ADDRESS_REPORT_MS: u64 = 1_000;
+
+const OTHER_CLUSTER: &str = "it belongs to another cluster. Compare cluster.id in the \
+                             meta.properties of both nodes. If one of them was formatted again, \
+                             see \"Two histories\" in docs/operations.md";
+
+/// The voter that a candidate or a leader wants to reach with this request.
+pub(super) fn called_voter(request: &ApiRequest) -> Option<NodeId> {
+    match request {
+        ApiRequest::Vote(vote) => Some(vote.voter_id),
+        ApiRequest::BeginQuorumEpoch(begin) => Some(begin.voter_id),
+        _ => None,
+    }
+}
+
+/// What this loop has reported about processes.
+pub(super) struct Processes {
+    /// Processes that were refused until then are reported.
+    reported_to: Instant,
+    /// Ids of processes that were refused, and are not accepted yet.
+    refused: Vec<NodeId>,
+    /// Who votes, as it was told last.
+    voters: Vec<NodeId>,
+    /// Ids of processes whose advertised addresses were reported, and when.
+    unreached: (Vec<NodeId>, Instant),
+    /// Ids of the locked nodes that were reported then.
+    locked: Vec<NodeId>,
+    problems: Problems,
+}
+
+impl Processes {
+    pub(super) fn new(problems: Problems) -> Self {
+        Self {
+            reported_to: Instant(0),
+            refused: Vec::new(),
+            voters: Vec::new(),
+            unreached: Default::default(),
+            locked: Vec::new(),
+            problems,
+        }
+    }
+}
+
+impl RaftLoop {
+    /// Reports the advertised addresses at which probes did not find their processes.
+    pub(super) fn report_addresses(&mut self, now: Now) {
+        let Processes {
+            unreached: (reported, reported_at),
+            problems,
+            ..
+        } = &mut self.processes;
+        if now.instant < reported_at.plus_ms(ADDRESS_REPORT_MS) {
+            return;
+        }
+        *reported_at = now.instant;
+        let raft = self.member.replica.raft();
+        for id in reported.drain(..) {
+            if raft.unreached_addresses().all(|(other, _)| other != id) {
+                problems.resolve(ProblemKind::Unreachable, id);
+            }
+        }
+        for (id, endpoint) in raft.unreached_addresses() {
+            let text = "the node advertises this controller address, but is not reached there, so \
+                        the address is not used. Correct its advertised.listeners";
+            let problem = Problem {
+                kind: ProblemKind::Unreachable,
+                id,
+                address: endpoint.to_string(),
+                text: text.to_owned(),
+            };
+            problems.report(now.instant, problem);
+            reported.push(id);
+        }
+        self.report_locked(now);
+    }
+
+    /// Reports the locked nodes that fetch from this leader. They serve no client, so no command
+    /// could ask them.
+    fn report_locked(&mut self, now: Now) {
+        let raft = self.member.replica.raft();
+        let Processes {
+            locked: reported,
+            problems,
+            ..
+        } = &mut self.processes;
+        let (kind, locked) = (
+            ProblemKind::DifferentRights,
+            raft.locked_replicas(now.instant),
+        );
+        for id in reported.drain(..) {
+            if locked.iter().all(|key| key.id != id) {
+                problems.resolve(kind, id);
+            }
+        }
+        for key in locked {
+            let text = "the node is locked, so it cannot lead. It lacks users.txt, acls.txt or \
+                        authorizer.class.name. Its log and its /readyz?verbose say which";
+            let address = raft.endpoint_of(key).map(|endpoint| endpoint.to_string());
+            let problem = Problem {
+                kind,
+                id: key.id,
+                address: address.unwrap_or_default(),
+                text: text.to_owned(),
+            };
+            problems.report(now.instant, problem);
+            reported.push(key.id);
+        }
+    }
+
+    /// Reports a voter that has refused this node's cluster id.
+    pub(super) fn report_other_cluster(&mut self, now: Now, from: NodeId, response: &Response) {
+        if response.error() == ErrorCode::INCONSISTENT_CLUSTER_ID
+            && let Some(address) = self.member.replica.raft().address_of(from)
+        {
+            let problem = Problem {
+                kind: ProblemKind::Refused,
+                id: from,
+                address: address.to_string(),
+                text: OTHER_CLUSTER.to_owned(),
+            };
+            self.processes.problems.report(now.instant, problem);
+        }
+    }
+
+    /// Reports a process whose request is about another cluster or another log. `voter`: the one
+    /// that the request was for.
+    pub(super) fn on_refused_request(
+        &mut self,
+        now: Now,
+        connection: ConnectionId,
+        voter: Option<NodeId>,
+        response: &ApiResponse,
+    ) {
+        let Some(process) = self.raft_service.sender(connection) else {
+            return;
+        };
+        let text = match refusal_of(response) {
+            ErrorCode::INCONSISTENT_CLUSTER_ID => {
+                let replica = &mut self.member.replica;
+                let stamp = self.raft_service.stamp_of(connection);
+                let has_log = stamp.is_some_and(|stamp| stamp.history.id != 0);
+                if has_log && voter == Some(replica.raft().node_id()) {
+                    replica.yield_to_older_quorum(now);
+                }
+                OTHER_CLUSTER
+            }
+            ErrorCode::INVALID_REQUEST => {
+                "it has another log. Compare quorum.topic.name and quorum.topic.id in the \
+                 configurations of both nodes"
+            }
+            _ => return,
+        };
+        let problem = Problem {
+            kind: ProblemKind::Refused,
+            id: process.replica.id,
+            address: process.endpoint.to_string(),
+            text: text.to_owned(),
+        };
+        self.processes.problems.report(now.instant, problem);
+    }
+
+    /// Reports the processes that were refused since the last time, and forgets those that are
+    /// accepted by now. Tells who votes to those who check the access rules.
+    pub(super) fn report_processes(&mut self, now: Now) {
+        let raft = self.member.replica.raft();
+        let processes = &mut self.processes;
+        let voters = || raft.voters().voters().iter().map(|voter| voter.key.id);
+        if !voters().eq(processes.voters.iter().copied()) {
+            processes.voters = voters().collect();
+            self.peers.know_voters(&processes.voters);
+        }
+        processes.refused.retain(|id| {
+            let is_refused = raft.refused_peers().any(|one| one.replica.id == *id)
+                || raft.rejected().iter().any(|one| one.id == *id);
+            if !is_refused {
+                processes.problems.resolve(ProblemKind::Refused, *id);
+            }
+            is_refused
+        });
+        let since = processes.reported_to;
+        let refused = raft.refused_peers().filter(|one| one.at > since);
+        let refused = refused.map(|one| refused::problem(one, raft.voters()));
+        let rejected = raft.rejected().iter().filter(|one| one.at > since);
+        for problem in refused.chain(rejected.map(rejected::problem)) {
+            if !processes.refused.contains(&problem.id) {
+                processes.refused.push(problem.id);
+            }
+            processes.problems.report(now.instant, problem);
+        }
+        processes.reported_to = now.instant;
+    }
+}

@@ -1,0 +1,195 @@
+//! Repairs the log with the records and snapshots of other voters.
+
+use quorate_client::blocking_client::BlockingClient;
+use quorate_net::raft_wire::{
+    Identity, repair_request, request_to_wire, response_from_wire, response_stamp, stamp_request,
+};
+use quorate_raft::{
+    ANY_EPOCH, Endpoint, ErrorCode, FetchSnapshotRequest, LOG_VERSION_MAX, Offset, OffsetAndEpoch,
+    Peer, ReplicaKey, Request, Response, Stamp,
+};
+use quorate_security::ClientSecurity;
+use quorate_storage::{FileDisk, OtherCopies, Repaired, SegmentRepair, StorageError, read_history};
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+/// How long a voter may take for each response.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Bytes of a snapshot that are asked for at once.
+const PIECE_BYTES: i32 = 1024 * 1024;
+
+/// A segment to repair.
+#[derive(Debug)]
+pub struct RepairTask {
+    /// Which.
+    pub repair: SegmentRepair,
+    /// Where the other voters are.
+    pub others: Vec<Endpoint>,
+    /// This node's.
+    pub identity: Arc<Identity>,
+}
+
+/// What came of a [`RepairTask`].
+#[derive(Debug)]
+pub struct RepairDone {
+    /// The segment.
+    pub repair: SegmentRepair,
+    /// Whether it is whole.
+    pub result: Result<Repaired, StorageError>,
+}
+
+impl RepairTask {
+    /// Carries it out. Blocks.
+    pub(crate) fn carry_out(self, security: &ClientSecurity) -> RepairDone {
+        let mut others =
+            OtherVoters::new(self.repair.dir(), &self.others, &self.identity, security);
+        let result = self.repair.run(&FileDisk, &mut |from| others.records(from));
+        let repair = self.repair;
+        RepairDone { repair, result }
+    }
+}
+
+/// Asks other voters for their copies, one after the other.
+pub(crate) struct OtherVoters<'a> {
+    endpoints: &'a [Endpoint],
+    identity: &'a Identity,
+    security: &'a ClientSecurity,
+    /// Names the history of the log, so that nodes of another history refuse. Nobody is asked if
+    /// the history cannot be read.
+    stamp: Option<Stamp>,
+    /// The voter that is asked first, and the connection to it.
+    current: usize,
+    client: Option<BlockingClient>,
+    has_responded: bool,
+    has_removed: bool,
+    has_warned: bool,
+}
+
+impl<'a> OtherVoters<'a> {
+    /// For the log in `dir`.
+    pub(crate) fn new(
+        dir: &Path,
+        endpoints: &'a [Endpoint],
+        identity: &'a Identity,
+        security: &'a ClientSecurity,
+    ) -> Self {
+        let stamp = read_history(&FileDisk, dir).ok().map(|stored| Stamp {
+            history: stored.history,
+            readable_version: LOG_VERSION_MAX,
+            ..Stamp::default()
+        });
+        Self {
+            stamp,
+            endpoints,
+            identity,
+            security,
+            current: 0,
+            client: None,
+            has_responded: false,
+            has_removed: false,
+            has_warned: false,
+        }
+    }
+
+    /// Whether any of them has ever responded.
+    pub(crate) fn has_responded(&self) -> bool {
+        self.has_responded
+    }
+
+    fn ask(&mut self, mut request: ApiRequest) -> Option<ApiResponse> {
+        stamp_request(&mut request, Some(self.stamp?));
+        let Endpoint { host, port } = self.endpoints.get(self.current)?;
+        let name = "quorate-repair";
+        let open = || BlockingClient::connect(host, *port, name, PATIENCE, self.security);
+        let mut client = self.client.take().or_else(|| open().ok())?;
+        let response = client.ask(&request).ok()?;
+        self.client = Some(client);
+        let knows_history = |stamp: Option<Stamp>| stamp.is_some_and(|it| it.history.is_known());
+        if knows_history(response_stamp(&response)) && !knows_history(self.stamp) {
+            if !std::mem::replace(&mut self.has_warned, true) {
+                tracing::warn!(
+                    "the node at {host}:{port} cannot repair this log: the log has no history id, \
+                     so that node may have another history. If it belongs to this quorum, format \
+                     this node again"
+                );
+            }
+            return None;
+        }
+        self.has_responded = true;
+        Some(response)
+    }
+
+    fn turn_to_next(&mut self) {
+        self.current = (self.current + 1) % self.endpoints.len().max(1);
+        self.client = None;
+    }
+
+    /// The first result that `ask` gets from a voter.
+    fn ask_each<T>(&mut self, ask: impl Fn(&mut Self) -> Option<T>) -> Option<T> {
+        for _ in 0..self.endpoints.len() {
+            match ask(self) {
+                None => self.turn_to_next(),
+                found => return found,
+            }
+        }
+        None
+    }
+
+    fn fetch_records(&mut self, from: Offset) -> Option<Bytes> {
+        let request = repair_request(self.identity, from);
+        let ApiResponse::Fetch(response) = self.ask(request)? else {
+            return None;
+        };
+        let partition = response.responses.first()?.partitions.first()?;
+        self.has_removed |= partition.error_code == ErrorCode::OFFSET_OUT_OF_RANGE;
+        let records = partition.records.concat();
+        (partition.error_code.is_none() && !records.is_empty()).then(|| records.into())
+    }
+
+    fn fetch_piece(&mut self, end: Offset, position: u64) -> Option<(OffsetAndEpoch, u64, Bytes)> {
+        let request = Request::FetchSnapshot(FetchSnapshotRequest {
+            replica: ReplicaKey::of(-1),
+            current_leader_epoch: ANY_EPOCH,
+            id: OffsetAndEpoch {
+                offset: end,
+                epoch: ANY_EPOCH,
+            },
+            position: i64::try_from(position).ok()?,
+            max_bytes: PIECE_BYTES,
+            connection: 0,
+        });
+        let endpoint = self.endpoints.get(self.current)?.clone();
+        let request = request_to_wire(self.identity, &Peer { id: -1, endpoint }, &request);
+        let (Response::FetchSnapshot(piece), bytes) = response_from_wire(self.ask(request)?)?
+        else {
+            return None;
+        };
+        let is_asked = piece.error.is_none() && u64::try_from(piece.position) == Ok(position);
+        is_asked.then_some((piece.id, piece.size, bytes))
+    }
+}
+
+impl OtherCopies for OtherVoters<'_> {
+    fn records(&mut self, from: Offset) -> Option<Bytes> {
+        self.has_removed = false;
+        self.ask_each(|others| others.fetch_records(from))
+    }
+
+    fn has_removed(&self) -> bool {
+        self.has_removed
+    }
+
+    fn snapshot(&mut self, end: Offset, position: u64) -> Option<(OffsetAndEpoch, u64, Bytes)> {
+        if position > 0 {
+            return self.fetch_piece(end, position);
+        }
+        // The snapshot of the voter before may be damaged.
+        self.turn_to_next();
+        self.ask_each(|others| others.fetch_piece(end, 0))
+    }
+}

@@ -1,0 +1,5 @@
+//! Checks of what the machine offers to a node.
+
+pub mod io_engine;
+pub mod mount;
+pub mod own_address;

@@ -1,0 +1,130 @@
+//! Why a node could not start, or had to stop.
+
+use crate::loops::raft_loop::LoopError;
+use crate::machine::io_engine::NoUring;
+use quorate_config::format::FormatError;
+use quorate_raft::Offset;
+use quorate_ring::RingError;
+use quorate_security::SecurityError;
+use quorate_storage::{DataDirError, LockError, RecoveryError, StateFileError};
+use std::io;
+use std::path::PathBuf;
+
+/// Why a node could not start, or had to stop.
+#[derive(Debug, thiserror::Error)]
+pub enum ServerError {
+    /// io_uring is asked for and not to be had.
+    #[error(transparent)]
+    NoUring(#[from] NoUring),
+    /// A ring can't be opened.
+    #[error(transparent)]
+    Ring(#[from] RingError),
+    /// The directory is not formatted, or belongs to somebody else.
+    #[error(transparent)]
+    Format(#[from] FormatError),
+    /// The directory's file system can't hold a log.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The kernel keeps files of this process smaller than a segment.
+    #[error(
+        "the file size limit of this process (RLIMIT_FSIZE) is {limit} bytes, but a log segment \
+         needs {needed}. Raise the limit (`ulimit -f`, systemd's LimitFSIZE=) or reduce \
+         metadata.log.segment.bytes"
+    )]
+    FileSizeLimit {
+        /// The limit.
+        limit: u64,
+        /// Length of a segment's file.
+        needed: u64,
+    },
+    /// Another process uses the directory.
+    #[error(transparent)]
+    Lock(#[from] LockError),
+    /// The log can't be opened.
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
+    /// The quorum-state file can't be used.
+    #[error(transparent)]
+    StateFile(#[from] StateFileError),
+    /// A listener can't be bound.
+    #[error(
+        "cannot listen on {name}://{address}: {source}. Correct listeners, or stop the process \
+         that uses the port"
+    )]
+    Listen {
+        /// The listener's name.
+        name: String,
+        /// Where.
+        address: String,
+        /// Why not.
+        source: io::Error,
+    },
+    /// A certificate, a user or a rule can't be used.
+    #[error("{}: {source}", config.display())]
+    Security {
+        /// The configuration file.
+        config: PathBuf,
+        /// Why not.
+        source: SecurityError,
+    },
+    /// The admin listener can't be bound.
+    #[error(
+        "cannot listen on {address}, the admin.listener: {source}. Nodes on one machine need \
+         different values of admin.listener; `none` disables it"
+    )]
+    ListenAdmin {
+        /// Where.
+        address: String,
+        /// Why not.
+        source: io::Error,
+    },
+    /// A thread or a signal handler can't be set up.
+    #[error("cannot {what}: {source}")]
+    Os {
+        /// What was tried.
+        what: &'static str,
+        /// Why not.
+        source: io::Error,
+    },
+    /// The log names voters without an address, or an id twice.
+    #[error(
+        "the log names voters at offset {offset} that this release cannot read. Start the node \
+         with the release that wrote the log"
+    )]
+    BadVoters {
+        /// Offset of the record.
+        offset: Offset,
+    },
+    /// A loop failed while running.
+    #[error(transparent)]
+    Loop(#[from] LoopError),
+    /// A second signal cut the graceful stop short.
+    #[error(
+        "a second signal interrupted the graceful stop: the log was closed cleanly, but leadership \
+         was not handed over"
+    )]
+    Hurried {
+        /// Its number.
+        signal: i32,
+    },
+    /// A bug: a thread panicked. Its message is in the log.
+    #[error(
+        "the {0} thread panicked. This is a bug: please report it with the panic message in the \
+         log above"
+    )]
+    Panicked(&'static str),
+}
+
+impl ServerError {
+    /// With what the process ends: 3 if the node ran and its disk or its ring failed, so that a
+    /// supervisor can tell it from what a new start would not change; what a shell shows for the
+    /// signal that cut a stop short; else 1.
+    #[must_use]
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Self::Loop(error) if error.is_hardware() => 3,
+            Self::Hurried { signal } => u8::try_from(128 + *signal).unwrap_or(1),
+            _ => 1,
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Reads what a node has on its disk: its vote, its log, and the small files beside them.
+
+use crate::start::error::ServerError;
+use quorate_problems::rejected::history_name;
+use quorate_raft::{DirectoryId, ElectionState, HistoryWrite, Holder, NodeId, StoredHistory};
+use quorate_storage::{
+    FileDisk, LogConfig, OpenedLog, open_log, open_quorum_state, read_disk_id, read_history,
+    read_log_version, read_voter_holders, write_history,
+};
+use std::path::Path;
+
+/// All that was read from the disk.
+pub(super) struct Opened {
+    pub(super) log: OpenedLog<FileDisk>,
+    pub(super) election: ElectionState,
+    /// Which process holds which voter id.
+    pub(super) holders: Vec<Holder>,
+    pub(super) history: StoredHistory,
+    pub(super) log_version: u8,
+    /// Tells this log from one that the directory had before it was emptied.
+    pub(super) disk_id: u32,
+}
+
+impl Opened {
+    /// Opens the log of the node `id` in the data directory `own`. `voters`: the configured ones.
+    pub(super) fn read(
+        config: LogConfig,
+        id: NodeId,
+        own: DirectoryId,
+        voters: &[NodeId],
+    ) -> Result<Self, ServerError> {
+        let dir = config.dir.clone();
+        let history = read_history(&FileDisk, &dir)?;
+        let election = open_quorum_state(&FileDisk, &dir, id, voters)?;
+        let log = open_log(FileDisk, config, election.epoch)?;
+        tracing::info!(end_offset = %log.log_end, "log opened: {}", log.report);
+        let holders = read_voter_holders(&FileDisk, &dir, own).unwrap_or_else(|error| {
+            tracing::warn!(
+                %error,
+                "cannot read which data directory belongs to which voter id. The node collects \
+                 this list again from the other voters"
+            );
+            Vec::new()
+        });
+        Ok(Self {
+            // A log that comes from Kafka gets a new disk id, and so may those of the others.
+            holders: if log.report.is_foreign {
+                Vec::new()
+            } else {
+                holders
+            },
+            log,
+            election,
+            history,
+            log_version: read_log_version(&FileDisk, &dir)?,
+            disk_id: read_disk_id(&FileDisk, &dir)?,
+        })
+    }
+}
+
+/// Whether the history of a new log was stored. If not, the running node tries again and reports
+/// the error.
+pub(super) fn store_history(dir: &Path, write: &HistoryWrite) -> bool {
+    let is_stored = write_history(&FileDisk, dir, write).is_ok();
+    if is_stored {
+        tracing::info!("this log has {}", history_name(write.content.history));
+    }
+    is_stored
+}

@@ -1,0 +1,682 @@
+//! One node: checks the host, opens the log, makes the loops and waits for them.
+//!
+//! Start-up goes from what changes nothing to what does: ring, directory, identity, ports are
+//! checked before the log is opened, so that a node that cannot run leaves everything as it was.
+
+pub use crate::start::error::ServerError;
+use crate::start::mending::open_and_mend;
+use crate::start::opened::{Opened, store_history};
+use crate::start::placement::{Placement, spawn};
+use crate::start::ports::{Ports, listen_for_admin};
+use crate::start::security::{open_guard, start_reloader};
+use crate::start::warnings::warn_of_setup;
+
+use crate::loops::background::{Background, Mailbox};
+use crate::loops::client_loop::{ClientLane, ClientLoop, LANE_MAX, LaneOut};
+use crate::loops::history_writer::HistoryWriter;
+use crate::loops::raft_loop::{Observer, OpenCluster, Parts, RaftLoop, tags};
+use crate::loops::raft_service::RaftService;
+use crate::machine::io_engine;
+use crate::process::{Controls, Process, StopRequest};
+use crate::start::flush_probe;
+use quorate_config::format::{FormatError, Meta, check_formatted};
+use quorate_config::meta_properties::FROM_QUORUM;
+use quorate_config::{ServerConfig, uuid};
+use quorate_net::Limits;
+use quorate_net::connection_set::descriptors::ConnectionShares;
+use quorate_net::connection_set::{
+    AnswerBudget, ConnectionCount, ConnectionSet, RequestBudget, SetLimits,
+};
+use quorate_net::peers::directory::Directory;
+use quorate_net::peers::{PeerOptions, Peers, Traffic};
+use quorate_net::raft_wire::Identity;
+use quorate_observe::admin::{self, Admin, Facts, Shared, inquiry};
+use quorate_observe::clock::Clock;
+use quorate_observe::metrics::{LogQueue, Metrics};
+use quorate_raft::{
+    DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Peer,
+    Raft, ReplicaKey, VotersRecord, start_id,
+};
+use quorate_replica::client_service::{
+    ClientService, NodeDescription, ProducerIds, ServiceOptions,
+};
+use quorate_replica::replica::{
+    Replica, ReplicaOptions, StoredLog, WholeSnapshot, segment_bytes_within, voters_record,
+};
+use quorate_ring::{Engine, Ring, Waker};
+use quorate_security::Guard;
+use quorate_storage::disk_io::FlushMethod;
+use quorate_storage::{
+    DataDir, DataDirError, DirLock, FileDisk, LogConfig, LoggedSet, RecoveryError, SnapshotInfo,
+    check_data_dir, check_trial_dir, lock_dir, lock_log_dir, snapshot_producers,
+};
+use quorate_wire::{KRAFT_VERSIONS, ListenerKind};
+use rustix::process::{Resource, getrlimit};
+use std::net::TcpListener;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::sync_channel;
+use std::sync::{Arc, OnceLock};
+use std::{io, thread};
+
+/// Requests of one connection that may get a response out of order inside; more wait in the socket.
+const REQUESTS_IN_FLIGHT_MAX: usize = 1024;
+/// Answers of one connection that its client has not read; above, it is not read from.
+const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
+/// Largest request that is not a Produce.
+const QUESTION_BYTES_MAX: usize = 64 * 1024;
+/// Buffers that a connection keeps for its next responses are at most so large: of clients there
+/// are many, of peers a few, with large responses.
+const CLIENT_BUFFER_BYTES: usize = 16 * 1024;
+const PEER_BUFFER_BYTES: usize = 256 * 1024;
+
+/// What a node is run for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Purpose {
+    /// Its file system must keep what is flushed.
+    Production,
+    /// Every file system will do. The log names what the file system does not promise.
+    Trial,
+}
+
+impl Purpose {
+    fn check_dir(self, dir: &Path) -> Result<DataDir, DataDirError> {
+        if self == Self::Production {
+            return check_data_dir(dir);
+        }
+        let (data_dir, only_for_trials) = check_trial_dir(dir)?;
+        if let Some(reason) = only_for_trials {
+            tracing::warn!("{reason}");
+        }
+        Ok(data_dir)
+    }
+}
+
+/// Runs a node until its `process` has stopped it.
+///
+/// # Errors
+/// If it can't start, or had to stop because the disk failed.
+pub fn run(
+    config: ServerConfig,
+    purpose: Purpose,
+    process: impl Process,
+) -> Result<(), ServerError> {
+    let engine = io_engine::choose(config.io_engine)?;
+    let meta = check_formatted(&config)?;
+    check_file_size_limit(log_config(&config).segment_file_bytes())?;
+    let data_dir = purpose.check_dir(&config.topic_dir())?;
+    // Something else may be mounted on the folder that holds the log.
+    if !on_one_device(&config) {
+        purpose.check_dir(&config.log_dir)?;
+    }
+    let mut shared = Shared::default();
+    let guard = open_guard(&config, &shared.problems)?;
+    shared.guard = Some(Arc::clone(&guard));
+    let flush_method = flush_probe::choose(&config);
+    let lock = lock_dir(&config.log_dir)?;
+    let log_lock = lock_log_dir(&config.topic_dir())?;
+    let controller_listeners = Ports::bind(&config.controller_listeners)?;
+    let client_listeners = Ports::bind(&config.client_listeners)?;
+    let admin_listener = listen_for_admin(&config)?;
+    tracing::info!(
+        node = config.node_id,
+        role = match config.is_voter() {
+            true => "voter",
+            false if config.voters.is_empty() => "as the log says",
+            false => "observer",
+        },
+        cluster = %meta.cluster_id,
+        dir = %config.log_dir.display(),
+        file_system = %data_dir.fs_kind,
+        io_engine = %engine,
+        flush_method = %flush_method,
+        "starting"
+    );
+    warn_of_setup(&config);
+    let node = Node {
+        engine,
+        flush_method,
+        metrics: Arc::new(Metrics::new(config.client_loops)),
+        traffic: Arc::default(),
+        shared,
+        guard,
+        clock: Clock::new(),
+        config,
+        meta,
+        _locks: [lock, log_lock],
+        controller_listeners,
+        client_listeners,
+    };
+    node.run(admin_listener, process)
+}
+
+fn check_file_size_limit(needed: u64) -> Result<(), ServerError> {
+    match getrlimit(Resource::Fsize).current {
+        Some(limit) if limit < needed => Err(ServerError::FileSizeLimit { limit, needed }),
+        _ => Ok(()),
+    }
+}
+
+fn log_config(config: &ServerConfig) -> LogConfig {
+    LogConfig {
+        dir: config.topic_dir(),
+        topic_id: config.topic_id,
+        segment_bytes: segment_bytes_within(config.log_bytes_max, config.segment_bytes),
+        group_bytes_max: config.group_bytes_max,
+        index_interval_bytes: 4096,
+        producers: config.producers,
+    }
+}
+
+/// Whether the data directory and the folder in it that holds the log are on one file system.
+fn on_one_device(config: &ServerConfig) -> bool {
+    let device = |dir: &Path| flush_probe::device_of(dir).ok();
+    device(&config.log_dir) == device(&config.topic_dir())
+}
+
+fn random_u64() -> io::Result<u64> {
+    Ok(getrandom::u64()?)
+}
+
+/// The id of the cluster; a new one if the quorum is to agree on it.
+fn proposed_cluster(formatted: &str) -> io::Result<String> {
+    match formatted {
+        FROM_QUORUM => Ok(uuid::encode(uuid::random()?)),
+        id => Ok(id.to_owned()),
+    }
+}
+
+struct Node {
+    engine: Engine,
+    flush_method: FlushMethod,
+    config: ServerConfig,
+    meta: Meta,
+    _locks: [DirLock; 2],
+    controller_listeners: Ports,
+    client_listeners: Ports,
+    metrics: Arc<Metrics>,
+    traffic: Arc<Traffic>,
+    shared: Shared,
+    guard: Arc<Guard>,
+    clock: Clock,
+}
+
+impl Node {
+    fn run<P: Process>(
+        self,
+        admin_listener: Vec<TcpListener>,
+        mut process: P,
+    ) -> Result<(), ServerError> {
+        let os = |source| ServerError::Os {
+            what: "handle signals",
+            source,
+        };
+        let controls = Controls {
+            reload: self.config.security.is_secured().then(Arc::default),
+            ..Controls::default()
+        };
+        process.attach(controls.clone()).map_err(os)?;
+        let Controls {
+            stop,
+            waker,
+            reload,
+        } = controls;
+        if let Some(must_load) = reload {
+            start_reloader(&self.guard, must_load).map_err(os)?;
+        }
+        let (inquirer, respondent) = inquiry::inquiry(Arc::clone(&waker));
+        // Before the log is opened, which may take long.
+        if !admin_listener.is_empty() {
+            self.start_admin(admin_listener, inquirer, P::log_queue)?;
+        }
+        let own = DirectoryId(self.meta.directory_id);
+        let (config, voters) = (&self.config, self.voter_ids());
+        let cluster_id = Some(&*self.meta.cluster_id).filter(|id| *id != FROM_QUORUM);
+        quorate_storage::refuse_stray_snapshots(&FileDisk, &config.topic_dir(), cluster_id)
+            .map_err(RecoveryError::from)?;
+        let open = || Opened::read(log_config(config), config.node_id, own, &voters);
+        let opened = open_and_mend(config, &self.identity(), &self.guard.peers(), open)?;
+        self.controller_listeners.listen("controller")?;
+        self.client_listeners.listen("client")?;
+        process.on_log_open();
+        let asked = stop.clone();
+        let raft_thread = thread::Builder::new()
+            .name("raft".into())
+            .spawn(move || self.run_raft_loop(opened, asked, &waker, respondent, process))
+            .map_err(|source| ServerError::Os {
+                what: "start the raft thread",
+                source,
+            })?;
+        raft_thread
+            .join()
+            .map_err(|_| ServerError::Panicked("raft"))??;
+        match stop.second_signal() {
+            Some(signal) => Err(ServerError::Hurried { signal }),
+            None => Ok(()),
+        }
+    }
+
+    fn start_admin(
+        &self,
+        sockets: Vec<TcpListener>,
+        inquirer: inquiry::Inquirer,
+        log_queue: fn() -> LogQueue,
+    ) -> Result<(), ServerError> {
+        let os = |source| ServerError::Os {
+            what: "start the admin listener",
+            source,
+        };
+        for socket in &sockets {
+            let address = socket.local_addr().map_err(os)?;
+            tracing::info!("admin listener on http://{address}/");
+        }
+        let admin = Admin {
+            facts: Facts {
+                node_id: self.config.node_id,
+                cluster_id: self.meta.cluster_id.clone(),
+                directory_id: uuid::encode(self.meta.directory_id),
+                started_ms: self.clock.read().wall_ms,
+                topic: self.config.topic_name.clone(),
+                log_dir: self.config.topic_dir(),
+                client_loops: self.config.client_loops,
+            },
+            metrics: Arc::clone(&self.metrics),
+            shared: self.shared.clone(),
+            inquirer,
+            clock: self.clock,
+        };
+        admin::serve(sockets, admin, Arc::clone(&self.traffic), log_queue).map_err(os)
+    }
+
+    /// The newest snapshot with what it says of producers.
+    fn whole_snapshot(
+        &self,
+        newest: Option<SnapshotInfo>,
+    ) -> Result<Option<WholeSnapshot>, ServerError> {
+        let Some(info) = newest else {
+            return Ok(None);
+        };
+        let (dir, limits) = (self.config.topic_dir(), self.config.producers);
+        let producers = snapshot_producers(&FileDisk, &dir, &info, limits);
+        let producers = producers.map_err(RecoveryError::from)?;
+        Ok(Some(WholeSnapshot { info, producers }))
+    }
+
+    /// The voters that the log names. They count, not the configured ones.
+    fn logged_voters(&self, sets: &[LoggedSet]) -> Result<Vec<VotersRecord>, ServerError> {
+        let listener = &self.config.raft_listener().name;
+        let record = |set: &LoggedSet| {
+            let offset = set.offset;
+            voters_record(listener, set).ok_or(ServerError::BadVoters { offset })
+        };
+        let records: Vec<VotersRecord> = sets.iter().map(record).collect::<Result<_, _>>()?;
+        if let Some(newest) = records.last() {
+            let ids: Vec<NodeId> = newest
+                .voters
+                .voters()
+                .iter()
+                .map(|one| one.key.id)
+                .collect();
+            let is_voter = ids.contains(&self.config.node_id);
+            let role = if is_voter { "voter" } else { "observer" };
+            tracing::info!(role, voters = ?ids, "the log names the voters");
+        }
+        if !records.is_empty() && !self.config.voters.is_empty() {
+            tracing::warn!(
+                "controller.quorum.voters has no effect: the log names the voters. Replace the key \
+                 by controller.quorum.bootstrap.servers"
+            );
+        }
+        Ok(records)
+    }
+
+    /// What this process says of itself to other nodes. `voters`: the configured ones, if they
+    /// count.
+    fn introduction(&self, voters: Vec<NodeId>, disk: u32) -> io::Result<Introduction> {
+        Ok(Introduction {
+            replica: ReplicaKey {
+                id: self.config.node_id,
+                directory_id: DirectoryId(self.meta.directory_id),
+            },
+            start: start_id(disk, random_u64()?),
+            voters,
+            endpoint: self.config.raft_listener().advertised.clone(),
+            client_endpoint: self.client_endpoint(),
+            kraft_version: *KRAFT_VERSIONS.end(),
+            loads_snapshots: true,
+        })
+    }
+
+    /// Where clients are sent to reach this node.
+    fn client_endpoint(&self) -> Option<Endpoint> {
+        let first = self.config.client_listeners.first();
+        first.map(|listener| listener.advertised.clone())
+    }
+
+    fn voter_ids(&self) -> Vec<NodeId> {
+        let voters = self.config.voters.voters();
+        voters.iter().map(|voter| voter.key.id).collect()
+    }
+
+    /// The raft thread: makes the rings' users on the thread that runs them.
+    fn run_raft_loop(
+        self,
+        opened: Opened,
+        stop: StopRequest,
+        waker: &OnceLock<Waker>,
+        respondent: inquiry::Respondent,
+        mut process: impl Process,
+    ) -> Result<(), ServerError> {
+        let mut placement = Placement::of(&self.config, self.engine, self.flush_method);
+        process.reserve_cpus(&placement.pinned_cpus());
+        let clock = self.clock;
+        let now = clock.read();
+        let mut ring = placement.open_raft_ring()?;
+        let _ = waker.set(ring.waker());
+        let background = Background::spawn(
+            self.config.topic_dir(),
+            self.voter_ids(),
+            Arc::clone(&self.shared.background),
+            ring.waker(),
+            Some(Arc::clone(&self.guard)),
+        )
+        .map_err(|source| ServerError::Os {
+            what: "start the background threads",
+            source,
+        })?;
+
+        let random_failed = |source| ServerError::Os {
+            what: "read the kernel's source of random numbers",
+            source,
+        };
+        let producer_ids = ProducerIds::new(random_u64().map_err(random_failed)?);
+        let mut outputs = Outputs::new();
+        let log_state = LogState {
+            start_offset: opened.log.log_start,
+            end_offset: opened.log.log_end,
+            epochs: opened.log.epochs,
+        };
+        let snapshot = self.whole_snapshot(opened.log.snapshot)?;
+        let config = self.raft_config(now.instant.0 ^ now.wall_ms.unsigned_abs());
+        let voters = self.logged_voters(&opened.log.voters)?;
+        if voters.is_empty() && self.config.knows_only_itself() {
+            let config = self.config.path.clone();
+            return Err(FormatError::OnlyItself { config }.into());
+        }
+        let configured = match voters.is_empty() {
+            true => self.voter_ids(),
+            false => Vec::new(),
+        };
+        let mut raft = Raft::restored(config, opened.election, log_state, voters, now.instant);
+        raft.know_start_epoch(opened.log.start_epoch);
+        let random = random_u64().map_err(random_failed)?;
+        raft.know_history(opened.history, opened.log_version, random);
+        if let Some(first) = quorate_storage::read_first_batch(&FileDisk, &opened.log.index) {
+            raft.know_first_batch(first.epoch, first.crc);
+        }
+        raft.set_may_lead(!self.guard.is_locked());
+        raft.start(now.instant, &mut outputs);
+        let dir = self.config.topic_dir();
+        raft.store_first_history(now.instant, |write| store_history(&dir, write));
+        let introduction = self.introduction(configured, opened.disk_id);
+        let introduction = introduction.map_err(random_failed)?;
+        raft.identify(now.instant, introduction.clone(), &opened.holders);
+        let stored = StoredLog {
+            index: opened.log.index,
+            producers: opened.log.producers,
+            earlier_producers: opened.log.earlier_producers,
+            voters: opened.log.voters,
+            snapshot,
+        };
+        let options = self.replica_options().map_err(random_failed)?;
+        let replica = Replica::start(raft, outputs, stored, options, now);
+
+        let identity = Arc::new(self.identity());
+        let directory = Directory::new(self.config.node_id, self.client_endpoint());
+        let log_metrics = Arc::clone(&self.metrics.log);
+        let writer = opened.log.writer;
+        let log = placement.start_log(writer, clock, &mut ring, &background, log_metrics)?;
+        let client_stop = Arc::new(AtomicBool::new(false));
+        let shares =
+            ConnectionShares::within(process.open_files_max(), self.config.connections_max);
+        let limits = self.limits(shares.clients, CLIENT_BUFFER_BYTES, 1);
+        let lanes = self.start_client_loops(&placement, clock, &ring, &client_stop, &limits)?;
+        let clients = lanes
+            .is_empty()
+            .then(|| self.connections(ListenerKind::Client, tags::CLIENTS, limits.clone()));
+        let peer_limits = self.limits(
+            shares.controllers,
+            PEER_BUFFER_BYTES,
+            FETCH_PIPELINE_DEPTH_MAX,
+        );
+        let controllers =
+            self.connections(ListenerKind::Controller, tags::CONTROLLERS, peer_limits);
+        let problems = &self.shared.problems;
+        let options = self.service_options();
+        let client_service =
+            ClientService::start(Arc::clone(&identity), directory, producer_ids, options);
+        let options = PeerOptions {
+            guard: Some(Arc::clone(&self.guard)),
+            problems: problems.clone(),
+            traffic: Arc::clone(&self.traffic),
+            introduction: Some(introduction),
+            measures_round_trips: self.config.is_pipeline_adaptive,
+        };
+        let peers = Peers::start(tags::PEERS, Arc::clone(&identity), options);
+        let observer = Observer::start(
+            Arc::clone(&self.metrics),
+            respondent,
+            self.config.commit_slow_ms,
+            problems.clone(),
+        );
+        let what = "start the thread that reports to systemd";
+        process
+            .on_running(Arc::clone(&self.metrics.raft), ring.waker())
+            .map_err(|source| ServerError::Os { what, source })?;
+        let what = "start the thread that stores the history";
+        let history = HistoryWriter::start(self.config.topic_dir(), ring.waker())
+            .map_err(|source| ServerError::Os { what, source })?;
+        let parts = Parts {
+            ring,
+            clock,
+            replica,
+            raft_service: RaftService::new(
+                Arc::clone(&identity),
+                Arc::clone(&self.metrics.replication),
+            ),
+            client_service,
+            controllers,
+            clients,
+            answers: limits.answers,
+            lanes,
+            peers,
+            log,
+            background,
+            stop,
+            wait: placement.wait,
+            unflushed_bytes_max: self.config.unflushed_bytes_max,
+            problems: problems.clone(),
+            observer,
+            open_cluster: OpenCluster(
+                Some(self.config.log_dir.clone()).filter(|_| self.meta.cluster_id == FROM_QUORUM),
+            ),
+        };
+        let raft_loop = RaftLoop::new(parts).with_history_writer(history);
+        let guard = self.config.security.is_secured().then_some(self.guard);
+        placement.pin(0);
+        let result = raft_loop.with_guard(guard).run();
+        client_stop.store(true, Ordering::Release);
+        Ok(result?)
+    }
+
+    /// The connections to the listeners of a kind. A node that has nothing to check has no gates.
+    fn connections(&self, kind: ListenerKind, tag: u8, limits: SetLimits) -> ConnectionSet {
+        let clients = self.config.client_listeners.len();
+        let ports = match kind {
+            ListenerKind::Client => &self.client_listeners,
+            ListenerKind::Controller => &self.controller_listeners,
+        };
+        let gates = match self.config.security.is_secured() || clients > 1 {
+            true => ports.gates(&self.guard.gates(kind)),
+            false => Vec::new(),
+        };
+        ConnectionSet::listen(kind, tag, ports.sockets(), gates, limits)
+    }
+
+    fn limits(
+        &self,
+        connections_max: usize,
+        kept_bytes_max: usize,
+        fetches_in_flight_max: usize,
+    ) -> SetLimits {
+        SetLimits {
+            connections: ConnectionCount::new(connections_max),
+            requests: RequestBudget::new(self.config.in_flight_bytes_max),
+            answers: AnswerBudget::new(self.config.answers_bytes_max),
+            idle_ms: self.config.connection_idle_ms,
+            connection: Limits {
+                frame_bytes_max: self.config.frame_bytes_max,
+                question_bytes_max: QUESTION_BYTES_MAX,
+                requests_in_flight_max: REQUESTS_IN_FLIGHT_MAX,
+                fetches_in_flight_max,
+                output_bytes_max: OUTPUT_BYTES_MAX,
+                kept_bytes_max,
+            },
+        }
+    }
+
+    fn replica_options(&self) -> io::Result<ReplicaOptions> {
+        let config = &self.config;
+        Ok(ReplicaOptions {
+            tail_bytes_max: config.tail_bytes,
+            listener: config.raft_listener().name.clone(),
+            cluster_id: Some(proposed_cluster(&self.meta.cluster_id)?),
+            producer_limits: config.producers,
+            snapshot_interval_bytes: config.snapshot_interval_bytes,
+            log_bytes_max: config.log_bytes_max,
+            catch_up_bytes_per_s: config.catch_up_bytes_per_s,
+        })
+    }
+
+    fn service_options(&self) -> ServiceOptions {
+        ServiceOptions {
+            rules: self.config.batch_rules,
+            node: NodeDescription {
+                configs: self.config.described.clone(),
+                log_dir: self.config.log_dir.display().to_string(),
+            },
+            observer_lag_max_ms: self.config.observer_lag_max_ms,
+            problems: self.shared.problems.clone(),
+        }
+    }
+
+    fn identity(&self) -> Identity {
+        Identity {
+            node_id: self.config.node_id,
+            directory_id: DirectoryId(self.meta.directory_id),
+            cluster_id: self.meta.cluster_id.clone(),
+            cluster_id_strict: self.config.cluster_id_strict,
+            topic_name: self.config.topic_name.clone(),
+            topic_id: self.config.topic_id,
+            listener_name: self.config.raft_listener().name.clone(),
+            voters: self.config.voters.clone(),
+        }
+    }
+
+    fn raft_config(&self, seed: u64) -> quorate_raft::Config {
+        let config = &self.config;
+        let own = &config.raft_listener().advertised;
+        let bootstrap = config
+            .bootstrap_servers
+            .iter()
+            .filter(|server| *server != own);
+        quorate_raft::Config {
+            local: ReplicaKey {
+                id: config.node_id,
+                directory_id: DirectoryId(self.meta.directory_id),
+            },
+            voters: config.voters.clone(),
+            // Kafka numbers bootstrap servers -2, -3, ...
+            bootstrap: (2..)
+                .zip(bootstrap)
+                .map(|(number, endpoint): (NodeId, _)| Peer {
+                    id: -number,
+                    endpoint: endpoint.clone(),
+                })
+                .collect(),
+            local_endpoint: own.clone(),
+            election_timeout_ms: config.election_timeout_ms,
+            fetch_timeout_ms: config.fetch_timeout_ms,
+            progress_timeout_ms: config.progress_timeout_ms,
+            election_backoff_max_ms: config.election_backoff_max_ms,
+            election_early_jitter_ms: config.election_early_jitter_ms,
+            hand_over: config.hand_over.clone(),
+            request_timeout_ms: config.request_timeout_ms,
+            retry_backoff_ms: config.retry_backoff_ms,
+            retry_backoff_max_ms: config.retry_backoff_max_ms,
+            fetch_max_wait_ms: fetch_max_wait_ms(config),
+            fetch_max_bytes: config.fetch_bytes_max,
+            fetch_pipeline_depth: config.fetch_pipeline_depth,
+            fetch_hw_linger_ms: config.fetch_hw_linger_ms,
+            response_rate_min: quorate_raft::RESPONSE_RATE_MIN,
+            seed: seed ^ (u64::from(config.node_id.unsigned_abs()) << 48),
+        }
+    }
+
+    fn start_client_loops(
+        &self,
+        placement: &Placement,
+        clock: Clock,
+        ring: &Ring,
+        stop: &Arc<AtomicBool>,
+        limits: &SetLimits,
+    ) -> Result<Vec<ClientLane>, ServerError> {
+        let mut lanes = Vec::new();
+        for index in 0..self.config.client_loops {
+            let requests = Mailbox::new(LANE_MAX, ring.waker());
+            let (made, waker) = sync_channel(1);
+            let (responses_out, responses_in) = sync_channel::<Arc<Mailbox<LaneOut>>>(1);
+            let connections = self.connections(ListenerKind::Client, 0, limits.clone());
+            let unread = Arc::clone(&limits.answers);
+            let (stop, wait) = (Arc::clone(stop), placement.wait);
+            let to_raft = Arc::clone(&requests);
+            let metrics = Arc::clone(&self.metrics.clients[index]);
+            let placement = placement.clone();
+            spawn("client", move || {
+                let Some(ring) = placement.open_client_ring(&made) else {
+                    return;
+                };
+                let Ok(answers) = responses_in.recv() else {
+                    return;
+                };
+                placement.pin(2 + index);
+                let lane = ClientLane {
+                    requests: to_raft,
+                    answers,
+                };
+                let looped =
+                    ClientLoop::serve(ring, clock, connections, unread, lane, stop, wait, metrics);
+                // Its listeners would take clients in and never serve them.
+                if let Err(error) = looped.run() {
+                    panic!("the ring of a client loop failed: {error}");
+                }
+            })?;
+            let waker = waker
+                .recv()
+                .map_err(|_| ServerError::Panicked("client"))??;
+            let answers = Mailbox::new(LANE_MAX, waker);
+            let _ = responses_out.send(Arc::clone(&answers));
+            lanes.push(ClientLane { requests, answers });
+        }
+        Ok(lanes)
+    }
+}
+
+/// How long a leader may hold the Fetch of a follower that has everything: Kafka's half second,
+/// or less where timeouts are shorter. A leader counts a follower as present from the Fetch before
+/// its last one, so two of them must fit well into the fetch timeout.
+fn fetch_max_wait_ms(config: &ServerConfig) -> i32 {
+    let longest = (config.fetch_timeout_ms / 4).min(config.request_timeout_ms / 2);
+    i32::try_from(longest.clamp(1, 500)).unwrap_or(500)
+}

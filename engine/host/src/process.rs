@@ -1,0 +1,67 @@
+//! A process that is nothing but one node.
+
+use crate::signals::NodeSignals;
+use crate::systemd;
+use quorate_config::ServerConfig;
+use quorate_engine::start::server::{self, Purpose, ServerError};
+use quorate_engine::{Controls, Process};
+use quorate_observe::metrics::{LogQueue, RaftMetrics};
+use quorate_ring::Waker;
+use quorate_terminal::logging;
+use std::io;
+use std::sync::Arc;
+
+/// Runs a node until SIGTERM or SIGINT has stopped it gracefully.
+///
+/// # Errors
+/// If it can't start, or had to stop because the disk failed.
+#[doc(hidden)]
+pub fn run_node(config: ServerConfig, purpose: Purpose) -> Result<(), ServerError> {
+    stop_all_on_panic();
+    server::run(config, purpose, WholeProcess { signals: None })
+}
+
+/// A node with a bug must not go on with the threads that are left. The quorum can stand a crash.
+fn stop_all_on_panic() {
+    std::panic::set_hook(Box::new(|info| {
+        logging::tell_panic(info);
+        std::process::abort();
+    }));
+}
+
+struct WholeProcess {
+    signals: Option<NodeSignals>,
+}
+
+impl Process for WholeProcess {
+    fn attach(&mut self, controls: Controls) -> io::Result<()> {
+        self.signals = Some(NodeSignals::handle(controls)?);
+        Ok(())
+    }
+
+    fn log_queue() -> LogQueue {
+        LogQueue {
+            waiting: logging::waiting_lines(),
+            dropped: logging::dropped_lines(),
+        }
+    }
+
+    fn on_log_open(&mut self) {
+        let signals = self.signals.as_ref().expect("the node has attached");
+        signals.stop_gracefully();
+    }
+
+    fn reserve_cpus(&mut self, cpus: &[usize]) {
+        if let Err(error) = quorate_ring::reserve_cpus(cpus) {
+            tracing::warn!(%error, "cannot keep other threads off the CPUs of quorate.pin.cpus");
+        }
+    }
+
+    fn open_files_max(&mut self) -> usize {
+        quorate_ring::raise_open_files_limit()
+    }
+
+    fn on_running(&mut self, metrics: Arc<RaftMetrics>, waker: Waker) -> io::Result<()> {
+        systemd::report(metrics, waker)
+    }
+}

@@ -1,0 +1,61 @@
+//! Paths and functions of release 0.2.0 that the code no longer uses.
+
+use crate::admin::inquiry::Respondent;
+use crate::metrics::Metrics;
+use crate::observer::Observer;
+use quorate_problems::Problems;
+use std::sync::Arc;
+
+#[doc(hidden)]
+pub use quorate_terminal::progress;
+
+#[doc(hidden)]
+pub mod logging {
+    pub use quorate_problems::throttle::Throttle;
+    pub use quorate_terminal::logging::*;
+}
+
+#[allow(missing_docs)] // hidden where they are exported
+pub(crate) mod admin_start {
+    use crate::admin::{Admin, serve};
+    use crate::metrics::LogQueue;
+    use quorate_net::peers::Traffic;
+    use quorate_terminal::logging::{dropped_lines, waiting_lines};
+    use std::io;
+    use std::net::TcpListener;
+    use std::sync::Arc;
+
+    pub fn start(listener: TcpListener, admin: Admin) -> io::Result<()> {
+        start_on(vec![listener], admin, Arc::default())
+    }
+
+    pub fn start_on(
+        sockets: Vec<TcpListener>,
+        admin: Admin,
+        traffic: Arc<Traffic>,
+    ) -> io::Result<()> {
+        let log_queue = || LogQueue {
+            waiting: waiting_lines(),
+            dropped: dropped_lines(),
+        };
+        serve(sockets, admin, traffic, log_queue)
+    }
+}
+
+impl quorate_net::SetGauges for crate::metrics::SetMetrics {
+    fn take_over(&self, set: &quorate_net::connection_set::ConnectionSet) {
+        self.publish_set(set);
+    }
+}
+
+#[doc(hidden)]
+impl Observer {
+    #[must_use]
+    pub fn new(metrics: Arc<Metrics>, respondent: Respondent, commit_slow_ms: u64) -> Self {
+        Self::start(metrics, respondent, commit_slow_ms, Problems::default())
+    }
+
+    pub fn report_to(&mut self, problems: Problems) {
+        self.replace_problems(problems);
+    }
+}

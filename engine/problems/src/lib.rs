@@ -1,0 +1,254 @@
+//! Problems of the quorum that this node notices: one list for the log, `/readyz?verbose`, the
+//! metrics, the status page and `quorate quorum describe`.
+//!
+//! Whoever notices a problem reports it, and reports it again as long as it lasts. A new kind needs
+//! a variant of [`ProblemKind`] and a call of [`Problems::report`]; it shows everywhere then. The
+//! list is for what is rare: reporting takes a lock.
+#![forbid(unsafe_code)]
+
+pub mod refused;
+#[doc(hidden)]
+pub mod rejected;
+pub mod throttle;
+
+use quorate_raft::{Instant, NodeId};
+use quorate_wire::describe_quorum::DescribedProblem;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use throttle::Throttle;
+
+/// A problem that nobody reported for this long is over.
+const OVER_AFTER_MS: u64 = 30_000;
+
+/// How often the log names a problem that lasts.
+const LINE_INTERVAL_MS: u64 = 60_000;
+
+/// Problems of one kind that are kept. Untrusted peers can cause some kinds as often as they like.
+const OF_A_KIND_MAX: usize = 32;
+
+/// Lines that all problems together may write in [`LINE_INTERVAL_MS`].
+const LINES_MAX: u32 = 64;
+
+/// What is wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ProblemKind {
+    /// A voter, or a bootstrap server, cannot be found or does not respond.
+    Unreachable,
+    /// A process is refused: it uses a voter's id, has another list of voters or another history,
+    /// or its release is too old.
+    Refused,
+    /// Records of the log cannot be read from a node's disk.
+    DamagedLog,
+    /// The log will soon have filled a node's disk.
+    FillingDisk,
+    /// A node has other users or access rules.
+    DifferentRights,
+}
+
+impl ProblemKind {
+    /// Its name in the log, in JSON and as a label of metrics.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Unreachable => "unreachable",
+            Self::Refused => "refused",
+            Self::DamagedLog => "damaged_log",
+            Self::FillingDisk => "filling_disk",
+            Self::DifferentRights => "different_rights",
+        }
+    }
+}
+
+/// One problem.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Problem {
+    /// What is wrong.
+    pub kind: ProblemKind,
+    /// The node that it is about. Below 0: a bootstrap server.
+    pub id: NodeId,
+    /// Where that node is, or should be.
+    pub address: String,
+    /// The details. The same words as long as the problem is the same, without times or counts.
+    pub text: String,
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&describe(
+            self.kind.name(),
+            self.id,
+            &self.address,
+            &self.text,
+        ))
+    }
+}
+
+impl From<&Problem> for DescribedProblem {
+    fn from(problem: &Problem) -> Self {
+        Self {
+            kind: problem.kind.name().to_owned(),
+            node_id: problem.id,
+            address: problem.address.clone(),
+            text: problem.text.clone(),
+        }
+    }
+}
+
+/// The line that people read, here and at the other end of a connection.
+#[must_use]
+pub fn describe(kind: &str, id: NodeId, address: &str, text: &str) -> String {
+    let who = match id {
+        0.. => format!("node {id}"),
+        _ => "a bootstrap server".to_owned(),
+    };
+    format!("{kind}: {who} at {address}: {text}")
+}
+
+struct Entry {
+    problem: Problem,
+    reported_at: Instant,
+    is_over: bool,
+    lines: Throttle,
+}
+
+struct List {
+    entries: Vec<Entry>,
+    lines: Throttle,
+}
+
+/// The list. All clones are the same list.
+#[derive(Clone)]
+pub struct Problems(Arc<Mutex<List>>);
+
+impl Default for Problems {
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(List {
+            entries: Vec::new(),
+            lines: Throttle::new(LINES_MAX, LINE_INTERVAL_MS),
+        })))
+    }
+}
+
+impl Problems {
+    /// Takes note of a problem, and warns in the log if it did not lately.
+    pub fn report(&self, now: Instant, problem: Problem) {
+        let mut list = self.lock();
+        let list = &mut *list;
+        let known = |entry: &Entry| entry.problem == problem;
+        let index = list.entries.iter().position(known).unwrap_or_else(|| {
+            list.make_room(problem.kind);
+            list.entries.push(Entry {
+                problem,
+                reported_at: now,
+                is_over: false,
+                lines: Throttle::new(1, LINE_INTERVAL_MS),
+            });
+            list.entries.len() - 1
+        });
+        let entry = &mut list.entries[index];
+        entry.reported_at = now;
+        entry.is_over = false;
+        if entry.lines.admit(now).is_some()
+            && let Some(suppressed) = list.lines.admit(now)
+        {
+            tracing::warn!(suppressed, "{}", entry.problem);
+        }
+    }
+
+    /// A node has no problem of this kind any more.
+    pub fn resolve(&self, kind: ProblemKind, id: NodeId) {
+        for entry in &mut self.lock().entries {
+            let is_it = entry.problem.kind == kind && entry.problem.id == id;
+            if is_it && !std::mem::replace(&mut entry.is_over, true) {
+                tracing::info!("problem {} of node {id} is solved", kind.name());
+            }
+        }
+    }
+
+    /// The problems that last, in order. Of one node at one address the latest of each kind.
+    #[must_use]
+    pub fn current(&self, now: Instant) -> Vec<Problem> {
+        let mut list = self.lock();
+        list.entries.sort_by_key(|entry| entry.reported_at);
+        let lasts =
+            |entry: &&Entry| !entry.is_over && now.ms_since(entry.reported_at) < OVER_AFTER_MS;
+        let mut current: Vec<Problem> = Vec::new();
+        for Entry { problem, .. } in list.entries.iter().filter(lasts) {
+            let place = |one: &Problem| (one.kind, one.id, one.address.clone());
+            current.retain(|earlier| place(earlier) != place(problem));
+            current.push(problem.clone());
+        }
+        current.sort();
+        current
+    }
+
+    fn lock(&self) -> MutexGuard<'_, List> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl List {
+    /// Forgets the oldest problem of a kind that has too many.
+    fn make_room(&mut self, kind: ProblemKind) {
+        let of_kind = || {
+            (0..)
+                .zip(&self.entries)
+                .filter(|(_, entry)| entry.problem.kind == kind)
+        };
+        if of_kind().count() >= OF_A_KIND_MAX
+            && let Some((oldest, _)) = of_kind().min_by_key(|(_, entry)| entry.reported_at)
+        {
+            self.entries.remove(oldest);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn problem(id: NodeId, text: &str) -> Problem {
+        Problem {
+            kind: ProblemKind::Unreachable,
+            id,
+            address: "h:1".to_owned(),
+            text: text.to_owned(),
+        }
+    }
+
+    fn s(seconds: u64) -> Instant {
+        Instant(0).plus_ms(seconds * 1000)
+    }
+
+    #[test]
+    fn a_problem_lasts_until_it_is_resolved_or_no_longer_reported() {
+        let problems = Problems::default();
+        problems.report(s(1), problem(3, "refused"));
+        problems.report(s(2), problem(2, "refused"));
+        problems.report(s(3), problem(3, "silent"));
+        let current = [problem(2, "refused"), problem(3, "silent")];
+        assert_eq!(problems.current(s(4)), current);
+        problems.resolve(ProblemKind::Unreachable, 2);
+        assert_eq!(problems.current(s(32)), current[1..]);
+        assert_eq!(problems.current(s(33)), []);
+        problems.report(s(40), problem(2, "refused"));
+        assert_eq!(problems.current(s(41)), current[..1]);
+    }
+
+    #[test]
+    fn a_line_names_kind_node_address_and_details() {
+        let line = "unreachable: node 3 at h:1: refused";
+        assert_eq!(problem(3, "refused").to_string(), line);
+        let line = "unreachable: a bootstrap server at h:1: refused";
+        assert_eq!(problem(-2, "refused").to_string(), line);
+    }
+
+    #[test]
+    fn untrusted_peers_cannot_grow_the_list() {
+        let problems = Problems::default();
+        for id in 0..1000 {
+            problems.report(s(1), problem(id, "refused"));
+        }
+        assert_eq!(problems.current(s(1)).len(), OF_A_KIND_MAX);
+    }
+}

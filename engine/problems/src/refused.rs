@@ -1,0 +1,118 @@
+//! What is said of processes that this node refuses, in the log and to the operator.
+
+use crate::{Problem, ProblemKind};
+use quorate_raft::{DirectoryId, Endpoint, NodeId, RefusalReason, RefusedPeer, VoterSet};
+use quorate_wire::Uuid;
+
+fn directory(id: DirectoryId) -> String {
+    if id.is_defined() {
+        Uuid(id.0).to_string()
+    } else {
+        "none".to_owned()
+    }
+}
+
+pub(super) fn address(endpoint: Option<&Endpoint>) -> String {
+    endpoint.map_or_else(|| "an unknown address".to_owned(), Endpoint::to_string)
+}
+
+fn ids(voters: &VoterSet) -> Vec<NodeId> {
+    voters.voters().iter().map(|voter| voter.key.id).collect()
+}
+
+/// The problem that a refused process is. `voters`: this node's.
+#[must_use]
+pub fn problem(refused: &RefusedPeer, voters: &VoterSet) -> Problem {
+    Problem {
+        kind: ProblemKind::Refused,
+        id: refused.replica.id,
+        address: address(refused.endpoint.as_ref()),
+        text: describe(refused, voters),
+    }
+}
+
+/// Why a process is refused, with both processes and what to do.
+fn describe(refused: &RefusedPeer, voters: &VoterSet) -> String {
+    let id = refused.replica.id;
+    let its_directory = directory(refused.replica.directory_id);
+    let its_address = address(refused.endpoint.as_ref());
+    let holder = directory(refused.holder);
+    let holder_address = address(refused.holder_endpoint.as_ref());
+    match refused.reason {
+        RefusalReason::OtherDirectory if !refused.holder.is_defined() => format!(
+            "data directory {its_directory} will replace the lost data directory of voter {id}. \
+             The voter does not count until all other voters are in sync and have stored the new \
+             directory. Start all other voters"
+        ),
+        RefusalReason::OtherDirectory if refused.holder == refused.replica.directory_id => format!(
+            "voter {id} at {its_address} was emptied and formatted with its old directory id \
+             {holder}, so it has forgotten its records and votes. It does not count until it \
+             replaces the old directory under a leader. Start all other voters"
+        ),
+        RefusalReason::OtherDirectory => format!(
+            "two processes use node.id {id}: {its_address} with data directory {its_directory} is \
+             refused, because the id belongs to data directory {holder} at {holder_address}. Stop \
+             the wrong process and correct its node.id. If data directory {holder} is lost, the \
+             new one replaces it as soon as all other voters are in sync"
+        ),
+        RefusalReason::CopiedDirectory => format!(
+            "two processes use copies of data directory {its_directory} of voter {id}: \
+             {its_address} is refused, {holder_address} is accepted. Stop one of them and remove \
+             its copy"
+        ),
+        RefusalReason::LostRecords => format!(
+            "voter {id} at {its_address} is refused: its log lacks records that it had \
+             acknowledged. Stop it and format its data directory {its_directory} again"
+        ),
+        RefusalReason::OtherVoters => format!(
+            "node {id} at {its_address} is refused: its controller.quorum.voters lists the ids \
+             {:?}, but this node's lists {:?}. Correct the wrong list and restart that node",
+            refused.voters,
+            ids(voters)
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_raft::{Instant, ReplicaKey, Voter};
+
+    fn endpoint(host: &str) -> Endpoint {
+        Endpoint {
+            host: host.into(),
+            port: 9093,
+        }
+    }
+
+    #[test]
+    fn text_names_the_id_and_both_processes() {
+        let mut refused = RefusedPeer {
+            reason: RefusalReason::OtherDirectory,
+            replica: ReplicaKey {
+                id: 2,
+                directory_id: DirectoryId([1; 16]),
+            },
+            start: 7,
+            endpoint: Some(endpoint("stray")),
+            voters: vec![2],
+            holder: DirectoryId([2; 16]),
+            holder_endpoint: Some(endpoint("two")),
+            since: Instant(0),
+            at: Instant(0),
+        };
+        let voter = |id| Voter {
+            key: ReplicaKey::of(id),
+            endpoint: endpoint("any"),
+        };
+        let voters = VoterSet::new(vec![voter(1), voter(2)]);
+        let text = describe(&refused, &voters);
+        let (stray, two) = (Uuid([1; 16]).to_string(), Uuid([2; 16]).to_string());
+        for word in ["node.id 2", "stray:9093", "two:9093", &stray, &two] {
+            assert!(text.contains(word), "{word} in {text}");
+        }
+        refused.reason = RefusalReason::OtherVoters;
+        let text = describe(&refused, &voters);
+        assert!(text.contains("[2]") && text.contains("[1, 2]"), "{text}");
+    }
+}

@@ -1,0 +1,46 @@
+//! The problems of processes with another history, or with a release that is too old.
+
+use crate::refused::address;
+use crate::{Problem, ProblemKind};
+use quorate_raft::{HistoryId, Mismatch, Rejected};
+
+const ADVICE: &str = "Both logs stay as they are. Find out which one has your records. Stop the \
+                      nodes of the other one, and format them as new nodes (see \"Two \
+                      histories\" in docs/operations.md)";
+
+/// The name of a history, as operators see it.
+#[must_use]
+pub fn history_name(history: HistoryId) -> String {
+    match history {
+        HistoryId { origin: 0, id: 0 } => "a history without an id".to_owned(),
+        HistoryId { id: 0, .. } => "a history that began with a restore or a recovery".to_owned(),
+        HistoryId { id, .. } => format!("history {id:016x}"),
+    }
+}
+
+/// The problem that a rejected process is.
+#[must_use]
+pub fn problem(rejected: &Rejected) -> Problem {
+    let text = match rejected.mismatch {
+        Mismatch::History { own, other } => format!(
+            "its log has another history: it has {}, and this node has {}. A first voter was \
+             formatted again, or one side was restored or recovered. {ADVICE}",
+            history_name(other),
+            history_name(own)
+        ),
+        Mismatch::LacksCommitted { committed } => format!(
+            "it leads, but lacks records before offset {committed} that this node knows to be \
+             committed. So its log has another history. {ADVICE}"
+        ),
+        Mismatch::Release { needed } => format!(
+            "its release cannot read log version {needed}, which this quorum uses, so it gets no \
+             records. Upgrade that node"
+        ),
+    };
+    Problem {
+        kind: ProblemKind::Refused,
+        id: rejected.id,
+        address: address(rejected.endpoint.as_ref()),
+        text,
+    }
+}

@@ -1,0 +1,63 @@
+//! Passes the result of a read of the disk to the part that has asked for it.
+
+use super::{PendingRead, ReadId, Replica, told_of};
+use crate::work::{Emitted, Work};
+use bytes::Bytes;
+use quorate_raft::ErrorCode;
+use quorate_storage::ReadError;
+
+impl Replica {
+    /// A read of the disk ended. If the log was cut meanwhile, whatever came of it, the requester
+    /// asks again; else an error is a fault of the log.
+    pub fn on_read(&mut self, id: ReadId, result: Result<Bytes, ReadError>) {
+        let Some((generation, read)) = self.reads.remove(&id) else {
+            return;
+        };
+        let read = match read {
+            PendingRead::Compacted { below, bytes_max } => {
+                return self.on_compacted_read(id, below, bytes_max, result);
+            }
+            PendingRead::Piece { token, response } => {
+                return self.on_piece_read(token, response, result);
+            }
+            PendingRead::SnapshotCheck => return self.on_snapshot_checked(id, result.err()),
+            other => other,
+        };
+        let is_current = generation == self.raft.generation() && self.may_read_disk();
+        let mut damaged = None;
+        let records = match result {
+            Ok(records) if is_current => Ok(records),
+            Err(error) if self.was_removed(&error) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
+            Err(error) if is_current => {
+                let unreadable = self.index.unreadable(&error);
+                // A sound voter is about to lead: whoever asked looks for it and asks again.
+                let code = match unreadable.is_some() && self.raft.has_sounder_voter() {
+                    true => ErrorCode::KAFKA_STORAGE_ERROR,
+                    false => told_of(&error),
+                };
+                damaged = unreadable;
+                self.unreadable = self.unreadable.or(unreadable);
+                self.emit(Work::ReadFault(error));
+                Err(code)
+            }
+            _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
+        };
+        match read {
+            PendingRead::Consumer => self.emitted.push(Emitted::ConsumerRead(id, records)),
+            PendingRead::Scrub => self.on_scrubbed(records.as_ref().ok(), damaged),
+            PendingRead::Producers => self.producers.on_read(id, records.ok()),
+            PendingRead::Compacted { .. }
+            | PendingRead::Piece { .. }
+            | PendingRead::SnapshotCheck => {
+                unreachable!("it was handled")
+            }
+            PendingRead::Replica {
+                token,
+                response,
+                tell_end,
+            } => {
+                self.respond_from_disk(token, response, tell_end, records);
+            }
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! The listener's side of a login (SASL): by which mechanism, whether it is the user, and for how
+//! long.
+
+pub(crate) mod account;
+pub(crate) mod hashing;
+pub(crate) mod scram;
+pub(crate) mod users;
+
+use crate::SecurityError;
+use crate::login::scram::{Hash, ServerExchange};
+use crate::login::users::Users;
+use quorate_raft::ErrorCode;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::mpsc::{Receiver, TryRecvError};
+
+/// A way to log in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mechanism {
+    /// SCRAM with this hash.
+    Scram(Hash),
+    /// The password itself.
+    Plain,
+}
+
+impl Mechanism {
+    /// All of them.
+    pub const ALL: [Self; 3] = [
+        Self::Scram(Hash::Sha256),
+        Self::Scram(Hash::Sha512),
+        Self::Plain,
+    ];
+
+    /// Its name.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Scram(hash) => hash.mechanism(),
+            Self::Plain => "PLAIN",
+        }
+    }
+
+    /// The mechanism of this name.
+    #[must_use]
+    pub fn find(name: &str) -> Option<Self> {
+        let is_it = |one: &Self| one.name().eq_ignore_ascii_case(name);
+        Self::ALL.into_iter().find(is_it)
+    }
+}
+
+enum State {
+    /// It has not begun, or it is over.
+    Idle,
+    Chosen(Mechanism),
+    Scram(ServerExchange),
+    /// Another thread checks a password, and gives the user.
+    Checking(Mutex<Receiver<Result<String, SecurityError>>>),
+}
+
+/// Gives the users as they are now.
+pub(crate) type UsersOfNow = Box<dyn Fn() -> Arc<Users> + Send + Sync>;
+
+/// The login on one connection.
+pub struct Login {
+    mechanisms: Arc<[Mechanism]>,
+    users_of_now: UsersOfNow,
+    /// Those of the time when this login began.
+    users: Arc<Users>,
+    /// How long a login counts, in ms; 0 for ever.
+    lifetime_ms: u64,
+    state: State,
+    /// Messages come without Kafka's headers, as after a SaslHandshake of version 0.
+    is_bare: bool,
+    user: Option<String>,
+    /// Logins that succeeded.
+    count: u32,
+}
+
+impl fmt::Debug for Login {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Login({:?})", self.user)
+    }
+}
+
+/// What is said to a client's message.
+pub struct LoginAnswer {
+    /// The next message of the mechanism.
+    pub message: Vec<u8>,
+    /// How long the login counts, if it is complete; 0 for ever.
+    pub lifetime_ms: u64,
+}
+
+impl Login {
+    #[doc(hidden)]
+    pub fn new(mechanisms: Arc<[Mechanism]>, users_of_now: UsersOfNow, lifetime_ms: u64) -> Self {
+        Self {
+            mechanisms,
+            users_of_now,
+            users: Arc::default(),
+            lifetime_ms,
+            state: State::Idle,
+            is_bare: false,
+            user: None,
+            count: 0,
+        }
+    }
+
+    /// How often somebody has logged in on this connection.
+    #[must_use]
+    pub fn count(&self) -> u32 {
+        self.count
+    }
+
+    /// Who has logged in.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+
+    /// Whether the next message has no header.
+    #[must_use]
+    pub fn is_bare(&self) -> bool {
+        self.is_bare
+    }
+
+    /// How long a login counts, in ms; 0 for ever.
+    #[must_use]
+    pub fn lifetime_ms(&self) -> u64 {
+        self.lifetime_ms
+    }
+
+    /// Names of the mechanisms.
+    #[must_use]
+    pub fn mechanisms(&self) -> Vec<String> {
+        self.mechanisms
+            .iter()
+            .map(|one| one.name().to_owned())
+            .collect()
+    }
+
+    /// The client chooses a mechanism.
+    ///
+    /// # Errors
+    /// It is not offered.
+    pub fn choose(&mut self, name: &str, version: i16) -> Result<(), ErrorCode> {
+        let chosen = Mechanism::find(name).filter(|one| self.mechanisms.contains(one));
+        let chosen = chosen.ok_or(ErrorCode::UNSUPPORTED_SASL_MECHANISM)?;
+        self.state = State::Chosen(chosen);
+        self.users = (self.users_of_now)();
+        self.is_bare = version == 0;
+        Ok(())
+    }
+
+    /// The client's next message.
+    ///
+    /// # Errors
+    /// The login has failed. The connection must be closed.
+    pub fn on_message(&mut self, message: &[u8]) -> Result<LoginAnswer, SecurityError> {
+        let go_on = |message| LoginAnswer {
+            message,
+            lifetime_ms: 0,
+        };
+        match std::mem::replace(&mut self.state, State::Idle) {
+            State::Idle | State::Checking(_) => Err(SecurityError::new("no mechanism was chosen")),
+            State::Chosen(Mechanism::Plain) => {
+                let user = check_plain(&self.users, message)?;
+                self.finish(user, Vec::new())
+            }
+            State::Chosen(Mechanism::Scram(hash)) => {
+                let find = |name: &str| self.users.credential(name, hash);
+                let (exchange, response) = ServerExchange::begin(hash, message, find)?;
+                self.state = State::Scram(exchange);
+                Ok(go_on(response))
+            }
+            State::Scram(exchange) => match exchange.finish(message)? {
+                Some(response) => self.finish(exchange.user, response),
+                None => Err(wrong_password(&exchange.user)),
+            },
+        }
+    }
+
+    /// Has another thread check the message, if that takes a hash of the password. Returns whether
+    /// it does: [`Self::take_checked`] then has the result.
+    #[doc(hidden)]
+    pub fn check_later(&mut self, message: &[u8]) -> bool {
+        let is_plain = matches!(self.state, State::Chosen(Mechanism::Plain));
+        if is_plain {
+            let (users, message) = (Arc::clone(&self.users), message.to_vec());
+            self.state =
+                State::Checking(hashing::later(move || check_plain(&users, &message)).into());
+        }
+        is_plain
+    }
+
+    #[doc(hidden)]
+    pub fn is_checking(&self) -> bool {
+        matches!(self.state, State::Checking(_))
+    }
+
+    /// What [`Self::on_message`] would have given, once the other thread is done.
+    #[doc(hidden)]
+    pub fn take_checked(&mut self) -> Option<Result<LoginAnswer, SecurityError>> {
+        let State::Checking(result) = &mut self.state else {
+            return None;
+        };
+        let user = match result.get_mut().ok()?.try_recv() {
+            Err(TryRecvError::Empty) => return None,
+            Err(TryRecvError::Disconnected) => Err(SecurityError::new("too many logins wait")),
+            Ok(user) => user,
+        };
+        self.state = State::Idle;
+        Some(user.and_then(|user| self.finish(user, Vec::new())))
+    }
+
+    fn finish(&mut self, user: String, message: Vec<u8>) -> Result<LoginAnswer, SecurityError> {
+        if self.user.as_ref().is_some_and(|before| *before != user) {
+            return Err(SecurityError::new(
+                "another user logs in on the same connection",
+            ));
+        }
+        self.user = Some(user);
+        self.count += 1;
+        self.is_bare = false;
+        Ok(LoginAnswer {
+            message,
+            lifetime_ms: self.lifetime_ms,
+        })
+    }
+}
+
+fn check_plain(users: &Users, message: &[u8]) -> Result<String, SecurityError> {
+    let parts: Option<Vec<&str>> = message
+        .split(|byte| *byte == 0)
+        .map(|part| std::str::from_utf8(part).ok())
+        .collect();
+    let Some([other, user, password]) = parts.as_deref() else {
+        return Err(SecurityError::new("a message of the login is not valid"));
+    };
+    if !other.is_empty() && other != user {
+        return Err(SecurityError::new("a user cannot log in as another one"));
+    }
+    match users.fits(user, password) {
+        true => Ok((*user).to_owned()),
+        false => Err(wrong_password(user)),
+    }
+}
+
+/// For the log. The client does not learn which of the two it is.
+fn wrong_password(user: &str) -> SecurityError {
+    SecurityError::new(format!(
+        "user {user:?} does not exist or has another password"
+    ))
+}

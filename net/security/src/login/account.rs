@@ -1,0 +1,240 @@
+//! The client's side of a login (SASL): a user with a password, and the messages that prove it.
+
+use super::scram::{ClientExchange, Credential, Hash, Salting};
+use super::{Mechanism, hashing};
+use crate::SecurityError;
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Hashed passwords that a node keeps for its logins at other nodes.
+const HASHED_MAX: usize = 64;
+
+/// Each password with the way to hash it, and the result.
+static HASHED: Mutex<Vec<(String, Salting, Vec<u8>)>> = Mutex::new(Vec::new());
+
+/// The hashed password, if it is known. Otherwise another thread finds it for the next login.
+fn hashed_earlier(password: &str, way: Salting) -> Option<Vec<u8>> {
+    let known = || HASHED.lock().unwrap_or_else(PoisonError::into_inner);
+    let find = move |password: &str, way: &Salting| {
+        let known = known();
+        let found = known.iter().find(|one| one.0 == password && one.1 == *way);
+        found.map(|one| one.2.clone())
+    };
+    let found = find(password, &way);
+    if found.is_none() {
+        let password = password.to_owned();
+        hashing::later(move || {
+            if find(&password, &way).is_none() {
+                let salted = way.of(&password);
+                let mut known = known();
+                known.truncate(HASHED_MAX - 1);
+                known.insert(0, (password, way, salted));
+            }
+        });
+    }
+    found
+}
+
+/// Who logs in, and how.
+#[derive(Clone)]
+pub struct Account {
+    pub(crate) mechanism: Mechanism,
+    pub(crate) user: String,
+    password: String,
+}
+
+impl fmt::Debug for Account {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Account({}, {:?})", self.mechanism.name(), self.user)
+    }
+}
+
+impl Account {
+    /// An account.
+    #[must_use]
+    pub fn new(mechanism: Mechanism, user: &str, password: &str) -> Self {
+        Self {
+            mechanism,
+            user: user.to_owned(),
+            password: password.to_owned(),
+        }
+    }
+
+    pub(crate) fn has_password_of(&self, hash: Hash, credential: &Credential) -> bool {
+        credential.fits(hash, &self.password)
+    }
+
+    /// Reads Kafka's `sasl.jaas.config`.
+    pub(crate) fn parse(mechanism: Mechanism, jaas: &str) -> Result<Self, SecurityError> {
+        let fault = |what: &str| {
+            SecurityError::new(format!(
+                "sasl.jaas.config {what}. Write it as org.apache.kafka.common.security.scram.\
+                 ScramLoginModule required username=\"USER\" password=\"PASSWORD\";"
+            ))
+        };
+        let value = |name| jaas_option(jaas, name).ok_or_else(|| fault(&format!("has no {name}")));
+        let (user, password) = (value("username")?, value("password")?);
+        match jaas.contains("LoginModule") {
+            true => Ok(Self::new(mechanism, &user, &password)),
+            false => Err(fault("names no login module")),
+        }
+    }
+}
+
+/// The value of `name="value"`.
+fn jaas_option(jaas: &str, name: &str) -> Option<String> {
+    let mut rest = jaas;
+    loop {
+        let at = rest.find(name)?;
+        let is_word = rest[..at].ends_with(|c: char| c.is_whitespace() || c == ';');
+        rest = &rest[at + name.len()..];
+        let Some(value) = rest.trim_start().strip_prefix('=').filter(|_| is_word) else {
+            continue;
+        };
+        let value = value.trim_start();
+        let quote = value.chars().next().filter(|c| matches!(c, '"' | '\''));
+        let Some(quote) = quote else {
+            let end = value.find(|c: char| c.is_whitespace() || c == ';');
+            return Some(value[..end.unwrap_or(value.len())].to_owned());
+        };
+        let mut text = String::new();
+        let mut inner = value[1..].chars();
+        loop {
+            match inner.next()? {
+                '\\' => text.push(inner.next()?),
+                c if c == quote => return Some(text),
+                c => text.push(c),
+            }
+        }
+    }
+}
+
+/// A login under way.
+pub struct ClientLogin {
+    account: Arc<Account>,
+    scram: Option<ClientExchange>,
+    has_answered: bool,
+    /// It runs on a loop, which hashes no password.
+    is_on_loop: bool,
+    lacks_hash: bool,
+}
+
+impl fmt::Debug for ClientLogin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.account.fmt(f)
+    }
+}
+
+impl ClientLogin {
+    pub(crate) fn new(account: Arc<Account>) -> Self {
+        let scram = match account.mechanism {
+            Mechanism::Scram(hash) => Some(ClientExchange::new(hash, &account.user)),
+            Mechanism::Plain => None,
+        };
+        Self {
+            account,
+            scram,
+            has_answered: false,
+            is_on_loop: false,
+            lacks_hash: false,
+        }
+    }
+
+    /// The first login fails, while another thread hashes the password for all later ones.
+    #[cfg(feature = "node")]
+    #[doc(hidden)]
+    pub fn on_loop(mut self) -> Self {
+        self.is_on_loop = true;
+        self
+    }
+
+    /// Whether the login has failed only because the password was not hashed yet.
+    #[cfg(feature = "node")]
+    #[doc(hidden)]
+    pub fn lacks_hash(&self) -> bool {
+        self.lacks_hash
+    }
+
+    /// Name of the mechanism.
+    #[must_use]
+    pub fn mechanism(&self) -> &'static str {
+        self.account.mechanism.name()
+    }
+
+    /// The first message.
+    #[must_use]
+    pub fn first(&self) -> Vec<u8> {
+        match &self.scram {
+            Some(exchange) => exchange.first(),
+            None => format!("\0{}\0{}", self.account.user, self.account.password).into_bytes(),
+        }
+    }
+
+    /// What follows the server's message; `None` at the end.
+    ///
+    /// # Errors
+    /// The server is not the one that knows the password.
+    pub fn on_message(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, SecurityError> {
+        let Some(exchange) = &mut self.scram else {
+            return Ok(None);
+        };
+        if std::mem::replace(&mut self.has_answered, true) {
+            return exchange.check(message).map(|()| None);
+        }
+        let password = &self.account.password;
+        let salted = |way: Salting| {
+            if !self.is_on_loop {
+                return Ok(way.of(password));
+            }
+            let salted = hashed_earlier(password, way);
+            self.lacks_hash = salted.is_none();
+            salted.ok_or_else(|| SecurityError::new("the password is not hashed yet"))
+        };
+        exchange.answer(message, salted).map(Some)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[cfg(feature = "node")]
+    fn a_loop_logs_in_once_another_thread_has_hashed_the_password() {
+        use crate::login::scram::{Credential, Hash, ServerExchange};
+        let hash = Hash::Sha256;
+        let credential = Credential::of_password(hash, "secret");
+        let try_login = || {
+            let account = Account::new(Mechanism::Scram(hash), "a", "secret");
+            let mut login = ClientLogin::new(Arc::new(account)).on_loop();
+            let begun = ServerExchange::begin(hash, &login.first(), |_| credential.clone());
+            let (server, first) = begun.unwrap();
+            let last = login.on_message(&first).ok().flatten();
+            assert_eq!(login.lacks_hash(), last.is_none());
+            server.finish(&last?).unwrap()
+        };
+        assert_eq!(try_login(), None);
+        hashing::later(|| ()).recv().unwrap();
+        assert!(try_login().is_some());
+    }
+
+    #[test]
+    fn a_jaas_configuration_names_user_and_password() {
+        let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
+        for (options, user, password) in [
+            (
+                r#"required username="a b" password="s\"e;c";"#,
+                "a b",
+                "s\"e;c",
+            ),
+            ("required  username='a'\n password = x;", "a", "x"),
+        ] {
+            let jaas = format!("{module} {options}");
+            let account = Account::parse(Mechanism::Plain, &jaas).unwrap();
+            assert_eq!((&*account.user, &*account.password), (user, password));
+            assert!(!format!("{account:?}").contains(password));
+        }
+        let fault = Account::parse(Mechanism::Plain, &format!("{module} required;"));
+        assert!(fault.unwrap_err().to_string().contains("has no username"));
+    }
+}

@@ -1,0 +1,464 @@
+//! SCRAM (RFC 5802, RFC 7677): a login in which neither side learns the other's secret.
+
+use crate::SecurityError;
+use aws_lc_rs::{constant_time, digest, hmac, pbkdf2};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use std::fmt;
+use std::num::NonZeroU32;
+
+/// As often a password is hashed, as Kafka does it.
+pub const ITERATIONS: u32 = 4096;
+
+/// More is refused: a client would hash for seconds.
+const ITERATIONS_MAX: u32 = 1_000_000;
+
+const SALT_BYTES: usize = 20;
+const NONCE_BYTES: usize = 24;
+
+/// The hash of a mechanism.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Hash {
+    /// SCRAM-SHA-256
+    Sha256,
+    /// SCRAM-SHA-512
+    Sha512,
+}
+
+impl Hash {
+    /// Both.
+    pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
+
+    /// The name of the mechanism.
+    #[must_use]
+    pub fn mechanism(self) -> &'static str {
+        match self {
+            Self::Sha256 => "SCRAM-SHA-256",
+            Self::Sha512 => "SCRAM-SHA-512",
+        }
+    }
+
+    /// The mechanism's number in Kafka's protocol.
+    #[must_use]
+    pub fn code(self) -> i8 {
+        match self {
+            Self::Sha256 => 1,
+            Self::Sha512 => 2,
+        }
+    }
+
+    fn hmac(self, key: &[u8], message: &[u8]) -> Vec<u8> {
+        let algorithm = match self {
+            Self::Sha256 => hmac::HMAC_SHA256,
+            Self::Sha512 => hmac::HMAC_SHA512,
+        };
+        let tag = hmac::sign(&hmac::Key::new(algorithm, key), message);
+        tag.as_ref().to_vec()
+    }
+
+    fn digest(self, message: &[u8]) -> Vec<u8> {
+        let algorithm = match self {
+            Self::Sha256 => &digest::SHA256,
+            Self::Sha512 => &digest::SHA512,
+        };
+        digest::digest(algorithm, message).as_ref().to_vec()
+    }
+
+    /// The password, hashed so often that guessing takes long.
+    #[must_use]
+    pub fn salted(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
+        let (algorithm, length) = match self {
+            Self::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, 32),
+            Self::Sha512 => (pbkdf2::PBKDF2_HMAC_SHA512, 64),
+        };
+        let iterations = NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN);
+        let mut salted = vec![0; length];
+        pbkdf2::derive(
+            algorithm,
+            iterations,
+            salt,
+            password.as_bytes(),
+            &mut salted,
+        );
+        salted
+    }
+}
+
+/// Random bytes.
+#[must_use]
+pub fn random<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).expect("the system has random numbers");
+    bytes
+}
+
+/// What a server knows of a password. Nobody can log in with it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Credential {
+    salt: Vec<u8>,
+    stored_key: Vec<u8>,
+    server_key: Vec<u8>,
+    iterations: u32,
+}
+
+impl fmt::Debug for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Credential(hidden)")
+    }
+}
+
+/// As Kafka stores it.
+impl fmt::Display for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "salt={},stored_key={},server_key={},iterations={}",
+            STANDARD.encode(&self.salt),
+            STANDARD.encode(&self.stored_key),
+            STANDARD.encode(&self.server_key),
+            self.iterations
+        )
+    }
+}
+
+impl Credential {
+    /// That of a password, with a random salt.
+    #[must_use]
+    pub fn of_password(hash: Hash, password: &str) -> Self {
+        let salt = random::<SALT_BYTES>();
+        let salted = hash.salted(password, &salt, ITERATIONS);
+        Self::of_salted(hash, &salted, &salt, ITERATIONS)
+    }
+
+    /// That of a hashed password.
+    #[must_use]
+    pub fn of_salted(hash: Hash, salted: &[u8], salt: &[u8], iterations: u32) -> Self {
+        Self {
+            salt: salt.to_vec(),
+            stored_key: hash.digest(&hash.hmac(salted, b"Client Key")),
+            server_key: hash.hmac(salted, b"Server Key"),
+            iterations,
+        }
+    }
+
+    /// That of a user who is not there. It looks like `model`, and is the same on each node with
+    /// this secret. So nobody learns who is a user.
+    pub(crate) fn of_nobody(secret: &[u8], name: &str, model: Option<&Self>) -> Self {
+        let (model_salt, iterations) = match model {
+            Some(model) => (&model.salt[..], model.iterations),
+            None => (&[0; SALT_BYTES][..], ITERATIONS),
+        };
+        let mut salt = Hash::Sha512.hmac(secret, &[model_salt, name.as_bytes()].concat());
+        salt.truncate(model_salt.len());
+        Self {
+            salt,
+            stored_key: Vec::new(),
+            server_key: Vec::new(),
+            iterations,
+        }
+    }
+
+    /// A secret that all nodes with this credential share, and one number of it for each name.
+    pub(crate) fn secret_for(&self, name: &str) -> (Vec<u8>, usize) {
+        let secret = Hash::Sha256.hmac(&self.stored_key, name.as_bytes());
+        let number = u32::from_be_bytes(*secret.first_chunk().expect("it has 32 bytes"));
+        (secret, number as usize)
+    }
+
+    /// Reads what [`fmt::Display`] writes, in any order.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let part = |name: &str| {
+            let mut parts = text.split(',');
+            parts.find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='))
+        };
+        let bytes = |name| STANDARD.decode(part(name)?).ok();
+        let iterations = part("iterations")?.parse().ok()?;
+        Some(Self {
+            salt: bytes("salt")?,
+            stored_key: bytes("stored_key")?,
+            server_key: bytes("server_key")?,
+            iterations,
+        })
+        .filter(|one| (1..=ITERATIONS_MAX).contains(&one.iterations))
+    }
+
+    /// How often the password was hashed.
+    #[must_use]
+    pub fn iterations(&self) -> u32 {
+        self.iterations
+    }
+
+    /// Whether this is the password.
+    #[must_use]
+    pub fn fits(&self, hash: Hash, password: &str) -> bool {
+        let salted = hash.salted(password, &self.salt, self.iterations);
+        let own = Self::of_salted(hash, &salted, &self.salt, self.iterations);
+        are_equal(&own.stored_key, &self.stored_key)
+    }
+}
+
+fn are_equal(a: &[u8], b: &[u8]) -> bool {
+    constant_time::verify_slices_are_equal(a, b).is_ok()
+}
+
+fn broken() -> SecurityError {
+    SecurityError::new("a message of the login is not valid")
+}
+
+/// The value of `name=` in a message.
+fn field(message: &str, name: char) -> Result<&str, SecurityError> {
+    let mut fields = message.split(',');
+    let found = fields.find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
+    found.ok_or_else(broken)
+}
+
+fn bytes_of(message: &str, name: char) -> Result<Vec<u8>, SecurityError> {
+    STANDARD.decode(field(message, name)?).map_err(|_| broken())
+}
+
+fn text(message: &[u8]) -> Result<&str, SecurityError> {
+    std::str::from_utf8(message).map_err(|_| broken())
+}
+
+fn nonce() -> String {
+    STANDARD.encode(random::<NONCE_BYTES>())
+}
+
+fn xor(a: &[u8], b: &[u8]) -> Vec<u8> {
+    a.iter().zip(b).map(|(a, b)| a ^ b).collect()
+}
+
+/// The server's side, after the client's first message.
+pub(crate) struct ServerExchange {
+    hash: Hash,
+    pub(crate) user: String,
+    credential: Credential,
+    client_nonce: String,
+    nonce: String,
+    /// `n,,` and the like, in base64.
+    binding: String,
+    /// The first messages of both.
+    opening: String,
+}
+
+impl ServerExchange {
+    /// Takes the client's first message, and gives the server's.
+    pub(crate) fn begin(
+        hash: Hash,
+        first: &[u8],
+        find: impl FnOnce(&str) -> Credential,
+    ) -> Result<(Self, Vec<u8>), SecurityError> {
+        let first = text(first)?;
+        let mut parts = first.splitn(3, ',');
+        let (flag, authzid, bare) = (parts.next(), parts.next(), parts.next());
+        let (Some("n" | "y"), Some(authzid), Some(bare)) = (flag, authzid, bare) else {
+            return Err(broken());
+        };
+        let user = unescaped(field(bare, 'n')?)?;
+        let other = authzid.strip_prefix("a=").map(unescaped).transpose()?;
+        if other.is_some_and(|other| other != user) {
+            return Err(SecurityError::new("a user cannot log in as another one"));
+        }
+        let client_nonce = field(bare, 'r')?.to_owned();
+        let nonce = format!("{client_nonce}{}", nonce());
+        let credential = find(&user);
+        let salt = STANDARD.encode(&credential.salt);
+        let response = format!("r={nonce},s={salt},i={}", credential.iterations);
+        let binding = STANDARD.encode(&first[..first.len() - bare.len()]);
+        let exchange = Self {
+            hash,
+            user,
+            credential,
+            client_nonce,
+            nonce,
+            binding,
+            opening: format!("{bare},{response}"),
+        };
+        Ok((exchange, response.into_bytes()))
+    }
+
+    /// Takes the client's last message, and gives the server's. `None`: the password is wrong.
+    pub(crate) fn finish(&self, last: &[u8]) -> Result<Option<Vec<u8>>, SecurityError> {
+        let last = text(last)?;
+        let (bare, _) = last.rsplit_once(",p=").ok_or_else(broken)?;
+        // librdkafka before 2.6.1 sends its own nonce once more. The proof covers ours either way.
+        let before_nonce = field(last, 'r')?.strip_suffix(&self.nonce);
+        let has_nonce =
+            before_nonce.is_some_and(|text| text.is_empty() || text == self.client_nonce);
+        if !has_nonce || field(last, 'c')? != self.binding {
+            return Err(broken());
+        }
+        let proof = bytes_of(last, 'p')?;
+        let message = format!("{},{bare}", self.opening);
+        let signature = self
+            .hash
+            .hmac(&self.credential.stored_key, message.as_bytes());
+        let client_key = xor(&proof, &signature);
+        let fits = are_equal(&self.hash.digest(&client_key), &self.credential.stored_key);
+        let signed = self
+            .hash
+            .hmac(&self.credential.server_key, message.as_bytes());
+        let response = format!("v={}", STANDARD.encode(signed)).into_bytes();
+        Ok(fits.then_some(response))
+    }
+}
+
+/// How a server wants the password hashed.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Salting {
+    hash: Hash,
+    salt: Vec<u8>,
+    iterations: u32,
+}
+
+impl Salting {
+    pub(crate) fn of(&self, password: &str) -> Vec<u8> {
+        self.hash.salted(password, &self.salt, self.iterations)
+    }
+}
+
+/// The client's side.
+pub(crate) struct ClientExchange {
+    hash: Hash,
+    bare: String,
+    nonce: String,
+    /// What the server must prove to know.
+    expected: Vec<u8>,
+}
+
+impl ClientExchange {
+    pub(crate) fn new(hash: Hash, user: &str) -> Self {
+        let nonce = nonce();
+        let user = user.replace('=', "=3D").replace(',', "=2C");
+        Self {
+            hash,
+            bare: format!("n={user},r={nonce}"),
+            nonce,
+            expected: Vec::new(),
+        }
+    }
+
+    pub(crate) fn first(&self) -> Vec<u8> {
+        format!("n,,{}", self.bare).into_bytes()
+    }
+
+    /// The last message, after the server's first one. `salted` hashes the password.
+    pub(crate) fn answer(
+        &mut self,
+        first: &[u8],
+        salted: impl FnOnce(Salting) -> Result<Vec<u8>, SecurityError>,
+    ) -> Result<Vec<u8>, SecurityError> {
+        let first = text(first)?;
+        let iterations: u32 = field(first, 'i')?.parse().map_err(|_| broken())?;
+        let nonce = field(first, 'r')?;
+        if !nonce.starts_with(&self.nonce) || iterations > ITERATIONS_MAX {
+            return Err(broken());
+        }
+        if iterations < ITERATIONS {
+            return Err(SecurityError::new(format!(
+                "the server asks for a password that is hashed {iterations} times. Fewer than \
+                 {ITERATIONS} protect nothing"
+            )));
+        }
+        let salted = salted(Salting {
+            hash: self.hash,
+            salt: bytes_of(first, 's')?,
+            iterations,
+        })?;
+        let bare = format!("c=biws,r={nonce}");
+        let message = format!("{},{first},{bare}", self.bare);
+        let client_key = self.hash.hmac(&salted, b"Client Key");
+        let stored_key = self.hash.digest(&client_key);
+        let signature = self.hash.hmac(&stored_key, message.as_bytes());
+        let server_key = self.hash.hmac(&salted, b"Server Key");
+        self.expected = self.hash.hmac(&server_key, message.as_bytes());
+        let proof = STANDARD.encode(xor(&client_key, &signature));
+        Ok(format!("{bare},p={proof}").into_bytes())
+    }
+
+    /// Checks that the server knows the password, too.
+    pub(crate) fn check(&self, last: &[u8]) -> Result<(), SecurityError> {
+        match are_equal(&bytes_of(text(last)?, 'v')?, &self.expected) {
+            true => Ok(()),
+            false => Err(SecurityError::new("the server does not know the password")),
+        }
+    }
+}
+
+/// A user name without SCRAM's escapes.
+fn unescaped(name: &str) -> Result<String, SecurityError> {
+    let text = name.replace("=2C", ",").replace("=3D", "\u{0}");
+    match text.contains('=') {
+        true => Err(broken()),
+        false => Ok(text.replace('\u{0}', "=")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The example of RFC 7677.
+    #[test]
+    fn the_example_of_the_standard_comes_out() {
+        let mut client = ClientExchange::new(Hash::Sha256, "user");
+        client.nonce = "rOprNGfwEbeRWgbNEkqO".to_owned();
+        client.bare = format!("n=user,r={}", client.nonce);
+        let first = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
+                     s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
+        let last = client
+            .answer(first.as_bytes(), |way| Ok(way.of("pencil")))
+            .unwrap();
+        let expected = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
+                        p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
+        assert_eq!(String::from_utf8(last).unwrap(), expected);
+        client
+            .check(b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
+            .unwrap();
+    }
+
+    fn log_in(hash: Hash, user: &str, password: &str) -> Result<bool, SecurityError> {
+        let known = Credential::of_password(hash, "secret");
+        let mut client = ClientExchange::new(hash, user);
+        let find = |name: &str| match name {
+            "a=b,c" => known,
+            _ => Credential::of_nobody(b"key", name, Some(&known)),
+        };
+        let (server, first) = ServerExchange::begin(hash, &client.first(), find)?;
+        assert_eq!(server.user, user);
+        let last = server.finish(&client.answer(&first, |way| Ok(way.of(password)))?)?;
+        last.map_or(Ok(false), |last| client.check(&last).map(|()| true))
+    }
+
+    #[test]
+    fn only_the_right_password_of_a_known_user_logs_in() {
+        for hash in Hash::ALL {
+            assert_eq!(log_in(hash, "a=b,c", "secret"), Ok(true));
+            assert_eq!(log_in(hash, "a=b,c", "Secret"), Ok(false));
+            assert_eq!(log_in(hash, "nobody", "secret"), Ok(false));
+        }
+    }
+
+    #[test]
+    fn only_the_clients_own_nonce_may_come_before_the_right_one() {
+        for (before, is_taken) in [("own", true), ("other", false)] {
+            let mut client = ClientExchange::new(Hash::Sha256, "a");
+            (client.nonce, client.bare) = ("own".to_owned(), "n=a,r=own".to_owned());
+            let find = |_: &str| Credential::of_password(Hash::Sha256, "secret");
+            let (server, _) = ServerExchange::begin(Hash::Sha256, &client.first(), find).unwrap();
+            let last = format!("c=biws,r={before}{},p=AA==", server.nonce);
+            assert_eq!(server.finish(last.as_bytes()).is_ok(), is_taken);
+        }
+    }
+
+    #[test]
+    fn a_credential_is_stored_as_kafka_stores_it() {
+        let own = Credential::of_password(Hash::Sha512, "secret");
+        let read = Credential::parse(&own.to_string()).unwrap();
+        assert_eq!(read, own);
+        assert!(read.fits(Hash::Sha512, "secret") && !read.fits(Hash::Sha512, "other"));
+        assert_eq!(format!("{own:?}"), "Credential(hidden)");
+        assert_eq!(Credential::parse("salt=AA==,iterations=1"), None);
+    }
+}

@@ -1,0 +1,400 @@
+//! The security of a node: what its listeners ask for, who may do what, and how it reaches others.
+//!
+//! All loops share one [`Guard`]. Its files can change while the node runs; `reloader.rs` reads
+//! them again. A connection keeps the certificates with which it began. Rules count at once.
+
+mod denials;
+mod lockout;
+
+use super::addresses::Addresses;
+use super::change::Change;
+use super::missing::{FileSet, LOADED_NAME, Missing, Standing};
+use super::state::{KnownVoter, State, authorizer_checksum};
+use crate::SecurityError;
+use crate::client::ClientSecurity;
+use crate::login::users::UserChange;
+use crate::login::{Login, hashing};
+use crate::node::principal::Principal;
+use crate::settings::{ListenerSettings, NodeSettings};
+use crate::tls::channel::Channel;
+use crate::tls::stores::now_s;
+use quorate_problems::{Problem, ProblemKind, Problems};
+use quorate_raft::{Instant, NodeId, Peer};
+use quorate_wire::api_versions::PeerProcess;
+use quorate_wire::describe_cluster::DescribeClusterResponse;
+use quorate_wire::{LeaderEndpoint, ListenerKind};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::SyncSender;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+/// Two nodes may differ for so long: their files do not change at the same moment.
+const DIFFERENCE_MS: u64 = 60_000;
+
+/// What connections tell of other nodes.
+#[derive(Default)]
+struct Seen {
+    addresses: Addresses,
+    /// Under which name and from where a node connects.
+    nodes: BTreeMap<NodeId, (Principal, IpAddr)>,
+    voters: Vec<NodeId>,
+    /// Since when a node has other users or rules.
+    differs_since: BTreeMap<NodeId, Instant>,
+    missing: Missing,
+    standing: Standing,
+    /// Why the last load has left a file out.
+    load_fault: Option<String>,
+}
+
+/// A change, and where the result goes when it is written and counts.
+pub(super) type Order = (Change, SyncSender<Result<(), SecurityError>>);
+
+/// The security of a node.
+pub struct Guard {
+    pub(super) settings: NodeSettings,
+    #[doc(hidden)]
+    pub authorizer_checksum: i64,
+    state: RwLock<Arc<State>>,
+    /// Rises with each new state, and when the node is locked or opened.
+    generation: AtomicU64,
+    seen: Mutex<Seen>,
+    pub(super) changes: Mutex<Option<SyncSender<Order>>>,
+    /// Where the node notes which files it has loaded.
+    data_dir: Option<PathBuf>,
+    is_locked: AtomicBool,
+    denials: denials::Denials,
+    problems: Problems,
+}
+
+impl Guard {
+    /// Reads the files that `settings` names. A node remembers in its `data_dir` which files it has
+    /// loaded.
+    ///
+    /// # Errors
+    /// A setting or a file is wrong, or the rules would deny this node to take part.
+    #[doc(hidden)]
+    pub fn load(
+        settings: NodeSettings,
+        problems: Problems,
+        data_dir: Option<PathBuf>,
+    ) -> Result<Arc<Self>, SecurityError> {
+        let guard = Self {
+            state: RwLock::new(Arc::new(State::load(&settings)?)),
+            authorizer_checksum: authorizer_checksum(&settings),
+            settings,
+            generation: AtomicU64::new(1),
+            seen: Mutex::default(),
+            changes: Mutex::default(),
+            data_dir,
+            is_locked: AtomicBool::new(false),
+            denials: denials::Denials::default(),
+            problems,
+        };
+        guard
+            .seen()
+            .addresses
+            .learn(guard.settings.node_id, &guard.own_listeners());
+        guard.seen().missing.lacks_authorizer = guard.settings.rules_file.is_none();
+        if let Some(dir) = &guard.data_dir {
+            let loaded = FileSet::loaded_in(dir);
+            guard.seen().missing.loaded = loaded;
+            if loaded.rules && guard.settings.rules_file.is_none() {
+                tracing::warn!(
+                    "this node had access rules, and now each client has all rights. Set \
+                     authorizer.class.name again, or remove {LOADED_NAME} if that is meant"
+                );
+            }
+        } else {
+            // No raft loop will name a leader.
+            let id = guard.settings.node_id;
+            guard.seen().missing.on_tick(Instant(0), id, Some(id));
+        }
+        guard.note_files();
+        if let Some(doubt) = &guard.state().listeners.doubt {
+            tracing::warn!("{doubt}");
+        }
+        guard.state().warn_of_open_cluster();
+        if guard.settings.has_login() {
+            hashing::start();
+        }
+        Ok(Arc::new(guard))
+    }
+
+    /// The gates of all listeners of a kind, in the order of the configuration.
+    #[must_use]
+    pub fn gates(self: &Arc<Self>, kind: ListenerKind) -> Vec<Gate> {
+        let listeners = self.settings.listeners.iter().enumerate();
+        let gates = listeners
+            .filter(|(_, listener)| listener.kind == kind)
+            .map(|(index, _)| Gate {
+                guard: Arc::clone(self),
+                index,
+            });
+        gates.collect()
+    }
+
+    #[doc(hidden)]
+    pub fn state(&self) -> Arc<State> {
+        Arc::clone(&self.state.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Counts new states.
+    pub(super) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// Reads the files again. What is wrong stays as it was, and is told.
+    #[doc(hidden)]
+    pub fn reload(&self) -> Vec<SecurityError> {
+        let (state, faults) = self.state().again(&self.settings, &self.known_voters());
+        *self.state.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(state);
+        self.seen().load_fault = faults.first().map(ToString::to_string);
+        self.note_files();
+        self.generation.fetch_add(1, Ordering::AcqRel);
+        faults
+    }
+
+    /// Why the node still uses an earlier state of a file, if it does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn load_fault(&self) -> Option<String> {
+        let fault = self.seen().load_fault.clone()?;
+        Some(format!(
+            "a changed file is not in use, so the previous one still counts: {fault}"
+        ))
+    }
+
+    /// Why no client accepts a listener of this node any more, if its certificate has ended.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expiry_fault(&self) -> Option<String> {
+        let mut listeners = self.days_left(now_s() * 1000).into_iter();
+        let (listener, _) = listeners.find(|(_, days)| *days < 0)?;
+        Some(format!(
+            "the certificate of listener {listener} has expired. Replace the file"
+        ))
+    }
+
+    /// Whether a file of rules may have this text.
+    pub(super) fn check_rules(&self, text: &str) -> Result<(), SecurityError> {
+        let state = self.state();
+        state.check_rules(&self.settings, text, &self.known_voters())
+    }
+
+    /// Whether the nodes can still log in after this change.
+    #[doc(hidden)]
+    pub fn check_user_change(&self, change: &UserChange) -> Result<(), SecurityError> {
+        (self.state()).check_user_change(&self.settings, change, &self.known_voters())
+    }
+
+    fn seen(&self) -> MutexGuard<'_, Seen> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// How this node reaches others.
+    #[must_use]
+    pub fn peers(&self) -> ClientSecurity {
+        self.state().listeners.peers.clone()
+    }
+
+    /// Days until each certificate ends, by listener.
+    #[must_use]
+    pub fn days_left(&self, now_ms: i64) -> Vec<(String, i64)> {
+        let days = |at_s: &i64| (at_s - now_ms / 1000).div_euclid(86_400);
+        let state = self.state();
+        state
+            .listeners
+            .expiries
+            .iter()
+            .map(|(name, at_s)| (name.clone(), days(at_s)))
+            .collect()
+    }
+
+    /// A checksum of users and rules; 0 if this node has none.
+    #[must_use]
+    pub fn checksum(&self) -> i64 {
+        self.state().checksum
+    }
+
+    /// The client listeners of this node.
+    #[must_use]
+    pub fn own_listeners(&self) -> Vec<LeaderEndpoint> {
+        let clients = self.settings.listeners.iter();
+        let clients = clients.filter(|listener| listener.kind == ListenerKind::Client);
+        let endpoint = |listener: &ListenerSettings| LeaderEndpoint {
+            name: listener.name.clone(),
+            host: listener.advertised.host.to_string(),
+            port: listener.advertised.port,
+        };
+        clients.map(endpoint).collect()
+    }
+
+    /// The client listeners of a node, as far as they are known.
+    #[must_use]
+    pub fn listeners_of(&self, node: NodeId) -> Vec<LeaderEndpoint> {
+        self.seen().addresses.get(node).to_vec()
+    }
+
+    /// A node said which client listeners it has, or another one said it.
+    pub fn learn(&self, node: NodeId, listeners: &[LeaderEndpoint], is_itself: bool) {
+        if node == self.settings.node_id {
+            return;
+        }
+        let addresses = &mut self.seen().addresses;
+        match is_itself {
+            true => addresses.learn(node, listeners),
+            false => addresses.hear(node, listeners),
+        }
+    }
+
+    pub(super) fn with_addresses<T>(&self, look: impl FnOnce(&Addresses) -> T) -> T {
+        look(&self.seen().addresses)
+    }
+
+    /// Takes the voters of now. Rules must not stop them.
+    pub fn know_voters(&self, voters: impl Iterator<Item = NodeId>) {
+        let mut seen = self.seen();
+        seen.voters = voters.collect();
+        self.review(&mut seen);
+    }
+
+    #[doc(hidden)]
+    pub fn note_node(&self, node: NodeId, principal: &Principal, host: IpAddr) {
+        self.seen().nodes.insert(node, (principal.clone(), host));
+    }
+
+    /// Another node has introduced itself on a controller listener.
+    #[doc(hidden)]
+    pub fn on_introduced(&self, now: Instant, process: &PeerProcess) {
+        self.learn(process.node_id, &process.client_listeners, true);
+        self.on_files_reported(now, process.node_id, process.security_files);
+    }
+
+    /// Another node has responded to this node's DescribeCluster.
+    #[doc(hidden)]
+    pub fn on_described(&self, now: Instant, peer: &Peer, response: &DescribeClusterResponse) {
+        let (address, checksum) = (peer.endpoint.to_string(), response.security_checksum);
+        self.compare_both(
+            now,
+            peer.id,
+            &address,
+            (checksum, response.authorizer_checksum),
+        );
+        if response.error_code.is_none() {
+            self.on_checksum_reported(now, peer.id, (response.security_files, checksum));
+        }
+        for node in &response.brokers {
+            self.learn(node.broker_id, &node.listeners, node.broker_id == peer.id);
+        }
+    }
+
+    /// Voters that have connected. Rules must not stop them.
+    fn known_voters(&self) -> Vec<KnownVoter> {
+        let seen = self.seen();
+        let nodes = seen.nodes.iter();
+        nodes
+            .filter(|(node, _)| seen.voters.contains(node))
+            .map(|(node, (principal, host))| (*node, principal.clone(), *host))
+            .collect()
+    }
+
+    /// Another node told its checksum. A difference that lasts becomes a problem.
+    pub fn compare(&self, now: Instant, node: NodeId, address: &str, checksum: i64) {
+        self.compare_both(now, node, address, (checksum, 0));
+    }
+
+    /// The same with the checksum of its authorizer's settings.
+    #[doc(hidden)]
+    pub fn compare_both(
+        &self,
+        now: Instant,
+        node: NodeId,
+        address: &str,
+        (files, authorizer): (i64, i64),
+    ) {
+        let differs = |own: i64, other: i64| own != 0 && other != 0 && own != other;
+        let has_other_files = differs(self.checksum(), files);
+        let mut seen = self.seen();
+        if !has_other_files && !differs(self.authorizer_checksum, authorizer) {
+            if seen.differs_since.remove(&node).is_some() {
+                self.problems.resolve(ProblemKind::DifferentRights, node);
+            }
+            return;
+        }
+        let since = *seen.differs_since.entry(node).or_insert(now);
+        if now.ms_since(since) >= DIFFERENCE_MS {
+            let text = match has_other_files {
+                true => {
+                    "its users or access rules differ from those of this node. Compare `quorate \
+                     user list --file` and `quorate acl list --file` of both, and \
+                     authorizer.class.name"
+                }
+                false => {
+                    "its super.users or allow.everyone.if.no.acl.found differs from that of this \
+                     node. Give all nodes the same values"
+                }
+            };
+            self.problems.report(
+                now,
+                Problem {
+                    kind: ProblemKind::DifferentRights,
+                    id: node,
+                    address: address.to_owned(),
+                    text: text.to_owned(),
+                },
+            );
+        }
+    }
+}
+
+/// A listener as its connections see it.
+#[derive(Clone)]
+pub struct Gate {
+    #[doc(hidden)]
+    pub guard: Arc<Guard>,
+    pub(super) index: usize,
+}
+
+impl Gate {
+    /// The settings of the listener.
+    #[must_use]
+    pub fn listener(&self) -> &ListenerSettings {
+        &self.guard.settings.listeners[self.index]
+    }
+
+    /// Whether other nodes may still come without encryption.
+    pub(super) fn takes_plain(&self) -> bool {
+        let settings = &self.guard.settings;
+        settings.takes_plain_peers && self.listener().kind == ListenerKind::Controller
+    }
+
+    /// Whether clients are sent to other addresses than those of the first client listener.
+    pub(super) fn is_further(&self) -> bool {
+        let mut listeners = self.guard.settings.listeners.iter();
+        let first = listeners.position(|one| one.kind == ListenerKind::Client);
+        self.listener().kind == ListenerKind::Client && first != Some(self.index)
+    }
+
+    /// This end of a new connection, and the login that it asks for.
+    pub(super) fn open(&self) -> Result<(Channel, Option<Login>), SecurityError> {
+        if self.listener().kind == ListenerKind::Client {
+            self.guard
+                .check_serving(self.listener().protocol.has_login())?;
+        }
+        let state = self.guard.state();
+        let gate = &state.listeners.gates[self.index];
+        let channel = match &gate.tls {
+            Some(config) if self.takes_plain() => Channel::either(config),
+            Some(config) => Channel::listener(config)?,
+            None => Channel::default(),
+        };
+        let login = gate.mechanisms.as_ref().map(|mechanisms| {
+            let guard = Arc::clone(&self.guard);
+            let users = Box::new(move || guard.state().users());
+            Login::new(Arc::clone(mechanisms), users, gate.relogin_ms)
+        });
+        Ok((channel, login))
+    }
+}

@@ -1,0 +1,159 @@
+//! Short names for the owners of certificates (`ssl.principal.mapping.rules`).
+
+use crate::SecurityError;
+use crate::node::principal::Principal;
+use crate::tls::certificate::Details;
+use regex::Regex;
+
+/// Rules of which the first that matches counts.
+#[derive(Clone, Debug)]
+pub(super) struct NameRules(Vec<NameRule>);
+
+#[derive(Clone, Debug)]
+enum NameRule {
+    /// The whole name as it is.
+    Default,
+    Replace {
+        pattern: Regex,
+        by: String,
+        case: Case,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Case {
+    Kept,
+    Lower,
+    Upper,
+}
+
+impl NameRules {
+    /// Reads `RULE:PATTERN/REPLACEMENT/[LU]` and `DEFAULT`, separated by commas.
+    pub(super) fn parse(text: &str) -> Result<Self, SecurityError> {
+        let mut rules = Vec::new();
+        let mut rest = text.trim();
+        while !rest.is_empty() {
+            rest = if let Some(after) = rest.strip_prefix("DEFAULT") {
+                rules.push(NameRule::Default);
+                after
+            } else {
+                let fault = || SecurityError::new(format!("{rest:?} is not RULE:PATTERN/NAME/"));
+                let after = rest.strip_prefix("RULE:").ok_or_else(fault)?;
+                let (pattern, after) = until_slash(after).ok_or_else(fault)?;
+                let (by, after) = until_slash(after).ok_or_else(fault)?;
+                let (case, after) = match after.as_bytes().first() {
+                    Some(b'L') => (Case::Lower, &after[1..]),
+                    Some(b'U') => (Case::Upper, &after[1..]),
+                    _ => (Case::Kept, after),
+                };
+                let whole = Regex::new(&format!("^(?:{pattern})$"));
+                let pattern = whole.map_err(|_| {
+                    SecurityError::new(format!("{pattern:?} is not a valid regular expression"))
+                })?;
+                rules.push(NameRule::Replace {
+                    pattern,
+                    by: with_braces(by),
+                    case,
+                });
+                after
+            };
+            rest = rest.trim_start_matches([',', ' ', '\t', '\n', '\r']);
+        }
+        if rules.is_empty() {
+            rules.push(NameRule::Default);
+        }
+        Ok(Self(rules))
+    }
+
+    /// The user of a certificate, if a rule matches.
+    pub(super) fn principal(&self, details: &Details) -> Option<Principal> {
+        let user = |subject| self.short(subject).map(|name| format!("User:{name}"));
+        let (name, former) = (user(&details.subject), user(&details.former_subject));
+        let name = name.or_else(|| former.clone())?;
+        let former = former.filter(|former| *former != name);
+        Some(Principal { name, former })
+    }
+
+    /// The short name, if a rule matches.
+    pub(super) fn short(&self, name: &str) -> Option<String> {
+        self.0.iter().find_map(|rule| match rule {
+            NameRule::Default => Some(name.to_owned()),
+            NameRule::Replace { pattern, by, case } => {
+                let short = pattern.is_match(name).then(|| pattern.replace(name, by))?;
+                Some(match case {
+                    Case::Kept => short.into_owned(),
+                    Case::Lower => short.to_lowercase(),
+                    Case::Upper => short.to_uppercase(),
+                })
+            }
+        })
+    }
+}
+
+/// The text before the next slash without a backslash, and the text behind that slash.
+fn until_slash(text: &str) -> Option<(&str, &str)> {
+    let mut is_escaped = false;
+    for (at, c) in text.char_indices() {
+        if c == '/' && !is_escaped {
+            return Some((&text[..at], &text[at + 1..]));
+        }
+        is_escaped = c == '\\' && !is_escaped;
+    }
+    None
+}
+
+/// `$1` as `${1}`, so that letters behind it are not taken for a part of the group's name.
+fn with_braces(by: &str) -> String {
+    let mut text = String::new();
+    let mut rest = by;
+    while let Some(at) = rest.find('$') {
+        let digits = rest[at + 1..]
+            .bytes()
+            .take_while(u8::is_ascii_digit)
+            .count();
+        let end = at + 1 + digits;
+        text.push_str(&rest[..at]);
+        match digits {
+            0 => text.push_str("$$"),
+            _ => text.push_str(&format!("${{{}}}", &rest[at + 1..end])),
+        }
+        rest = &rest[end..];
+    }
+    text + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_matching_rule_names_the_owner() {
+        let rules = "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, \
+                     RULE:^CN=(.*?),OU=(.*?),O=(.*?)$/$1@$2x/L,RULE:^.*[Cc][Nn]=([a-z.]*).*$/$1/U, \
+                     DEFAULT";
+        let rules = NameRules::parse(rules).unwrap();
+        for (name, short) in [
+            ("CN=kafka1,OU=ServiceUsers,O=Example", "kafka1"),
+            ("CN=Admin,OU=Ops,O=Example", "admin@opsx"),
+            ("cn=joe,OU=x", "JOE"),
+            ("O=Example", "O=Example"),
+        ] {
+            assert_eq!(rules.short(name).as_deref(), Some(short));
+        }
+    }
+
+    #[test]
+    fn without_a_match_there_is_no_name() {
+        let rules = NameRules::parse("RULE:^CN=(.*)$/$1/").unwrap();
+        assert_eq!(rules.short("O=x"), None);
+        let all = NameRules::parse("").unwrap();
+        assert_eq!(all.short("O=x").as_deref(), Some("O=x"));
+    }
+
+    #[test]
+    fn a_faulty_rule_is_named() {
+        for text in ["RULE:^CN=(.*)$", "RULE:(/x/", "cn"] {
+            assert!(NameRules::parse(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,271 @@
+//! The name by which rules know a user, and how people write it in a rule.
+
+use crate::tls::certificate::is_keyword;
+
+/// Who has neither a certificate nor a login.
+pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
+
+/// A user, as `User:NAME`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct Principal {
+    pub name: String,
+    /// The name that release 0.2.0 gave to the same certificate, if it differs. Rules may use both.
+    pub former: Option<String>,
+}
+
+impl Principal {
+    /// The user with this name, which has no prefix.
+    #[doc(hidden)]
+    pub fn user(name: &str) -> Self {
+        Self {
+            name: format!("User:{name}"),
+            former: None,
+        }
+    }
+
+    pub(crate) fn anonymous() -> Self {
+        Self {
+            name: ANONYMOUS.to_owned(),
+            former: None,
+        }
+    }
+
+    pub(crate) fn is(&self, name: &str) -> bool {
+        self.name == name || self.former.as_deref() == Some(name)
+    }
+}
+
+const QUOTES: [(char, char); 5] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’'), ('„', '“')];
+
+/// The text behind `User:`, in any case.
+fn after_prefix(text: &str) -> Option<&str> {
+    let (kind, name) = text.split_once(':')?;
+    let is_prefix = kind.trim_end().eq_ignore_ascii_case("user");
+    is_prefix.then(|| name.trim_start())
+}
+
+/// The text in quotes, if nothing but a comment follows them.
+fn quoted(text: &str) -> Option<&str> {
+    let (inner, close) =
+        (QUOTES.iter()).find_map(|(open, close)| Some((text.strip_prefix(*open)?, *close)))?;
+    let ends_line = |at: &usize| without_comment(&inner[at + close.len_utf8()..]).is_empty();
+    let mut ends = inner.match_indices(close).map(|(at, _)| at);
+    ends.find(ends_line).map(|at| &inner[..at])
+}
+
+/// A comment begins with `#` after a space. Names of certificates have `#` only after `=` or `\`.
+fn without_comment(text: &str) -> &str {
+    let mut marks = text.match_indices('#').map(|(at, _)| at);
+    let start = marks.find(|at| text[..*at].ends_with(char::is_whitespace));
+    text[..start.unwrap_or(text.len())].trim()
+}
+
+/// Whether `CN = a, O = b` stands for Java's `CN=a,O=b`.
+fn is_spaced_subject(name: &str) -> bool {
+    let has_key = |part: &str| {
+        let key = part.split_once('=').map_or("", |(key, _)| key.trim());
+        !key.is_empty() && key.chars().all(|c| c.is_ascii_uppercase())
+    };
+    let name = name.replace("\\,", "_").replace("\\=", "_");
+    let mut parts = name.split(',').filter(|part| has_key(part));
+    parts.any(|part| part.starts_with(' ') || part.contains(" =") || part.contains("= "))
+}
+
+/// Whether words follow a name. `John Smith` and `CN=a,O=b c` can be names, `eve bob` hardly.
+fn has_more_words(name: &str) -> bool {
+    let is_capitalised = |word: &str| word.starts_with(char::is_uppercase);
+    let is_name = match name.contains('=') {
+        true => !name.ends_with([')', ']']),
+        false => name.split_whitespace().all(is_capitalised),
+    };
+    name.contains(char::is_whitespace) && !is_name
+}
+
+/// Whether a name has small letters where this node writes capitals.
+fn has_wrong_case(name: &str) -> bool {
+    let is_anonymous = name.eq_ignore_ascii_case("anonymous") && name != "ANONYMOUS";
+    is_anonymous || name.split(',').any(|part| part.starts_with("cn="))
+}
+
+/// Whether a name is meant as a subject, and has a part that no subject here has.
+fn is_foreign_subject(name: &str) -> bool {
+    let name = name.replace("\\\\", "_");
+    let name = name.replace("\\,", "_").replace("\\+", "_");
+    let is_attribute = |part: &str| {
+        part.split_once('=').is_some_and(|(key, value)| {
+            let is_number =
+                key.contains('.') && key.chars().all(|c| c == '.' || c.is_ascii_digit());
+            (is_number || is_keyword(key)) && !value.starts_with('"')
+        })
+    };
+    name.contains("CN=") && !name.split([',', '+']).all(is_attribute)
+}
+
+/// Why a name without quotes is most likely not the name of anybody. A wrong name in a rule that
+/// denies leaves the node open, so less doubt is enough there.
+fn slip(name: &str, is_denied: bool) -> Option<&'static str> {
+    let is_invisible = |c| {
+        matches!(
+            c,
+            '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' | '\u{ad}'
+        )
+    };
+    let is_quote = |c| {
+        QUOTES
+            .iter()
+            .any(|(open, close)| [*open, *close].contains(&c))
+    };
+    let has_open_end = |marks: &[char]| {
+        let before = name.strip_suffix(marks);
+        before.is_some_and(|before| !before.ends_with('\\'))
+    };
+    let is_subject = name.contains('=');
+    let is_list = !is_subject && name.trim_end_matches([',', ';']).contains([',', ';']);
+    let has_remark = [" //", " ;", " --"].iter().any(|mark| name.contains(mark))
+        || (!is_subject && name.contains('#'));
+    Some(if name.contains(is_invisible) {
+        "has an invisible character. Type it again"
+    } else if name.starts_with(is_quote) || has_open_end(&['"', '”']) {
+        "has a quote without its partner"
+    } else if name.to_lowercase().contains("user:") || is_list {
+        "names several users. Write one entry for each"
+    } else if name != "*" && name.ends_with('*') {
+        "ends with *, but only User:* stands for several users"
+    } else if has_remark || has_open_end(&[',', ';']) {
+        "has more than a name. A comment begins with a space and #"
+    } else if name.starts_with('/') && is_subject {
+        "is a subject as OpenSSL writes it. Write /O=b/CN=a as CN=a,O=b"
+    } else if is_spaced_subject(name) {
+        "has spaces that the name of a certificate lacks. Write it as CN=a,O=b"
+    } else if is_denied && has_more_words(name) {
+        "has several words. Write one rule for each user, and a comment after a space and #"
+    } else if is_denied && name.ends_with(['\'', '’']) {
+        "has a quote without its partner"
+    } else if is_denied && has_wrong_case(name) {
+        "has the wrong case. Write CN=a,O=b, or ANONYMOUS"
+    } else if is_denied && is_foreign_subject(name) {
+        "is not a subject as Java writes it. Leave out subject=, and write a comma in a value as \
+         \\, and emailAddress as 1.2.840.113549.1.9.1=#HEX. The log names each denied user"
+    } else {
+        return None;
+    })
+}
+
+/// The user at the end of a rule, as `User:NAME`. A name in quotes counts as it stands.
+///
+/// # Errors
+/// Why the text is most likely not what its author meant.
+pub(crate) fn parse_principal(text: &str, is_denied: bool) -> Result<String, String> {
+    let named = after_prefix(text);
+    let name = match (named.and_then(quoted), quoted(text)) {
+        (Some(name), _) => name,
+        (None, Some(whole)) => after_prefix(whole).unwrap_or(whole),
+        (None, None) => {
+            let whole = without_comment(text);
+            let name = after_prefix(whole).unwrap_or(whole);
+            let kind = whole.split_once(':').filter(|_| named.is_none());
+            if kind.is_some_and(|(kind, _)| kind.chars().all(char::is_alphabetic)) {
+                return Err(format!("{whole:?} is not User:NAME. There are only users"));
+            }
+            if let Some(slip) = slip(name, is_denied) {
+                return Err(format!(
+                    "{whole:?} {slip}. If the name is right, write it as User:\"NAME\""
+                ));
+            }
+            name
+        }
+    };
+    match name.is_empty() || text.starts_with('#') || name.contains(char::is_control) {
+        true => Err(format!("{text:?} is not User:NAME")),
+        false => Ok(format!("User:{name}")),
+    }
+}
+
+/// The user as [`parse_principal`] reads it: in quotes, if it needs them.
+pub(crate) fn written_principal(principal: &str, is_denied: bool) -> String {
+    match parse_principal(principal, is_denied).is_ok_and(|read| read == principal) {
+        true => principal.to_owned(),
+        false => format!(
+            "User:\"{}\"",
+            principal.strip_prefix("User:").unwrap_or(principal)
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn user_counts_as_people_write_it() {
+        for text in [
+            "eve",
+            "user: eve\t# left the team: it's over",
+            "\"User:eve\"",
+            "User:'eve' # 'quoted'",
+            "“User:eve”",
+        ] {
+            assert_eq!(
+                parse_principal(text, true).as_deref(),
+                Ok("User:eve"),
+                "{text}"
+            );
+        }
+        for name in [
+            r"CN=a\#b,O=Ex\, Inc",
+            "1.2.3=#0c0161",
+            r"1.2.3=#0c0161,CN=a\+b+UID=c\\,O=d",
+            "o'brien",
+            "John Smith",
+            "CN=*.example,O=b",
+            "*",
+        ] {
+            assert_eq!(parse_principal(name, true), Ok(format!("User:{name}")));
+        }
+    }
+
+    #[test]
+    fn slips_are_refused_and_count_in_quotes() {
+        for name in [
+            "eve,User:bob",
+            "eve, bob",
+            "eve bob",
+            "eve'",
+            "cn=eve",
+            "anonymous",
+            "eve (left)",
+            "CN=eve (left)",
+            "eve#left",
+            "eve -- left",
+            "/CN=eve",
+            "ev*",
+            "eve // left",
+            "eve;",
+            "CN = eve",
+            "CN=eve, O=x",
+            "emailAddress=e@x.org,CN=eve",
+            "subject=CN=eve",
+            "CN=eve,O=Acme, Inc",
+            "CN=eve,O=\"Acme\",C=DE",
+            "e\u{200b}ve",
+            "\"eve",
+        ] {
+            let principal = format!("User:{name}");
+            assert!(parse_principal(&principal, true).is_err(), "{name}");
+            assert_eq!(
+                parse_principal(&written_principal(&principal, true), true),
+                Ok(principal)
+            );
+        }
+        for text in [
+            "User:",
+            "User: # nobody",
+            "# nobody",
+            "Group:admins",
+            "Usr:eve",
+        ] {
+            assert!(parse_principal(text, true).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Changes a file of users or rules durably. Processes that do it at once take turns.
+
+use super::change::Change;
+use super::missing::{FileSet, LOADED_NAME};
+use crate::SecurityError;
+use crate::login::users::{UserChange, Users, changed_users};
+use crate::node::rules::{changed_rules, parse_rules};
+use crate::settings::NodeSettings;
+use quorate_properties::text_of;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// How often and how soon a folder is tried that another process has locked.
+const LOCK_TRIES: usize = 2_000;
+const LOCK_PAUSE: Duration = Duration::from_millis(5);
+
+/// The text of a file after a change, if all of it is right then.
+pub(super) fn changed(text: &str, change: &Change) -> Result<String, SecurityError> {
+    match change {
+        Change::Users(changes) => {
+            let new = changed_users(text, changes);
+            Users::parse(&new).map(|_| new)
+        }
+        Change::Rules(added, removed) => {
+            let new = changed_rules(text, added, removed);
+            parse_rules(&new).map(|_| new)
+        }
+    }
+}
+
+/// The first user or rule that a change removes, and that the text does not have.
+fn unknown_entry(text: &str, change: &Change) -> Result<Option<String>, SecurityError> {
+    Ok(match change {
+        Change::Users(changes) => {
+            let users = Users::parse(text)?;
+            changes.iter().find_map(|change| match change {
+                UserChange::Remove(name, _) if !users.iter().any(|(user, _)| user == name) => {
+                    Some(format!("user {name:?}"))
+                }
+                _ => None,
+            })
+        }
+        Change::Rules(_, removed) if removed.is_empty() => None,
+        Change::Rules(_, removed) => {
+            let rules = parse_rules(text)?;
+            let unknown = removed.iter().find(|rule| !rules.contains(rule));
+            unknown.map(|rule| format!("rule `{rule}`"))
+        }
+    })
+}
+
+/// Changes a file of users or rules, and makes it if need be.
+///
+/// # Errors
+/// It cannot be read or written, has a wrong line, or lacks what is to be removed. Or it is
+/// missing from a data directory whose node has loaded it before.
+pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
+    let loaded = FileSet::loaded_in(folder_of(path));
+    rewrite(path, change.is_in(loaded), |text| {
+        match unknown_entry(text, change)? {
+            Some(entry) => Err(SecurityError::new(format!(
+                "it has no {entry}, so nothing was changed"
+            ))),
+            None => changed(text, change),
+        }
+    })
+}
+
+/// Gives a file of users or rules this text, and makes it if need be. Whether it has changed.
+///
+/// # Errors
+/// It cannot be written. Or it has other entries, and `may_replace` is not set.
+#[doc(hidden)]
+pub fn install_file(path: &Path, text: &str, may_replace: bool) -> Result<bool, SecurityError> {
+    let mut is_new = !path.exists();
+    rewrite(path, false, |old| {
+        is_new |= old != text;
+        match may_replace || old.is_empty() || old == text {
+            true => Ok(text.to_owned()),
+            false => Err(SecurityError::new(
+                "the file is there and differs. Add --replace to overwrite it",
+            )),
+        }
+    })?;
+    Ok(is_new)
+}
+
+/// Replaces the text of a file durably, or leaves it as it is.
+pub(super) fn rewrite(
+    path: &Path,
+    must_exist: bool,
+    change: impl FnOnce(&str) -> Result<String, SecurityError>,
+) -> Result<(), SecurityError> {
+    // A link leads to the file that is meant.
+    let place = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let failed = |error: io::Error| SecurityError::new(error.to_string());
+    let rewritten = lock(folder_of(&place)).map_err(failed).and_then(|_lock| {
+        let text = match fs::read(&place) {
+            Ok(bytes) => text_of(&bytes),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
+            Err(_) if must_exist => {
+                return Err(SecurityError::new(
+                    "the file is missing, and a new one would lack all its entries. Restore it, \
+                     or run `quorate security copy`. To begin again, write an empty one",
+                ));
+            }
+            Err(_) => String::new(),
+        };
+        replace(&place, &change(&text)?).map_err(failed)
+    });
+    rewritten.map_err(|error| error.at(path.display()))
+}
+
+fn folder_of(path: &Path) -> &Path {
+    let parent = path.parent().filter(|one| !one.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
+}
+
+/// The lock is on the folder, because each change puts another file in the place of the old one.
+#[allow(clippy::disallowed_methods)] // a command, or the keeper's own thread
+fn lock(folder: &Path) -> io::Result<File> {
+    let opened = File::open(folder)?;
+    for _ in 0..LOCK_TRIES {
+        match opened.try_lock() {
+            Ok(()) => return Ok(opened),
+            Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_PAUSE),
+            Err(TryLockError::Error(error)) => return Err(error),
+        }
+    }
+    Err(io::Error::other(
+        "another process keeps its folder locked. Keep the file outside the folder of the log",
+    ))
+}
+
+/// Puts a new file in the place of one, whose owner and rights it gets. One that was not there is
+/// for its owner alone.
+pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let rights = match fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        rights => Some(rights?),
+    };
+    let mut name = path.to_owned().into_os_string();
+    name.push(".new");
+    let new = PathBuf::from(name);
+    let mut options = File::options();
+    let mut file = options
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&new)?;
+    file.write_all(text.as_bytes())?;
+    if let Some(rights) = &rights {
+        file.set_permissions(fs::Permissions::from_mode(rights.mode()))?;
+    }
+    // A new file belongs to the owner of its folder. Only root may give a file away.
+    let owner = rights.map_or_else(|| fs::metadata(folder_of(path)), Ok)?;
+    let _ = std::os::unix::fs::fchown(&file, Some(owner.uid()), Some(owner.gid()));
+    file.sync_all()?;
+    fs::rename(&new, path)?;
+    File::open(folder_of(path))?.sync_all()
+}
+
+/// Has the node of a restored data directory wait for its file of rules, if it would be open
+/// without one. A backup has the records, but not the rules that guarded them. Returns that file.
+///
+/// # Errors
+/// The directory cannot be written.
+#[doc(hidden)]
+pub fn demand_rules<'a>(settings: &'a NodeSettings, dir: &Path) -> io::Result<Option<&'a Path>> {
+    let file = settings.rules_file.as_deref();
+    let Some(file) = file.filter(|_| settings.allows_without_rule) else {
+        return Ok(None);
+    };
+    let files = FileSet {
+        rules: true,
+        ..FileSet::loaded_in(dir)
+    };
+    replace(&dir.join(LOADED_NAME), &files.lines()).map(|()| Some(file))
+}

@@ -1,0 +1,419 @@
+//! The file of rules: who may do what, from where. Rules count as in Kafka's authorizer.
+//!
+//! `allow READ,WRITE topic * User:alice`. The columns are allow or deny, operations, a resource
+//! (`cluster`, `topic`, `topic:NAME` or `topic:PREFIX*`), an address or `*`, and the user. The user
+//! is the rest of the line, so the name may contain spaces. A comment begins with `#`, at the start
+//! of a line or after a space.
+
+use crate::SecurityError;
+use crate::node::principal::{Principal, parse_principal, written_principal};
+use quorate_wire::right::{Operation, Resource};
+use std::fmt;
+use std::net::IpAddr;
+
+/// The resources that a rule is for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Pattern {
+    /// The quorum.
+    Cluster,
+    /// The topic of this name. `*`: any.
+    Topic(String),
+    /// Topics whose names begin so.
+    Prefix(String),
+}
+
+impl Pattern {
+    fn parse(text: &str) -> Option<Self> {
+        let (kind, name) = text.split_once(':').unwrap_or((text, "*"));
+        match (kind.to_lowercase().as_str(), name) {
+            ("cluster", "*" | "kafka-cluster") => Some(Self::Cluster),
+            ("topic", "*") => Some(Self::Topic("*".to_owned())),
+            ("topic", "") => None,
+            ("topic", name) => Some(match name.strip_suffix('*') {
+                Some(prefix) => Self::Prefix(prefix.to_owned()),
+                None => Self::Topic(name.to_owned()),
+            }),
+            _ => None,
+        }
+    }
+
+    fn covers(&self, resource: Resource, topic: &str) -> bool {
+        match self {
+            Self::Cluster => resource == Resource::Cluster,
+            Self::Topic(name) => resource == Resource::Topic && (name == "*" || name == topic),
+            Self::Prefix(prefix) => resource == Resource::Topic && topic.starts_with(prefix),
+        }
+    }
+}
+
+impl fmt::Display for Pattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Cluster => f.write_str("cluster"),
+            Self::Topic(name) if name == "*" => f.write_str("topic"),
+            Self::Topic(name) => write!(f, "topic:{name}"),
+            Self::Prefix(prefix) => write!(f, "topic:{prefix}*"),
+        }
+    }
+}
+
+/// One rule.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rule {
+    /// Whether it forbids.
+    pub is_deny: bool,
+    /// What.
+    pub operation: Operation,
+    /// To what.
+    pub pattern: Pattern,
+    /// From where; `None` for anywhere.
+    pub host: Option<IpAddr>,
+    /// Whom, as `User:NAME`. `User:*`: everybody.
+    pub principal: String,
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let word = if self.is_deny { "deny" } else { "allow" };
+        let host = self.host.map_or("*".to_owned(), |host| host.to_string());
+        let (operation, pattern) = (self.operation.name(), &self.pattern);
+        let principal = written_principal(&self.principal, self.is_deny);
+        write!(f, "{word} {operation} {pattern} {host} {principal}")
+    }
+}
+
+impl Rule {
+    fn is_for(&self, principal: &Principal, host: IpAddr) -> bool {
+        (self.principal == "User:*" || principal.is(&self.principal))
+            && self.host.is_none_or(|own| own == host.to_canonical())
+    }
+}
+
+/// The next word of a line and the rest.
+fn word(text: &str) -> Option<(&str, &str)> {
+    let text = text.trim_start();
+    let end = text.find(char::is_whitespace)?;
+    Some((&text[..end], text[end..].trim_start()))
+}
+
+/// The rules of one line: one for each operation.
+fn line(text: &str) -> Result<Vec<Rule>, String> {
+    let form = || "it is not allow|deny OPERATION RESOURCE HOST User:NAME".to_owned();
+    let (permission, rest) = word(text).ok_or_else(form)?;
+    let (operations, rest) = word(rest).ok_or_else(form)?;
+    let (pattern, rest) = word(rest).ok_or_else(form)?;
+    let (host, principal) = word(rest).ok_or_else(form)?;
+    let is_deny = match permission.to_lowercase().as_str() {
+        "allow" => false,
+        "deny" => true,
+        _ => return Err(form()),
+    };
+    let pattern = Pattern::parse(pattern)
+        .ok_or_else(|| format!("{pattern:?} is not cluster, topic or topic:NAME"))?;
+    let host = match host {
+        "*" => None,
+        host => {
+            let address = host.parse::<IpAddr>();
+            Some(
+                address
+                    .map_err(|_| format!("{host:?} is not * or an IP address"))?
+                    .to_canonical(),
+            )
+        }
+    };
+    let principal = parse_principal(principal.trim(), is_deny)?;
+    let rule = |name: &str| {
+        Ok(Rule {
+            is_deny,
+            operation: Operation::find(name)
+                .ok_or_else(|| format!("{name:?} is not one of Kafka's operations"))?,
+            pattern: pattern.clone(),
+            host,
+            principal: principal.clone(),
+        })
+    };
+    let names = operations.split(',').filter(|name| !name.is_empty());
+    let rules: Vec<Rule> = names.map(rule).collect::<Result<_, String>>()?;
+    Some(rules)
+        .filter(|rules| !rules.is_empty())
+        .ok_or_else(form)
+}
+
+fn is_comment(text: &str) -> bool {
+    text.trim().is_empty() || text.trim_start().starts_with('#')
+}
+
+/// The rules in a text.
+///
+/// # Errors
+/// The first line that is wrong, by its number.
+pub fn parse_rules(text: &str) -> Result<Vec<Rule>, SecurityError> {
+    let mut rules = Vec::new();
+    for (number, text) in (1..)
+        .zip(text.lines())
+        .filter(|(_, text)| !is_comment(text))
+    {
+        let found = line(text);
+        rules.extend(found.map_err(|why| SecurityError::new(format!("line {number}: {why}")))?);
+    }
+    Ok(rules)
+}
+
+/// The text of a file with more rules and without others. All other lines stay as they are.
+#[must_use]
+pub fn changed_rules(text: &str, added: &[Rule], removed: &[Rule]) -> String {
+    let mut lines = Vec::new();
+    for text in text.lines() {
+        let rules = if is_comment(text) {
+            Vec::new()
+        } else {
+            line(text).unwrap_or_default()
+        };
+        let is_listed = |rule: &Rule| added.contains(rule) || removed.contains(rule);
+        match rules.iter().any(is_listed) {
+            false => lines.push(text.to_owned()),
+            true => {
+                let kept = rules.iter().filter(|rule| !is_listed(rule));
+                lines.extend(kept.map(ToString::to_string));
+            }
+        }
+    }
+    lines.extend(added.iter().map(ToString::to_string));
+    lines.iter().map(|line| format!("{line}\n")).collect()
+}
+
+/// Everything that somebody may do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Rights(u32);
+
+impl Rights {
+    /// All rights.
+    pub const ALL: Self = Self(u32::MAX);
+
+    fn bit(resource: Resource, operation: Operation) -> u32 {
+        let shift = if resource == Resource::Topic { 16 } else { 0 };
+        1 << (shift + operation as i8)
+    }
+
+    /// Whether this is one of them.
+    #[must_use]
+    pub fn has(self, resource: Resource, operation: Operation) -> bool {
+        self.0 & Self::bit(resource, operation) != 0
+    }
+}
+
+/// All rules of a node.
+#[derive(Clone, Debug, Default)]
+pub struct Rules {
+    /// Those of the file.
+    pub rules: Vec<Rule>,
+    /// `super.users`: whoever may do everything.
+    pub super_users: Vec<String>,
+    /// `allow.everyone.if.no.acl.found`
+    pub allows_without_rule: bool,
+    /// Name of the log's topic.
+    pub topic: String,
+}
+
+impl Rules {
+    /// What `principal` may do from `host`.
+    #[must_use]
+    pub fn rights(&self, principal: &str, host: IpAddr) -> Rights {
+        let name = principal.to_owned();
+        self.rights_of(&Principal { name, former: None }, host)
+    }
+
+    /// Refuses a rule that has no effect, if the node is more open for that than its author meant.
+    pub(crate) fn check_effect(&self) -> Result<(), SecurityError> {
+        let covers_log = |rule: &Rule| rule.pattern.covers(Resource::Topic, &self.topic);
+        let is_log_open = self.allows_without_rule && !self.rules.iter().any(covers_log);
+        for rule in &self.rules {
+            let is_cluster = rule.pattern == Pattern::Cluster;
+            let why = match rule.operation {
+                _ if !is_cluster && !covers_log(rule) && (rule.is_deny || is_log_open) => {
+                    format!("the topic of this log is {}", self.topic)
+                }
+                _ if !rule.is_deny => continue,
+                Operation::Read | Operation::Write | Operation::Delete if is_cluster => {
+                    "this operation belongs to the topic".to_owned()
+                }
+                Operation::ClusterAction if !is_cluster => {
+                    "this operation belongs to the cluster".to_owned()
+                }
+                _ if rule.host.is_some_and(|host| host.is_unspecified()) => {
+                    "only * stands for all addresses".to_owned()
+                }
+                _ if self.super_users.contains(&rule.principal) => {
+                    "super.users names this user".to_owned()
+                }
+                _ => continue,
+            };
+            let text = format!("the rule `{rule}` has no effect: {why}. Correct or remove it");
+            return Err(SecurityError::new(text));
+        }
+        Ok(())
+    }
+
+    /// Whether there are rules, and each client has all rights on the cluster all the same.
+    pub(crate) fn leaves_cluster_open(&self) -> bool {
+        let is_of_topic = |rule: &Rule| rule.pattern != Pattern::Cluster;
+        self.allows_without_rule && !self.rules.is_empty() && self.rules.iter().all(is_of_topic)
+    }
+
+    pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {
+        self.super_users.iter().any(|user| principal.is(user))
+    }
+
+    #[doc(hidden)]
+    pub fn rights_of(&self, principal: &Principal, host: IpAddr) -> Rights {
+        if self.is_super_user(principal) {
+            return Rights::ALL;
+        }
+        let mut rights = Rights::default();
+        for resource in [Resource::Cluster, Resource::Topic] {
+            let of_resource = || {
+                let rules = self.rules.iter();
+                rules.filter(|rule| rule.pattern.covers(resource, &self.topic))
+            };
+            for operation in Operation::EACH {
+                let is_allowed = match of_resource().next() {
+                    None => self.allows_without_rule,
+                    Some(_) => decide(of_resource(), *operation, principal, host),
+                };
+                if is_allowed {
+                    rights.0 |= Rights::bit(resource, *operation);
+                }
+            }
+        }
+        rights
+    }
+}
+
+/// A rule that denies wins.
+fn decide<'a>(
+    rules: impl Iterator<Item = &'a Rule>,
+    operation: Operation,
+    principal: &Principal,
+    host: IpAddr,
+) -> bool {
+    let mut is_allowed = false;
+    for rule in rules.filter(|rule| rule.is_for(principal, host)) {
+        let is_it = [Operation::All, operation].contains(&rule.operation);
+        if rule.is_deny && is_it {
+            return false;
+        }
+        let is_implied = operation.implied_by().contains(&rule.operation);
+        is_allowed |= !rule.is_deny && (is_it || is_implied);
+    }
+    is_allowed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
+
+    fn rules(text: &str) -> Rules {
+        Rules {
+            rules: parse_rules(text).unwrap(),
+            super_users: vec!["User:root".to_owned()],
+            allows_without_rule: false,
+            topic: "log".to_owned(),
+        }
+    }
+
+    fn may(rules: &Rules, user: &str, resource: Resource, operation: Operation) -> bool {
+        rules
+            .rights(&format!("User:{user}"), HERE)
+            .has(resource, operation)
+    }
+
+    #[test]
+    fn a_rule_that_denies_wins() {
+        let text = "allow All Topic * User:*\r\ndeny write topic:log * user:eve\n# nothing\n";
+        let rules = rules(text);
+        let may = |user, operation| may(&rules, user, Resource::Topic, operation);
+        assert!(may("bob", Operation::Write) && may("eve", Operation::Read));
+        assert!(!may("eve", Operation::Write));
+        assert!(may("root", Operation::Alter));
+    }
+
+    #[test]
+    fn reading_and_writing_include_describing() {
+        let rules =
+            rules("allow READ,ALTER_CONFIGS topic:l* 127.0.0.1 a b\nallow READ topic:x * c");
+        let may = |user, operation| may(&rules, user, Resource::Topic, operation);
+        assert!(may("a b", Operation::Describe) && may("a b", Operation::DescribeConfigs));
+        assert!(!may("a b", Operation::Write) && !may("c", Operation::Read));
+        let elsewhere = "10.0.0.1".parse().unwrap();
+        assert_eq!(rules.rights("User:a b", elsewhere), Rights::default());
+    }
+
+    #[test]
+    fn a_resource_without_any_rule_follows_the_setting() {
+        let mut rules = rules("allow READ topic * a");
+        assert!(!may(&rules, "b", Resource::Cluster, Operation::Describe));
+        rules.allows_without_rule = true;
+        assert!(may(&rules, "b", Resource::Cluster, Operation::Describe));
+        assert!(
+            !may(&rules, "b", Resource::Topic, Operation::Read),
+            "it has a rule"
+        );
+    }
+
+    #[test]
+    fn a_rule_that_denies_nothing_is_refused() {
+        for text in [
+            "deny WRITE topic:lgo * eve",
+            "deny WRITE cluster * eve",
+            "deny CLUSTER_ACTION topic * eve",
+            "deny WRITE topic 0.0.0.0 eve",
+            "deny WRITE topic * root",
+        ] {
+            assert!(rules(text).check_effect().is_err(), "{text}");
+        }
+        let mut other_topic = rules("allow WRITE topic:lgo * bob\ndeny ALL cluster * eve");
+        assert_eq!(other_topic.check_effect(), Ok(()));
+        other_topic.allows_without_rule = true;
+        assert!(other_topic.check_effect().is_err());
+    }
+
+    #[test]
+    fn a_wrong_line_is_named() {
+        for (text, part) in [
+            ("allow READ topic *", "line 1: it is not allow|deny"),
+            ("\npermit READ topic * a", "line 2: it is not"),
+            (
+                "allow FLY topic * a",
+                "\"FLY\" is not one of Kafka's operations",
+            ),
+            ("deny , topic * a", "it is not allow|deny"),
+            ("allow READ group * a", "\"group\" is not cluster"),
+            (
+                "allow READ topic here a",
+                "\"here\" is not * or an IP address",
+            ),
+        ] {
+            let fault = parse_rules(text).unwrap_err().to_string();
+            assert!(fault.contains(part), "{fault}");
+        }
+    }
+
+    #[test]
+    fn a_change_keeps_comments_and_other_rules() {
+        let text = "# ours\nallow READ,WRITE topic * User:a\n";
+        let one = |text| parse_rules(text).unwrap();
+        let changed = changed_rules(
+            text,
+            &one("deny ALL cluster ::1 B C"),
+            &one("allow READ topic * a"),
+        );
+        let expected = "# ours\nallow WRITE topic * User:a\ndeny ALL cluster ::1 User:B C\n";
+        assert_eq!(changed, expected);
+        assert_eq!(
+            changed_rules(&changed, &one("deny ALL cluster ::1 B C"), &[]),
+            expected
+        );
+    }
+}

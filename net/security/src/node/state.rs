@@ -1,0 +1,560 @@
+//! What the files of a node say: certificates, users and rules.
+//!
+//! The three are loaded apart. A fault in one keeps none of the others out.
+
+use super::missing::FileSet;
+use super::names::NameRules;
+use crate::client::ClientSecurity;
+use crate::files::{Contents, Files};
+use crate::login::Mechanism;
+use crate::login::users::{UserChange, Users};
+use crate::node::principal::{ANONYMOUS, Principal, parse_principal};
+use crate::node::rules::{Rules, parse_rules};
+use crate::settings::{ListenerSettings, NodeSettings, Protocol};
+use crate::tls::stores::{CertificateFacts, Identity, Stores};
+use crate::{SecurityError, tls};
+use aws_lc_rs::digest;
+use quorate_raft::NodeId;
+use quorate_wire::ListenerKind;
+use quorate_wire::right::{Operation, Resource};
+use rustls::ServerConfig;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
+use std::sync::Arc;
+
+/// A voter, its principal, and from where it connects.
+pub(super) type KnownVoter = (NodeId, Principal, IpAddr);
+
+/// What one listener asks for.
+pub(super) struct GateState {
+    pub(super) tls: Option<Arc<ServerConfig>>,
+    pub(super) names: NameRules,
+    pub(super) mechanisms: Option<Arc<[Mechanism]>>,
+    pub(super) relogin_ms: u64,
+}
+
+/// Everything that needs certificates.
+#[doc(hidden)]
+pub struct Listeners {
+    pub(super) gates: Vec<GateState>,
+    /// How this node reaches other voters.
+    pub(super) peers: ClientSecurity,
+    /// How they know it.
+    own_principal: Principal,
+    /// Why some would refuse a certificate of this node. Others may still take it.
+    pub(super) doubt: Option<SecurityError>,
+    /// When certificates end, in seconds since 1970, by listener.
+    pub(super) expiries: Vec<(String, i64)>,
+    /// The same for the authorities that have signed them, by subject.
+    pub authorities: BTreeMap<String, i64>,
+}
+
+/// Everything that comes from files.
+#[doc(hidden)]
+pub struct State {
+    #[doc(hidden)]
+    pub listeners: Arc<Listeners>,
+    users: Loaded<Users>,
+    rules: Option<Loaded<Rules>>,
+    pub(super) files: Contents,
+    /// Of users and rules; 0 if this node has none.
+    pub(super) checksum: i64,
+    /// Files that the configuration needs, and that are not there.
+    pub(super) absent: FileSet,
+}
+
+/// What a file says.
+struct Loaded<T> {
+    value: Arc<T>,
+    /// `None` if there is no file.
+    text: Option<Arc<str>>,
+}
+
+impl<T> Clone for Loaded<T> {
+    fn clone(&self) -> Self {
+        Self {
+            value: Arc::clone(&self.value),
+            text: self.text.clone(),
+        }
+    }
+}
+
+impl<T> Loaded<T> {
+    fn read(
+        path: &Path,
+        files: &Files,
+        before: Option<&Self>,
+        parse: impl FnOnce(&str) -> Result<T, SecurityError>,
+    ) -> Result<Self, SecurityError> {
+        let text = files.text_if_any(path)?;
+        if let (None, Some(before)) = (&text, before) {
+            // The node is locked, but other nodes keep their rights.
+            return Ok(before.clone());
+        }
+        let value = parse(text.as_deref().unwrap_or_default());
+        Ok(Self {
+            value: Arc::new(value.map_err(|error| error.at(path.display()))?),
+            text: text.map(Arc::from),
+        })
+    }
+}
+
+impl State {
+    /// Reads everything, for a node that starts.
+    pub(super) fn load(settings: &NodeSettings) -> Result<Self, SecurityError> {
+        let files = Files::default();
+        check_super_users(settings)?;
+        let listeners = Listeners::load(settings, &files)?;
+        let users = load_users(settings, &files, None)?;
+        let rules = load_rules(settings, &files, None)?;
+        check_voters(settings, rules.as_ref(), &listeners, &[])?;
+        Ok(Self::of(settings, Arc::new(listeners), users, rules, files))
+    }
+
+    /// Reads everything again. What is wrong stays as it is here, and has its reason.
+    pub(super) fn again(
+        &self,
+        settings: &NodeSettings,
+        voters: &[KnownVoter],
+    ) -> (Self, Vec<SecurityError>) {
+        fn pick<T: Clone>(
+            old: &T,
+            new: Result<T, SecurityError>,
+            faults: &mut Vec<SecurityError>,
+        ) -> T {
+            new.unwrap_or_else(|fault| {
+                faults.push(fault);
+                old.clone()
+            })
+        }
+        let files = Files::default();
+        let mut faults = Vec::new();
+        let listeners =
+            Listeners::load(settings, &files).and_then(|listeners| match listeners.doubt {
+                Some(doubt) if self.listeners.doubt.is_none() => Err(doubt),
+                _ => Ok(Arc::new(listeners)),
+            });
+        let mut listeners = pick(&self.listeners, listeners, &mut faults);
+        let users = load_users(settings, &files, Some(&self.users));
+        let users = pick(&self.users, users, &mut faults);
+        let rules = load_rules(settings, &files, self.rules.as_ref()).and_then(|rules| {
+            check_voters(settings, rules.as_ref(), &listeners, voters)?;
+            Ok(rules)
+        });
+        let rules = pick(&self.rules, rules, &mut faults);
+        if check_voters(settings, rules.as_ref(), &listeners, voters).is_err() {
+            // It is the name in a new certificate that has no right to vote.
+            listeners = Arc::clone(&self.listeners);
+        }
+        (Self::of(settings, listeners, users, rules, files), faults)
+    }
+
+    fn of(
+        settings: &NodeSettings,
+        listeners: Arc<Listeners>,
+        users: Loaded<Users>,
+        rules: Option<Loaded<Rules>>,
+        files: Files,
+    ) -> Self {
+        let is_compared = settings.has_login() || rules.is_some();
+        let rules_now = rules.as_ref().map(|rules| &*rules.value);
+        let checksum = is_compared.then(|| checksum(&users.value, rules_now));
+        let is_absent = |path: &Path| files.text_if_any(path) == Ok(None);
+        let absent = FileSet {
+            users: settings.has_login() && is_absent(&settings.users_file),
+            rules: settings.rules_file.as_deref().is_some_and(is_absent),
+        };
+        Self {
+            listeners,
+            users,
+            rules,
+            absent,
+            files: files.contents(),
+            checksum: checksum.unwrap_or_default(),
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn users(&self) -> Arc<Users> {
+        Arc::clone(&self.users.value)
+    }
+
+    /// The texts of users and rules, as they were loaded.
+    pub(super) fn texts(&self) -> [Option<&str>; 2] {
+        let rules = self.rules.as_ref().and_then(|rules| rules.text.as_deref());
+        [self.users.text.as_deref(), rules]
+    }
+
+    /// The files that were loaded.
+    pub(super) fn present(&self) -> FileSet {
+        let [users, rules] = self.texts().map(|text| text.is_some());
+        FileSet { users, rules }
+    }
+
+    /// The files that have entries.
+    pub(super) fn filled(&self) -> FileSet {
+        FileSet {
+            users: self.users.value.iter().next().is_some(),
+            rules: self.rules().is_some_and(|rules| !rules.rules.is_empty()),
+        }
+    }
+
+    /// The rules, if rules count.
+    #[doc(hidden)]
+    pub fn rules(&self) -> Option<&Rules> {
+        self.rules.as_ref().map(|rules| &*rules.value)
+    }
+
+    /// Warns if the rules guard the topic, and each client may change them.
+    pub(super) fn warn_of_open_cluster(&self) {
+        if self.rules().is_some_and(Rules::leaves_cluster_open) {
+            tracing::warn!(
+                "no rule names the cluster, so allow.everyone.if.no.acl.found lets each client \
+                 change rules, users and voters. Add a rule such as: allow DESCRIBE cluster * \
+                 User:*. The nodes then need CLUSTER_ACTION"
+            );
+        }
+    }
+
+    /// Whether the file of rules may have this text.
+    pub(super) fn check_rules(
+        &self,
+        settings: &NodeSettings,
+        text: &str,
+        voters: &[KnownVoter],
+    ) -> Result<(), SecurityError> {
+        let rules = Loaded {
+            value: Arc::new(rules_of(settings, text)?),
+            text: Some(text.into()),
+        };
+        check_voters(settings, Some(&rules), &self.listeners, voters)
+    }
+
+    /// Refuses to remove a user as which this node or a voter logs in. A new password is refused
+    /// if it would lock several nodes out.
+    pub(super) fn check_user_change(
+        &self,
+        settings: &NodeSettings,
+        change: &UserChange,
+        voters: &[KnownVoter],
+    ) -> Result<(), SecurityError> {
+        let Some(account) = self.listeners.peers.account() else {
+            return Ok(());
+        };
+        let (UserChange::Set(user, ..) | UserChange::Remove(user, _)) = change;
+        let others = voters.iter().filter(|(node, ..)| *node != settings.node_id);
+        let mut others = others.filter(|(_, principal, _)| *principal == Principal::user(user));
+        let other = others.next().map(|(node, ..)| *node);
+        let own = (account.user == *user).then_some(settings.node_id);
+        let node = match change {
+            UserChange::Remove(..) => other.or(own),
+            UserChange::Set(_, hash, credential) => {
+                own.filter(|_| other.is_some() && !account.has_password_of(*hash, credential))
+            }
+        };
+        node.map_or(Ok(()), |node| {
+            Err(SecurityError::new(format!(
+                "node {node} logs in as {user:?}. Give it another user first"
+            )))
+        })
+    }
+}
+
+impl Listeners {
+    fn load(settings: &NodeSettings, files: &Files) -> Result<Self, SecurityError> {
+        let (mut gates, mut expiries) = (Vec::new(), Vec::new());
+        let (mut authorities, mut signing_fault) = (BTreeMap::new(), None);
+        for listener in &settings.listeners {
+            let (gate, facts) = load_gate(settings, listener, files)
+                .map_err(|error| error.at(format!("listener {}", listener.name)))?;
+            expiries.extend(facts.ends_s.map(|at| (listener.name.clone(), at)));
+            authorities.extend(facts.authorities);
+            signing_fault = signing_fault.or(facts.unable_to_sign.map(|subject| {
+                SecurityError::new(format!(
+                    "listener {}: Java's clients refuse the certificate of {subject}. Make it \
+                     again with keyUsage=digitalSignature",
+                    listener.name
+                ))
+            }));
+            gates.push(gate);
+        }
+        let (peers, own_principal) = load_peers(settings, files, &gates)?;
+        Ok(Self {
+            doubt: try_own_listener(settings, files, &gates)?.or(signing_fault),
+            gates,
+            peers,
+            own_principal,
+            expiries,
+            authorities,
+        })
+    }
+}
+
+fn load_users(
+    settings: &NodeSettings,
+    files: &Files,
+    before: Option<&Loaded<Users>>,
+) -> Result<Loaded<Users>, SecurityError> {
+    match settings.has_login() {
+        true => Loaded::read(&settings.users_file, files, before, Users::parse),
+        false => Ok(Loaded {
+            value: Arc::default(),
+            text: None,
+        }),
+    }
+}
+
+fn load_rules(
+    settings: &NodeSettings,
+    files: &Files,
+    before: Option<&Loaded<Rules>>,
+) -> Result<Option<Loaded<Rules>>, SecurityError> {
+    let path = settings.rules_file.as_ref();
+    path.map(|path| Loaded::read(path, files, before, |text| rules_of(settings, text)))
+        .transpose()
+}
+
+fn rules_of(settings: &NodeSettings, text: &str) -> Result<Rules, SecurityError> {
+    let rules = Rules {
+        rules: parse_rules(text)?,
+        super_users: settings.super_users.clone(),
+        allows_without_rule: settings.allows_without_rule,
+        topic: settings.topic.clone(),
+    };
+    rules.check_effect()?;
+    for rule in rules.rules.iter().filter(|rule| rule.is_deny) {
+        if let Some(name) = mapped_name(settings, &rule.principal) {
+            return Err(SecurityError::new(format!(
+                "the rule `{rule}` has no effect: ssl.principal.mapping.rules calls this user \
+                 User:{name}. Correct or remove it"
+            )));
+        }
+    }
+    Ok(rules)
+}
+
+/// The name for the subject of a certificate, if no listener leaves that subject as it is.
+fn mapped_name(settings: &NodeSettings, principal: &str) -> Option<String> {
+    let subject = principal.strip_prefix("User:");
+    let subject = subject.filter(|name| name.contains("CN="))?;
+    let listeners = settings.listeners.iter();
+    let encrypted = listeners.filter(|listener| listener.protocol.is_encrypted());
+    let names = encrypted.map(|listener| {
+        let text = settings.value(&listener.name, "ssl.principal.mapping.rules");
+        let name = NameRules::parse(&text?).ok()?.short(subject);
+        name.filter(|name| name != subject)
+    });
+    names.collect::<Option<Vec<String>>>()?.pop()
+}
+
+fn check_super_users(settings: &NodeSettings) -> Result<(), SecurityError> {
+    let is_wrong = |user: &&String| parse_principal(user, false).as_ref() != Ok(user);
+    match settings.super_users.iter().find(is_wrong) {
+        Some(user) if settings.rules_file.is_some() => Err(SecurityError::new(format!(
+            "super.users has {user:?}, which is not the name of one user. Write User:NAME, and \
+             separate users by semicolons"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Shakes hands with the listener of the voters, as they will. Returns a fault that they need not
+/// share.
+fn try_own_listener(
+    settings: &NodeSettings,
+    files: &Files,
+    gates: &[GateState],
+) -> Result<Option<SecurityError>, SecurityError> {
+    let mut listeners = settings.listeners.iter().zip(gates);
+    let raft = listeners.find(|(listener, _)| listener.kind == ListenerKind::Controller);
+    let Some((listener, GateState { tls: Some(own), .. })) = raft else {
+        return Ok(None);
+    };
+    let get = |key: &str| settings.value(&listener.name, key);
+    let client = tls::for_client(Stores::read(&get, files)?)?;
+    let Err(error) = tls::shake_hands(client, Arc::clone(own), &listener.advertised.host) else {
+        return Ok(None);
+    };
+    let fault = SecurityError::new(format!(
+        "listener {}: other nodes with these settings would refuse this node: {}",
+        listener.name,
+        tls::explain(&error)
+    ));
+    match tls::may_pass_elsewhere(&error) {
+        true => Ok(Some(fault)),
+        false => Err(fault),
+    }
+}
+
+fn load_gate(
+    settings: &NodeSettings,
+    listener: &ListenerSettings,
+    files: &Files,
+) -> Result<(GateState, CertificateFacts), SecurityError> {
+    let get = |key: &str| match key {
+        // As in Kafka: clients that log in need a certificate only if their listener says so.
+        "ssl.client.auth" if listener.protocol.has_login() => {
+            settings.own_value(&listener.name, key)
+        }
+        _ => settings.value(&listener.name, key),
+    };
+    if settings.takes_plain_peers
+        && listener.kind == ListenerKind::Controller
+        && listener.protocol == Protocol::SaslPlaintext
+    {
+        return Err(SecurityError::new(
+            "quorate.plaintext.peers leads to SSL or SASL_SSL, not to SASL_PLAINTEXT. Remove it",
+        ));
+    }
+    let (mut tls, mut facts) = (None, CertificateFacts::default());
+    if listener.protocol.is_encrypted() {
+        let stores = Stores::read(&get, files)?;
+        facts = stores.facts();
+        tls = Some(tls::for_listener(stores)?);
+    }
+    let mechanisms = match listener.protocol.has_login() {
+        true => Some(settings.mechanisms(&listener.name)?.into()),
+        false => None,
+    };
+    let relogin = get("connections.max.reauth.ms").unwrap_or_else(|| "0".to_owned());
+    let gate = GateState {
+        tls,
+        names: NameRules::parse(&get("ssl.principal.mapping.rules").unwrap_or_default())
+            .map_err(|error| error.at("ssl.principal.mapping.rules"))?,
+        mechanisms,
+        relogin_ms: relogin.parse().map_err(|_| {
+            SecurityError::new("connections.max.reauth.ms must be a whole number of ms")
+        })?,
+    };
+    Ok((gate, facts))
+}
+
+/// How this node reaches other voters, and what they call it.
+fn load_peers(
+    settings: &NodeSettings,
+    files: &Files,
+    gates: &[GateState],
+) -> Result<(ClientSecurity, Principal), SecurityError> {
+    let mut listeners = settings.listeners.iter().zip(gates);
+    let raft = listeners.find(|(listener, _)| listener.kind == ListenerKind::Controller);
+    let Some((listener, gate)) = raft else {
+        return Ok((ClientSecurity::default(), Principal::anonymous()));
+    };
+    let get = |key: &str| settings.value(&listener.name, key);
+    let load = || {
+        let protocol = listener.protocol;
+        let account = protocol
+            .has_login()
+            .then(|| settings.account(&listener.name));
+        let account = account.transpose()?;
+        let principal = match &account {
+            Some(account) => Some(Principal::user(&account.user)),
+            None if protocol.is_encrypted() => {
+                let identity = Stores::read(&get, files)?.identity;
+                let name = |own: Identity| {
+                    let subject = &own.details.subject;
+                    let is_needed = settings.rules_file.is_some()
+                        && get("ssl.client.auth").is_some_and(|asks| asks != "none");
+                    match gate.names.principal(&own.details) {
+                        None if is_needed => Err(SecurityError::new(format!(
+                            "ssl.principal.mapping.rules has no rule for {subject}, the \
+                             certificate of this node. Add one, such as RULE:^.*CN=([^,]*).*$/$1/"
+                        ))),
+                        name => Ok(name),
+                    }
+                };
+                identity.map(name).transpose()?.flatten()
+            }
+            None => None,
+        };
+        let principal = principal.unwrap_or_else(Principal::anonymous);
+        let security = ClientSecurity::new(protocol, &get, files, account)?;
+        Ok((security.or_plain(settings.takes_plain_peers), principal))
+    };
+    load().map_err(|error: SecurityError| error.at(format!("listener {}", listener.name)))
+}
+
+/// Refuses rules that deny CLUSTER_ACTION to this node or to a voter.
+fn check_voters(
+    settings: &NodeSettings,
+    rules: Option<&Loaded<Rules>>,
+    listeners: &Listeners,
+    voters: &[KnownVoter],
+) -> Result<(), SecurityError> {
+    let Some(Loaded { value: rules, text }) = rules else {
+        return Ok(());
+    };
+    let may_act = |principal: &Principal, host: IpAddr| {
+        let rights = rules.rights_of(principal, host);
+        rights.has(Resource::Cluster, Operation::ClusterAction)
+    };
+    let refuse = |node: NodeId, Principal { name, .. }: &Principal| {
+        let missing = settings.rules_file.as_ref().filter(|_| text.is_none());
+        let missing = missing.map(|path| {
+            let path = path.display();
+            format!("{path} is missing (`quorate security copy` copies it from another node), so ")
+        });
+        let hint = match name == ANONYMOUS {
+            true => {
+                ". That opens the quorum to each client, so better let the nodes show a \
+                     certificate or log in"
+            }
+            false => "",
+        };
+        Err(SecurityError::new(format!(
+            "{}the rules deny CLUSTER_ACTION to {name}, which is node {node}. Add: allow \
+             CLUSTER_ACTION cluster * {name}{hint}",
+            missing.unwrap_or_default()
+        )))
+    };
+    // Others see this node from an address that it does not know.
+    let own = &listeners.own_principal;
+    let hosts = rules.rules.iter().filter_map(|rule| rule.host);
+    let mut hosts = hosts.chain([IpAddr::V4(Ipv4Addr::LOCALHOST)]);
+    if !hosts.any(|host| may_act(own, host)) {
+        return refuse(settings.node_id, own);
+    }
+    let denied = voters
+        .iter()
+        .find(|(_, principal, host)| !may_act(principal, *host));
+    denied.map_or(Ok(()), |(node, principal, _)| refuse(*node, principal))
+}
+
+/// The same for files that mean the same. Never 0.
+fn checksum(users: &Users, rules: Option<&Rules>) -> i64 {
+    let mut lines: Vec<String> = Vec::new();
+    for (name, of_user) in users.iter() {
+        let of_user = of_user.iter();
+        lines.extend(of_user.map(|(hash, one)| format!("{} {one} {name}", hash.mechanism())));
+    }
+    let mut rules: Vec<_> = rules.iter().flat_map(|rules| &rules.rules).collect();
+    rules.sort();
+    rules.dedup();
+    lines.extend(rules.into_iter().map(ToString::to_string));
+    checksum_of(&lines)
+}
+
+/// A checksum of the settings that give rights without a rule. It is 0 without an authorizer.
+pub(super) fn authorizer_checksum(settings: &NodeSettings) -> i64 {
+    let mut lines = settings.super_users.clone();
+    lines.sort();
+    lines.dedup();
+    lines.push(settings.allows_without_rule.to_string());
+    (settings.rules_file.as_ref()).map_or(0, |_| checksum_of(&lines))
+}
+
+fn checksum_of(lines: &[String]) -> i64 {
+    let digest = digest::digest(&digest::SHA256, lines.join("\n").as_bytes());
+    let first = digest.as_ref().first_chunk().expect("it has 32 bytes");
+    i64::from_be_bytes(*first) | 1
+}
+
+/// How the node of these settings reaches others. Its users and rules are not read.
+///
+/// # Errors
+/// A setting or a certificate is wrong.
+#[doc(hidden)]
+pub fn security_of_node(settings: &NodeSettings) -> Result<ClientSecurity, SecurityError> {
+    Ok(Listeners::load(settings, &Files::default())?.peers)
+}

@@ -1,0 +1,249 @@
+//! TLS for listeners and clients, and its failures in an operator's words.
+
+pub(crate) mod certificate;
+pub(crate) mod channel;
+mod encrypted_key;
+mod pem;
+pub(crate) mod stores;
+mod verifier;
+
+use crate::SecurityError;
+use crate::tls::stores::{ClientAuth, Identity, NOT_VERSION_3, Stores};
+use crate::tls::verifier::{ClientVerifier, ServerVerifier};
+use rustls::client::WebPkiServerVerifier;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::WebPkiClientVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{
+    AlertDescription, CertificateError, ClientConfig, ClientConnection, Connection, Error,
+    InvalidMessage, PeerIncompatible, RootCertStore, ServerConfig, ServerConnection,
+};
+use std::sync::Arc;
+
+const WRONG_USAGE: &str = "is not meant for this use. A node needs keyUsage=digitalSignature and \
+    extendedKeyUsage=serverAuth,clientAuth, or neither extension. A client needs clientAuth";
+
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(aws_lc_rs::default_provider())
+}
+
+fn roots(trusted: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, SecurityError> {
+    let mut roots = RootCertStore::empty();
+    for certificate in trusted {
+        roots.add(certificate.clone()).map_err(|error| {
+            SecurityError::new(format!("a trusted certificate cannot be used: {error}"))
+        })?;
+    }
+    Ok(Arc::new(roots))
+}
+
+/// The certificate with its key. They must belong together.
+fn certified(identity: Identity) -> Result<Arc<SingleCertAndKey>, SecurityError> {
+    let subject = identity.details.subject;
+    let key = provider().key_provider.load_private_key(identity.key);
+    let key = key.map_err(|_| {
+        SecurityError::new(
+            "the private key is not RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519. Make \
+             another key and its certificate: openssl req -newkey rsa:2048",
+        )
+    })?;
+    let certified = CertifiedKey::new(identity.chain, key);
+    match certified.keys_match() {
+        Ok(()) | Err(Error::InconsistentKeys(rustls::InconsistentKeys::Unknown)) => {
+            Ok(Arc::new(SingleCertAndKey::from(certified)))
+        }
+        Err(_) => Err(SecurityError::new(format!(
+            "the private key does not belong to the certificate of {subject}. The own certificate \
+             must come first"
+        ))),
+    }
+}
+
+fn unusable(error: impl std::fmt::Display) -> SecurityError {
+    SecurityError::new(format!("TLS cannot be set up: {error}"))
+}
+
+/// What a listener shows and asks for.
+pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ServerConfig>, SecurityError> {
+    let Some(identity) = stores.identity else {
+        return Err(SecurityError::new(
+            "an encrypted listener needs a certificate. Set ssl.keystore.location",
+        ));
+    };
+    if !identity.details.is_for_servers {
+        return Err(SecurityError::new(format!(
+            "the certificate of {} {WRONG_USAGE}",
+            identity.details.subject
+        )));
+    }
+    let builder = ServerConfig::builder_with_provider(provider())
+        .with_protocol_versions(&stores.versions)
+        .map_err(unusable)?;
+    let builder = if stores.client_auth == ClientAuth::None {
+        builder.with_no_client_auth()
+    } else {
+        if stores.trusted.is_empty() {
+            return Err(SecurityError::new(
+                "ssl.client.auth needs the certificates of those who sign clients. Set \
+                 ssl.truststore.location",
+            ));
+        }
+        let roots = roots(&stores.trusted)?;
+        let mut verifier = WebPkiClientVerifier::builder_with_provider(roots, provider());
+        if stores.client_auth == ClientAuth::Requested {
+            verifier = verifier.allow_unauthenticated();
+        }
+        builder.with_client_cert_verifier(Arc::new(ClientVerifier {
+            inner: verifier.build().map_err(unusable)?,
+            trusted: stores.trusted,
+        }))
+    };
+    Ok(Arc::new(builder.with_cert_resolver(certified(identity)?)))
+}
+
+/// What a client shows and whom it trusts.
+pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientConfig>, SecurityError> {
+    let trusted = match stores.trusted.is_empty() {
+        true => rustls_native_certs::load_native_certs().certs,
+        false => stores.trusted,
+    };
+    if trusted.is_empty() {
+        return Err(SecurityError::new(
+            "no certificate is trusted. Set ssl.truststore.location",
+        ));
+    }
+    let verifier = WebPkiServerVerifier::builder_with_provider(roots(&trusted)?, provider());
+    let verifier = ServerVerifier {
+        inner: verifier.build().map_err(unusable)?,
+        trusted,
+        checks_names: stores.checks_names,
+    };
+    let builder = ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(&stores.versions)
+        .map_err(unusable)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    Ok(Arc::new(match stores.identity {
+        Some(identity) => builder.with_client_cert_resolver(certified(identity)?),
+        None => builder.with_no_client_auth(),
+    }))
+}
+
+/// Has a client and a listener of this process shake hands.
+pub(crate) fn shake_hands(
+    client: Arc<ClientConfig>,
+    listener: Arc<ServerConfig>,
+    host: &str,
+) -> Result<(), Error> {
+    let host = ServerName::try_from(host.to_owned());
+    let host = host.map_err(|_| CertificateError::NotValidForName)?;
+    let mut from = Connection::from(ClientConnection::new(client, host)?);
+    let mut to = Connection::from(ServerConnection::new(listener)?);
+    while from.wants_write() {
+        let mut bytes = Vec::new();
+        while from.write_tls(&mut bytes).is_ok_and(|count| count > 0) {}
+        let mut rest = &bytes[..];
+        while !rest.is_empty() {
+            let read = to.read_tls(&mut rest);
+            read.map_err(|error| Error::General(error.to_string()))?;
+            to.process_new_packets()?;
+        }
+        std::mem::swap(&mut from, &mut to);
+    }
+    Ok(())
+}
+
+/// Whether other nodes may take a certificate that its own node does not: they may have another
+/// trust store, or know the node by another name.
+pub(crate) fn may_pass_elsewhere(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::InvalidCertificate(
+            CertificateError::UnknownIssuer
+                | CertificateError::BadSignature
+                | CertificateError::NotValidForName
+                | CertificateError::NotValidForNameContext { .. }
+        )
+    )
+}
+
+/// A failure of a handshake or a connection as an operator knows it.
+pub(crate) fn explain(error: &Error) -> String {
+    use CertificateError as Bad;
+    let words = match error {
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
+            "the other side does not use TLS. Set its security.protocol to SSL or SASL_SSL"
+        }
+        Error::NoCertificatesPresented => {
+            "it has no certificate, and ssl.client.auth=required asks for one"
+        }
+        Error::InvalidCertificate(bad) => match bad {
+            Bad::Expired | Bad::ExpiredContext { .. } => "its certificate has expired",
+            Bad::NotValidYet | Bad::NotValidYetContext { .. } => {
+                "its certificate is not valid yet. Check the clocks"
+            }
+            Bad::UnknownIssuer => "no certificate in ssl.truststore has signed its certificate",
+            Bad::NotValidForNameContext {
+                expected,
+                presented,
+            } if presented.is_empty() => {
+                return format!(
+                    "its certificate has no subjectAltName for {}. Its CN counts only for a host \
+                     name. Make another one with -addext subjectAltName=DNS:HOST,IP:ADDRESS",
+                    expected.to_str()
+                );
+            }
+            Bad::InvalidPurpose | Bad::InvalidPurposeContext { .. } => {
+                return format!("its certificate {WRONG_USAGE}");
+            }
+            Bad::UnsupportedSignatureAlgorithmContext { .. } => {
+                "its certificate has a weak or unknown signature, such as SHA-1. Sign it again \
+                 with -sha256"
+            }
+            Bad::Other(other) if other.to_string() == "UnsupportedCertVersion" => {
+                return format!("its certificate {NOT_VERSION_3}");
+            }
+            Bad::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
+                "its certificate is that of an authority (CA:TRUE). Put it into ssl.truststore, or \
+                 make it again with openssl req -addext basicConstraints=CA:FALSE"
+            }
+            Bad::NotValidForNameContext {
+                expected,
+                presented,
+            } => {
+                let (expected, presented) = (expected.to_str(), presented.join(", "));
+                return format!("its certificate is for {presented}, not for {expected}");
+            }
+            Bad::NotValidForName => "its certificate is for another host",
+            Bad::BadSignature => "its certificate has a wrong signature",
+            _ => return format!("its certificate is refused: {error}"),
+        },
+        Error::AlertReceived(alert) => return explain_alert(*alert),
+        Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
+            "it has no cipher in common with this side"
+        }
+        Error::PeerIncompatible(_) => {
+            "it has no TLS version in common with this side (ssl.enabled.protocols)"
+        }
+        other => return format!("TLS failed: {other}"),
+    };
+    words.to_owned()
+}
+
+fn explain_alert(alert: AlertDescription) -> String {
+    use AlertDescription as Alert;
+    let why = match alert {
+        Alert::UnknownCA => "no certificate in its trust store has signed it",
+        Alert::CertificateExpired => "it has expired",
+        Alert::CertificateRequired => return "it asks for a client certificate".to_owned(),
+        Alert::BadCertificate | Alert::CertificateUnknown | Alert::UnsupportedCertificate => {
+            "it is not accepted there"
+        }
+        Alert::ProtocolVersion => {
+            return "it has no TLS version in common with this side".to_owned();
+        }
+        other => return format!("it ended the TLS connection with {other:?}"),
+    };
+    format!("it refuses the certificate of this side: {why}")
+}

@@ -1,0 +1,124 @@
+//! Certificates and keys as PEM text. In a configuration file such a text stands in one line.
+
+use super::encrypted_key::{CONVERT_KEY, decrypt};
+use crate::SecurityError;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rustls::pki_types::{
+    CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer,
+};
+
+const BEGIN: &str = "-----BEGIN ";
+
+struct Block {
+    label: String,
+    der: Vec<u8>,
+}
+
+/// The blocks of a text. What stands between them has no meaning.
+fn blocks(text: &str) -> Result<Vec<Block>, SecurityError> {
+    let mut blocks = Vec::new();
+    let mut rest = text;
+    while let Some(at) = rest.find(BEGIN) {
+        let cut = || SecurityError::new("the PEM text ends before an END line");
+        let (label, after) = rest[at + BEGIN.len()..]
+            .split_once("-----")
+            .ok_or_else(cut)?;
+        let end = format!("-----END {label}-----");
+        let (body, after) = after.split_once(&end).ok_or_else(cut)?;
+        if body.contains("Proc-Type") {
+            let text = format!("the private key is encrypted in an old format. {CONVERT_KEY}");
+            return Err(SecurityError::new(text));
+        }
+        let digits: String = body.chars().filter(|c| !c.is_whitespace()).collect();
+        let der = STANDARD.decode(digits);
+        blocks.push(Block {
+            label: label.to_owned(),
+            der: der.map_err(|_| SecurityError::new(format!("{label} is not valid base64")))?,
+        });
+        rest = after;
+    }
+    Ok(blocks)
+}
+
+/// All certificates of a text, in their order.
+pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
+    let mut found = Vec::new();
+    for Block { label, der } in blocks(text)? {
+        let has_more =
+            x509_parser::parse_x509_certificate(&der).is_ok_and(|(rest, _)| !rest.is_empty());
+        let fault = match label.as_str() {
+            "TRUSTED CERTIFICATE" if has_more => {
+                "it has a TRUSTED CERTIFICATE with OpenSSL's trust settings, which would not \
+                 count. Convert it: openssl x509 -in OLD -out NEW"
+            }
+            "X509 CRL" => "it has a revocation list, which would not count. Remove the list",
+            "PKCS7" => "it is PKCS #7. Convert it: openssl pkcs7 -print_certs -in OLD -out NEW",
+            label => {
+                found.extend(label.ends_with("CERTIFICATE").then(|| der.into()));
+                continue;
+            }
+        };
+        return Err(SecurityError::new(fault));
+    }
+    Ok(found)
+}
+
+/// The private key of a text.
+pub(crate) fn private_key(
+    text: &str,
+    password: Option<&str>,
+) -> Result<PrivateKeyDer<'static>, SecurityError> {
+    for Block { label, der } in blocks(text)? {
+        return match label.as_str() {
+            "PRIVATE KEY" => Ok(PrivatePkcs8KeyDer::from(der).into()),
+            "RSA PRIVATE KEY" => Ok(PrivatePkcs1KeyDer::from(der).into()),
+            "EC PRIVATE KEY" => Ok(PrivateSec1KeyDer::from(der).into()),
+            "ENCRYPTED PRIVATE KEY" => decrypt(&der, password),
+            _ => continue,
+        };
+    }
+    Err(SecurityError::new(
+        "there is no private key. Put the key and the certificate into one file",
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_reads_alike_in_one_line_and_in_many() {
+        let lines = "subject=x\r\n-----BEGIN CERTIFICATE-----\r\nAQID\r\nBAUG\r\n-----END \
+                     CERTIFICATE-----\r\n";
+        let line = lines.replace("\r\n", " ");
+        for text in [lines, &line] {
+            let found = certificates(text).unwrap();
+            assert_eq!(found, [CertificateDer::from(vec![1, 2, 3, 4, 5, 6])]);
+        }
+    }
+
+    #[test]
+    fn a_faulty_text_says_what_is_wrong() {
+        for (text, part) in [
+            ("-----BEGIN CERTIFICATE-----\nAQID", "ends before"),
+            (
+                "-----BEGIN PRIVATE KEY-----\n!\n-----END PRIVATE KEY-----",
+                "not valid base64",
+            ),
+            ("nothing", "no private key"),
+            (
+                "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAQID\n-----END ENCRYPTED PRIVATE KEY-----",
+                "ssl.key.password",
+            ),
+            (
+                "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nAQID\n-----END RSA \
+                 PRIVATE KEY-----",
+                "openssl pkcs8",
+            ),
+        ] {
+            let fault = private_key(text, None).unwrap_err().to_string();
+            assert!(fault.contains(part), "{fault}");
+        }
+    }
+}

@@ -1,0 +1,317 @@
+//! Kafka's keys for certificates (`ssl.*`): from a configuration to what TLS needs.
+
+use super::certificate::Details;
+use super::pem;
+use crate::SecurityError;
+use crate::files::Files;
+use quorate_properties::text_of;
+use rustls::SupportedProtocolVersion;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::version::{TLS12, TLS13};
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// Gives the value of a key, if it is set.
+pub type Lookup<'a> = dyn Fn(&str) -> Option<String> + 'a;
+
+/// All keys that are read here.
+pub const STORE_KEYS: &[&str] = &[
+    "ssl.keystore.type",
+    "ssl.keystore.location",
+    "ssl.keystore.password",
+    "ssl.keystore.certificate.chain",
+    "ssl.keystore.key",
+    "ssl.key.password",
+    "ssl.truststore.type",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    "ssl.truststore.certificates",
+    "ssl.client.auth",
+    "ssl.endpoint.identification.algorithm",
+    "ssl.enabled.protocols",
+];
+
+/// The cause and the remedy for what `openssl x509 -req` makes by default before OpenSSL 3.2.
+pub(crate) const NOT_VERSION_3: &str = "has version 1, and only version 3 is read. Sign it again \
+    with an extension: echo subjectAltName=DNS:HOST > ext && openssl x509 -req -extfile ext -in \
+    REQUEST -CA CA_CERTIFICATE -CAkey CA_KEY -out NEW";
+
+/// A certificate with its key, and those who signed it.
+pub(crate) struct Identity {
+    pub(crate) chain: Vec<CertificateDer<'static>>,
+    pub(crate) key: PrivateKeyDer<'static>,
+    pub(crate) details: Details,
+}
+
+/// Whether clients need a certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClientAuth {
+    None,
+    Requested,
+    Required,
+}
+
+/// What one listener, or one client, has.
+pub(crate) struct Stores {
+    pub(crate) identity: Option<Identity>,
+    pub(crate) trusted: Vec<CertificateDer<'static>>,
+    pub(crate) client_auth: ClientAuth,
+    /// Whether the name in a server's certificate must be the one that was connected to.
+    pub(crate) checks_names: bool,
+    pub(crate) versions: Vec<&'static SupportedProtocolVersion>,
+}
+
+/// The facts that a node watches in the certificate of a listener.
+#[derive(Default)]
+pub(crate) struct CertificateFacts {
+    /// Its end, in seconds since 1970.
+    pub(crate) ends_s: Option<i64>,
+    /// The ends of the authorities above it, by subject.
+    pub(crate) authorities: Vec<(String, i64)>,
+    /// Its subject, if its key may not sign.
+    pub(crate) unable_to_sign: Option<String>,
+}
+
+impl Stores {
+    /// An authority with several certificates ends with the last one.
+    pub(crate) fn facts(&self) -> CertificateFacts {
+        let Some(own) = &self.identity else {
+            return CertificateFacts::default();
+        };
+        let known = own.chain.iter().skip(1).chain(&self.trusted);
+        let mut known: Vec<Details> = known.filter_map(|der| Details::read(der).ok()).collect();
+        known.retain(|one| one.subject != own.details.subject);
+        known.sort_by_key(|one| one.not_after_s);
+        let (mut authorities, mut issuer) = (Vec::new(), own.details.issuer.clone());
+        while let Some(found) = known.iter().rfind(|one| one.subject == issuer) {
+            let subject = std::mem::replace(&mut issuer, found.issuer.clone());
+            let ends_s = found.not_after_s;
+            known.retain(|one| one.subject != subject);
+            authorities.push((subject, ends_s));
+        }
+        CertificateFacts {
+            ends_s: Some(own.details.not_after_s),
+            authorities,
+            unable_to_sign: (!own.details.may_sign).then(|| own.details.subject.clone()),
+        }
+    }
+
+    pub(crate) fn read(get: &Lookup<'_>, files: &Files) -> Result<Self, SecurityError> {
+        Ok(Self {
+            identity: read_identity(get, files)?,
+            trusted: read_trusted(get, files)?,
+            client_auth: match get("ssl.client.auth").as_deref() {
+                None | Some("none") => ClientAuth::None,
+                Some("requested") => ClientAuth::Requested,
+                Some("required") => ClientAuth::Required,
+                Some(other) => {
+                    let allowed = "one of required, requested, none";
+                    return Err(not_allowed("ssl.client.auth", other, allowed));
+                }
+            },
+            checks_names: match get("ssl.endpoint.identification.algorithm") {
+                None => true,
+                Some(name) if name.eq_ignore_ascii_case("https") => true,
+                Some(name) if name.is_empty() => false,
+                Some(other) => {
+                    let key = "ssl.endpoint.identification.algorithm";
+                    return Err(not_allowed(key, &other, "https, or nothing"));
+                }
+            },
+            versions: read_versions(get)?,
+        })
+    }
+}
+
+fn not_allowed(key: &str, value: &str, allowed: &str) -> SecurityError {
+    SecurityError::new(format!(
+        "{key} = {value:?} is not allowed. Allowed: {allowed}"
+    ))
+}
+
+fn read_versions(
+    get: &Lookup<'_>,
+) -> Result<Vec<&'static SupportedProtocolVersion>, SecurityError> {
+    let Some(names) = get("ssl.enabled.protocols") else {
+        return Ok(vec![&TLS13, &TLS12]);
+    };
+    let names = names.split(',').map(str::trim);
+    let version = |name: &str| match name {
+        "TLSv1.3" => Ok(&TLS13),
+        "TLSv1.2" => Ok(&TLS12),
+        other => {
+            let allowed = "TLSv1.2 and TLSv1.3, separated by commas";
+            Err(not_allowed("ssl.enabled.protocols", other, allowed))
+        }
+    };
+    names.map(version).collect()
+}
+
+fn read_identity(get: &Lookup<'_>, files: &Files) -> Result<Option<Identity>, SecurityError> {
+    let store = store_text("keystore", get, files)?;
+    let (chain, key, place) = match (store, get("ssl.keystore.certificate.chain")) {
+        (Some((text, path)), None) => (text.clone(), text, path),
+        (None, Some(chain)) => {
+            let key = get("ssl.keystore.key").ok_or_else(|| {
+                SecurityError::new("ssl.keystore.certificate.chain needs ssl.keystore.key")
+            })?;
+            (chain, key, "ssl.keystore.certificate.chain".to_owned())
+        }
+        (None, None) => return Ok(None),
+        (Some(_), Some(_)) => {
+            return Err(SecurityError::new(
+                "ssl.keystore.location and ssl.keystore.certificate.chain are both set. Remove \
+                 one of them",
+            ));
+        }
+    };
+    let password = get("ssl.key.password");
+    let read = || {
+        let key = pem::private_key(&key, password.as_deref())?;
+        let chain = pem::certificates(&chain)?;
+        let details = check_chain(&chain)?;
+        if !details.is_version_3 {
+            let text = format!("the certificate of {} {NOT_VERSION_3}", details.subject);
+            return Err(SecurityError::new(text));
+        }
+        Ok(Identity {
+            chain,
+            key,
+            details,
+        })
+    };
+    read()
+        .map(Some)
+        .map_err(|error: SecurityError| error.at(place))
+}
+
+/// The node's own certificate comes first, then the one that signed it, and so on. Gives what the
+/// first one says.
+fn check_chain(chain: &[CertificateDer<'_>]) -> Result<Details, SecurityError> {
+    let details: Result<Vec<Details>, _> = chain.iter().map(Details::read).collect();
+    let details = details?;
+    for pair in details.windows(2) {
+        if pair[0].issuer != pair[1].subject {
+            return Err(SecurityError::new(format!(
+                "the certificates are in the wrong order: {} is signed by {}, but {} follows. Put \
+                 the own certificate first, then the one that signed it",
+                pair[0].subject, pair[0].issuer, pair[1].subject
+            )));
+        }
+    }
+    let now_s = now_s();
+    match details.iter().find_map(|one| one.fault_at(now_s)) {
+        Some(fault) => Err(fault),
+        None => {
+            // The chain ends with the certificate that ends first.
+            let not_after_s = details.iter().map(|one| one.not_after_s).min();
+            let own = details.into_iter().next().zip(not_after_s);
+            own.map(|(own, not_after_s)| Details { not_after_s, ..own })
+                .ok_or_else(|| SecurityError::new("there is no certificate"))
+        }
+    }
+}
+
+/// The time in seconds since 1970.
+#[allow(clippy::disallowed_methods)] // certificates count by the clock on the wall
+pub(crate) fn now_s() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| {
+        i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
+    })
+}
+
+fn read_trusted(
+    get: &Lookup<'_>,
+    files: &Files,
+) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
+    let (text, place) = match (
+        store_text("truststore", get, files)?,
+        get("ssl.truststore.certificates"),
+    ) {
+        (Some(store), None) => store,
+        (None, Some(text)) => (text, "ssl.truststore.certificates".to_owned()),
+        (None, None) => return Ok(Vec::new()),
+        (Some(_), Some(_)) => {
+            return Err(SecurityError::new(
+                "ssl.truststore.location and ssl.truststore.certificates are both set. Remove one \
+                 of them",
+            ));
+        }
+    };
+    let found = pem::certificates(&text).map_err(|error| error.at(&place))?;
+    match found.is_empty() {
+        true => Err(SecurityError::new("there is no certificate").at(place)),
+        false => Ok(found),
+    }
+}
+
+/// The text of a store's file, and where it is.
+fn store_text(
+    store: &str,
+    get: &Lookup<'_>,
+    files: &Files,
+) -> Result<Option<(String, String)>, SecurityError> {
+    let key = |part: &str| format!("ssl.{store}.{part}");
+    let kind = get(&key("type"));
+    let location = get(&key("location"));
+    let is_other = |kind: &String| !kind.eq_ignore_ascii_case("PEM");
+    if let Some(kind) = kind.filter(is_other) {
+        let path = location.as_deref().unwrap_or("STORE");
+        return Err(must_convert(&kind.to_uppercase(), path).at(key("type")));
+    }
+    let Some(location) = location else {
+        return Ok(None);
+    };
+    let bytes = files.bytes(Path::new(&location))?;
+    match bytes[..] {
+        [0xfe, 0xed, 0xfe, 0xed, ..] => Err(must_convert("JKS", &location).at(&location)),
+        // A PKCS12 store begins with its version, 3. A key has 0 or 1 there.
+        [0x30, 0x82, _, _, 2, 1, 3, ..] => Err(must_convert("PKCS12", &location).at(&location)),
+        _ if x509_parser::parse_x509_certificate(&bytes).is_ok() => {
+            Err(from_der("certificate", "x509", &location))
+        }
+        _ if PrivateKeyDer::try_from(&bytes[..]).is_ok() => Err(from_der("key", "pkey", &location)),
+        [0x30, length, ..] if length >= 0x80 => {
+            Err(must_convert("PKCS12", &location).at(&location))
+        }
+        _ if get(&key("password")).is_some() => Err(SecurityError::new(format!(
+            "{} has no effect on a store of type PEM. Remove it; ssl.key.password decrypts the \
+             private key",
+            key("password")
+        ))),
+        _ => Ok(Some((text_of(&bytes), location))),
+    }
+}
+
+fn quoted(path: &str) -> String {
+    format!("'{}'", path.replace('\'', r"'\''"))
+}
+
+/// Names the command that makes a PEM file of a single certificate or key.
+fn from_der(what: &str, command: &str, path: &str) -> SecurityError {
+    let (old, new) = (quoted(path), quoted(&format!("{path}.pem")));
+    SecurityError::new(format!(
+        "{path}: Quorate reads PEM stores, and this is a {what} in DER. Convert it: openssl \
+         {command} -inform DER -in {old} -out {new}"
+    ))
+}
+
+/// Names the commands that make a PEM file of another store.
+fn must_convert(kind: &str, path: &str) -> SecurityError {
+    let (pem, p12) = (
+        quoted(&format!("{path}.pem")),
+        quoted(&format!("{path}.p12")),
+    );
+    let path = quoted(path);
+    let convert = match kind {
+        "JKS" => format!(
+            "keytool -importkeystore -srckeystore {path} -destkeystore {p12} -deststoretype PKCS12 \
+             && openssl pkcs12 -in {p12} -nodes -out {pem}"
+        ),
+        _ => format!("openssl pkcs12 -in {path} -nodes -out {pem}"),
+    };
+    SecurityError::new(format!(
+        "Quorate reads PEM stores, and this is {kind}. Convert it: {convert}"
+    ))
+}

@@ -1,0 +1,185 @@
+//! Certificates and keys as people have them.
+
+use super::*;
+use rcgen::{BasicConstraints, ExtendedKeyUsagePurpose};
+
+const NOW: (i32, i32) = (2020, 2999);
+
+fn stores(keys: &str, trusted: &str) -> String {
+    format!(
+        "ssl.keystore.location={keys}\nssl.truststore.location={trusted}\n\
+         ssl.client.auth=required\n"
+    )
+}
+
+/// Writes a certificate with its key. Without `issuer` it signs itself.
+fn write(path: &str, parameters: &CertificateParams, issuer: Option<&Certificates>) {
+    let key = KeyPair::generate().unwrap();
+    let signed = match issuer {
+        Some(ours) => parameters.signed_by(&key, &ours.issuer),
+        None => parameters.self_signed(&key),
+    };
+    fs::write(path, signed.unwrap().pem() + &key.serialize_pem()).unwrap();
+}
+
+fn open(ours: &Certificates, values: &str) -> Result<Gate, String> {
+    open_gate(settings(ours.dir.path(), Protocol::Ssl, values)).map_err(|error| error.to_string())
+}
+
+fn ssl_client(values: &str) -> ClientSecurity {
+    client(&format!("security.protocol=SSL\n{values}")).unwrap()
+}
+
+#[test]
+fn certificate_of_an_authority_counts_only_if_it_is_trusted_itself() {
+    let ours = Certificates::new("ours");
+    let (own, other) = (ours.path("own.pem"), ours.path("other.pem"));
+    let mut authority = parameters("localhost", &["localhost"], NOW);
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    write(&own, &authority, None);
+    write(&other, &authority, None);
+    let gate = open(&ours, &stores(&own, &own)).unwrap();
+    let meet = |keys: &str, host| meet(&gate, &ssl_client(&stores(keys, &own)), host);
+    assert_eq!(meet(&own, "localhost"), (Ok(()), Ok(())));
+    says(&meet(&own, "example.org").1, "not for example.org");
+    says(&meet(&other, "localhost").0, "CA:FALSE");
+
+    write(&own, &authority, Some(&ours));
+    says(
+        &open(&ours, &stores(&own, &ours.path("ca.pem"))).map(drop),
+        "CA:FALSE",
+    );
+}
+
+#[test]
+fn common_name_counts_as_the_host_only_without_other_names() {
+    let ours = Certificates::new("ours");
+    for (hosts, host, fault) in [
+        (&[][..], "localhost", None),
+        (&[], "example.org", Some("no subjectAltName")),
+        (&["example.org"], "localhost", Some("not for localhost")),
+    ] {
+        let values = stores(&ours.issue("localhost", hosts, NOW), &ours.path("ca.pem"));
+        let (_, end) = meet(&open(&ours, &values).unwrap(), &ssl_client(&values), host);
+        match fault {
+            Some(fault) => says(&end, fault),
+            None => assert_eq!(end, Ok(())),
+        }
+    }
+}
+
+#[test]
+fn only_the_authority_of_the_own_certificate_has_its_end_watched() {
+    let (ours, theirs) = (Certificates::new("ours"), Certificates::new("theirs"));
+    let (node, both) = (ours.issue("node", &["localhost"], NOW), ours.path("both"));
+    fs::write(&both, [&*theirs.ca, &ours.ca].concat()).unwrap();
+    let state = open(&ours, &stores(&node, &both)).unwrap().guard.state();
+    let ends_s = date_time_ymd(2999, 1, 1).unix_timestamp();
+    let expected = [("CN=ours".to_owned(), ends_s)];
+    assert_eq!(state.listeners.authorities, expected.into());
+}
+
+#[test]
+fn renewed_certificate_that_other_nodes_would_refuse_is_not_taken() {
+    let (ours, theirs) = (Certificates::new("ours"), Certificates::new("theirs"));
+    let node = ours.issue("node", &["localhost"], NOW);
+    let values = stores(&node, &ours.path("ca.pem"));
+    let (gate, peer) = (open(&ours, &values).unwrap(), ssl_client(&values));
+    let with_usage = |usage| {
+        let mut parameters = parameters("node", &["localhost"], NOW);
+        parameters.extended_key_usages = vec![usage];
+        parameters
+    };
+    let mut for_encryption = parameters("node", &["localhost"], NOW);
+    for_encryption.key_usages = vec![rcgen::KeyUsagePurpose::KeyEncipherment];
+    for (parameters, issuer, fault) in [
+        (for_encryption, &ours, "keyUsage=digitalSignature"),
+        (
+            with_usage(ExtendedKeyUsagePurpose::ServerAuth),
+            &ours,
+            "serverAuth,clientAuth",
+        ),
+        (
+            with_usage(ExtendedKeyUsagePurpose::ClientAuth),
+            &ours,
+            "serverAuth,clientAuth",
+        ),
+        (
+            parameters("node", &["elsewhere"], NOW),
+            &ours,
+            "not for localhost",
+        ),
+        (
+            parameters("node", &["localhost"], NOW),
+            &theirs,
+            "no certificate in ssl.truststore",
+        ),
+    ] {
+        write(&node, &parameters, Some(issuer));
+        says(&Err(gate.guard.reload().remove(0).to_string()), fault);
+        assert_eq!(meet(&gate, &peer, "localhost"), (Ok(()), Ok(())));
+    }
+    ours.issue("node", &["localhost"], NOW);
+    assert_eq!(gate.guard.reload(), []);
+}
+
+#[test]
+fn files_of_openssl_work_or_get_their_command() {
+    let read = |name: &str, password: &str| {
+        let path = format!(
+            "{}/tests/security/openssl/{name}.pem",
+            env!("CARGO_MANIFEST_DIR")
+        );
+        let values = format!(
+            "security.protocol=SSL\n{}ssl.key.password={password}",
+            stores(&path, &path)
+        );
+        client(&values).map(drop).map_err(|error| error.to_string())
+    };
+    for name in ["des3", "pbe-sha1-3des"] {
+        assert_eq!(read(name, "secret"), Ok(()), "{name}");
+        says(&read(name, "wrong"), "Check ssl.key.password");
+    }
+    says(&read("pbe-sha1-2des", "secret"), "openssl pkcs8 -topk8");
+    says(&read("version-1", ""), "openssl x509 -req -extfile");
+    says(&read("trusted", ""), "openssl x509 -in");
+
+    let (ours, key) = (Certificates::new("ours"), KeyPair::generate().unwrap());
+    let certificate = parameters("node", &[], NOW).self_signed(&key).unwrap();
+    for (der, command) in [
+        (&certificate.der()[..], "x509"),
+        (&key.serialize_der(), "pkey"),
+    ] {
+        let path = ours.path("file.der");
+        fs::write(&path, der).unwrap();
+        says(
+            &open(&ours, &stores(&path, &path)).map(drop),
+            &format!("openssl {command} -inform DER"),
+        );
+    }
+    let path = ours.path("file.p12");
+    fs::write(
+        &path,
+        [&[0x30, 0x82, 1, 3, 2, 1, 3, 0x30][..], &[0; 255]].concat(),
+    )
+    .unwrap();
+    says(
+        &open(&ours, &stores(&path, &path)).map(drop),
+        "openssl pkcs12 -in",
+    );
+}
+
+#[test]
+fn rules_count_for_both_names_of_a_subject() {
+    let user = principal::Principal {
+        name: "User:CN=a_b".to_owned(),
+        former: Some("User:2.5.4.3=#1403615f62".to_owned()),
+    };
+    let text = "allow ALL topic * 2.5.4.3=#1403615f62\ndeny WRITE topic * CN=a_b";
+    let rules = Rules {
+        rules: parse_rules(text).unwrap(),
+        ..Rules::default()
+    };
+    let may = |operation| rules.rights_of(&user, HERE).has(Resource::Topic, operation);
+    assert!(may(Operation::Read) && !may(Operation::Write));
+}

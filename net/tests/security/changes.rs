@@ -1,0 +1,330 @@
+//! Files that change while a node runs, and what administrators may do to them.
+
+use super::*;
+use quorate_security::principal::Principal;
+use quorate_wire::alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, ScramUpsertion,
+};
+use quorate_wire::create_acls::AclCreation;
+use quorate_wire::fetch::{FetchPartitionResponse, FetchResponse, FetchTopicResponse};
+use quorate_wire::metadata::MetadataTopicRequest;
+use quorate_wire::right::{Operation, Resource};
+
+const JAAS: &str = "sasl.mechanism.controller.protocol=PLAIN\nsasl.jaas.config=x.PlainLoginModule \
+                    required username=\"alice\" password=\"secret\";\n\
+                    sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256\n";
+
+fn with_files(protocol: Protocol, values: &str) -> (TempDir, NodeSettings) {
+    let dir = tempfile::tempdir().unwrap();
+    user_lines(dir.path());
+    let settings = NodeSettings {
+        rules_file: Some(dir.path().join("acls.txt")),
+        super_users: vec!["User:alice".to_owned()],
+        ..settings(dir.path(), protocol, &format!("{JAAS}{values}"))
+    };
+    fs::write(dir.path().join("acls.txt"), "allow READ topic * User:bob\n").unwrap();
+    (dir, settings)
+}
+
+#[test]
+fn a_wrong_file_keeps_no_other_out_and_a_lost_one_locks_the_node() {
+    let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
+    let file = |name: &str| dir.path().join(name);
+    let guard = Guard::load(settings, Problems::default(), None).unwrap();
+    let rules = |guard: &Guard| guard.state().rules().unwrap().rules.len();
+    fs::write(file("acls.txt"), "allow nonsense").unwrap();
+    fs::write(file("users.txt"), "").unwrap();
+    let faults = guard.reload();
+    assert_eq!(faults.len(), 1, "{faults:?}");
+    assert!(faults[0].to_string().contains("acls.txt"), "{faults:?}");
+    assert_eq!(rules(&guard), 1, "the previous ones");
+    assert_eq!(guard.state().users().iter().count(), 0);
+
+    fs::write(file("acls.txt"), "").unwrap();
+    assert!(guard.reload().is_empty());
+    assert_eq!(rules(&guard), 0);
+    fs::write(file("acls.txt"), "allow READ topic * User:bob\n").unwrap();
+    assert!(guard.reload().is_empty());
+    fs::remove_file(file("acls.txt")).unwrap();
+    for _ in 0..2 {
+        guard.reload();
+        assert!(guard.lock_reason().unwrap().contains("acls.txt is missing"));
+        assert_eq!(rules(&guard), 1);
+    }
+    fs::write(file("acls.txt"), "").unwrap();
+    guard.reload();
+    assert!(!guard.is_locked());
+}
+
+#[test]
+fn a_general_ssl_client_auth_is_not_for_those_who_log_in() {
+    let ours = Certificates::new("ours");
+    let node = ours.issue("node", &["localhost"], (2020, 2999));
+    let ca = ours.path("ca.pem");
+    let stores = format!(
+        "ssl.keystore.location={node}\nssl.truststore.location={ca}\nssl.client.auth=required\n"
+    );
+    let client = client(&format!(
+        "security.protocol=SASL_SSL\nssl.truststore.location={ca}\nsasl.mechanism=SCRAM-SHA-256\n\
+         sasl.jaas.config=x.ScramLoginModule required username=\"alice\" password=\"secret\";"
+    ));
+    let client = client.unwrap();
+    for (own, is_open) in [
+        ("", true),
+        ("listener.name.client.ssl.client.auth=required", false),
+    ] {
+        let (_dir, settings) = with_files(Protocol::SaslSsl, &format!("{stores}{own}"));
+        let (node_says, client_says) = meet(&open_gate(settings).unwrap(), &client, "localhost");
+        assert_eq!(node_says.is_ok() && client_says.is_ok(), is_open, "{own}");
+    }
+}
+
+/// A login on an open connection counts by the users of its own time.
+#[test]
+fn a_removed_user_cannot_log_in_again() {
+    let (dir, settings) = with_files(Protocol::SaslPlaintext, "connections.max.reauth.ms=1000");
+    let guard = Guard::load(settings, Problems::default(), None).unwrap();
+    let gate = guard.gates(ListenerKind::Client).remove(0);
+    let (mut security, login) = ConnectionSecurity::enter(&gate, HERE).unwrap();
+    let mut login = login.unwrap();
+    let mut log_in = || {
+        login.choose("PLAIN", 1).unwrap();
+        let said = login.on_message(b"\0alice\0secret").map(drop);
+        (said, login.count())
+    };
+    assert_eq!(log_in(), (Ok(()), 1));
+    fs::write(dir.path().join("users.txt"), "").unwrap();
+    assert!(guard.reload().is_empty());
+    let (refused, _) = log_in();
+    says(
+        &refused.map_err(|error| error.to_string()),
+        "does not exist",
+    );
+
+    // Its time began with the login, not with the first request.
+    security.note_login(Instant(0), Some(&login));
+    let late = Instant(0).plus_ms(1001);
+    let mut request = ApiRequest::from(MetadataRequest::default());
+    let verdict = security.judge(late, Some(&login), &mut request, 9);
+    let Verdict::HangUp(Some(error)) = verdict else {
+        panic!("{verdict:?}")
+    };
+    assert!(error.to_string().contains("has expired"), "{error}");
+}
+
+/// Nobody has to receive what he will refuse.
+#[test]
+fn a_request_before_the_login_is_refused_at_its_first_bytes() {
+    let login = Login::new(Mechanism::ALL.into(), Box::new(Arc::default), 0);
+    let mut node = Connection::new(ListenerKind::Client, Limits::default()).with_login(Some(login));
+    node.received(&[0, 0x50, 0, 0, 0, 0, 0, 9]);
+    let error = node.next_request().unwrap_err().to_string();
+    assert!(error.contains("sent Produce without a login"), "{error}");
+}
+
+#[test]
+fn what_fits_into_no_line_of_a_file_is_refused() {
+    let upsert = |name: &str, iterations| AlterUserScramCredentialsRequest {
+        upsertions: vec![ScramUpsertion {
+            name: name.to_owned(),
+            mechanism: 1,
+            iterations,
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    assert!(change::user_changes(&upsert("Bob the builder", 4096)).is_ok());
+    for (name, iterations) in [
+        ("", 4096),
+        ("a\nb", 4096),
+        (" a", 4096),
+        ("a", 1),
+        ("a", 1 << 20),
+    ] {
+        let changes = change::user_changes(&upsert(name, iterations));
+        assert!(changes.is_err(), "{name:?} {iterations}");
+    }
+    let rule = |principal: &str| AclCreation {
+        resource_type: change::TOPIC,
+        resource_name: "log".to_owned(),
+        principal: principal.to_owned(),
+        host: "*".to_owned(),
+        operation: Operation::Read as i8,
+        permission_type: change::ALLOW,
+        ..Default::default()
+    };
+    assert!(Rule::from_wire(&rule("User:a")).is_ok());
+    for principal in ["", "User:a\nallow ALL cluster * User:a"] {
+        assert!(Rule::from_wire(&rule(principal)).is_err(), "{principal:?}");
+    }
+}
+
+/// The right to vote is none to change users and rules.
+#[test]
+fn a_voter_changes_no_rules() {
+    let voter = "allow CLUSTER_ACTION cluster 10.1.1.1 User:ANONYMOUS";
+    let (_dir, guard) = guarded(&format!("{OWN}{voter}"));
+    let kind = ListenerKind::Controller;
+    for (api, _) in kind.apis() {
+        let is_passed_on = matches!(
+            api,
+            ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter | ApiKey::DescribeQuorum
+        );
+        let is_change = matches!(
+            api,
+            ApiKey::CreateAcls | ApiKey::DeleteAcls | ApiKey::AlterUserScramCredentials
+        );
+        if is_passed_on || is_change {
+            let verdict = judge(&guard, kind, &mut ApiRequest::empty(*api), 1);
+            let passes = matches!(verdict, Verdict::Pass);
+            assert_eq!(passes, is_passed_on, "{api}: {verdict:?}");
+        }
+    }
+    let state = guard.state();
+    let rights = state.rules().unwrap().rights("User:ANONYMOUS", HERE);
+    assert!(rights.has(Resource::Cluster, Operation::ClusterAction));
+}
+
+/// Neither by the list of all, nor by a known id.
+#[test]
+fn metadata_tells_no_name_that_was_not_asked_for() {
+    let (_dir, guard) = guarded(OWN);
+    let by_id = MetadataTopicRequest {
+        topic_id: Uuid([7; 16]),
+        name: None,
+    };
+    for (version, topics) in [(0, Vec::new()), (12, vec![by_id])] {
+        let mut request = ApiRequest::from(MetadataRequest {
+            topics: Some(topics),
+            ..Default::default()
+        });
+        let verdict = judge(&guard, ListenerKind::Client, &mut request, version);
+        assert!(matches!(verdict, Verdict::Pass));
+        let ApiRequest::Metadata(request) = request else {
+            panic!()
+        };
+        let asked = request.topics.unwrap();
+        assert_eq!(asked.len(), 1, "an empty list asks for all topics");
+        assert_ne!(asked[0].topic_id, Uuid([7; 16]));
+        assert_ne!(asked[0].name.as_deref(), Some("log"));
+    }
+}
+
+#[test]
+fn no_change_of_a_user_locks_the_nodes_out() {
+    let (_dir, settings) = with_files(Protocol::SaslPlaintext, "");
+    let guard = Guard::load(settings, Problems::default(), None).unwrap();
+    let remove = |user: &str| UserChange::Remove(user.to_owned(), Hash::Sha256);
+    let refused = guard.check_user_change(&remove("alice"));
+    says(
+        &refused.map_err(|error| error.to_string()),
+        "node 1 logs in as",
+    );
+    assert_eq!(guard.check_user_change(&remove("bob")), Ok(()));
+
+    let set = |password| {
+        let credential = Credential::of_password(Hash::Sha256, password);
+        guard.check_user_change(&UserChange::Set("alice".into(), Hash::Sha256, credential))
+    };
+    assert_eq!(set("other"), Ok(()), "only this node needs it");
+    guard.know_voters([1, 2].into_iter());
+    guard.note_node(2, &Principal::user("alice"), HERE);
+    assert!(set("other").is_err());
+    assert_eq!(set("secret"), Ok(()));
+}
+
+#[test]
+fn refused_file_is_a_problem_until_it_is_corrected() {
+    let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
+    let (problems, now) = (Problems::default(), Instant(1));
+    let guard = Guard::load(settings, problems.clone(), None).unwrap();
+    for (text, count) in [("deny WRITE topic:other * User:bob", 1), ("", 0)] {
+        fs::write(dir.path().join("acls.txt"), text).unwrap();
+        guard.reload();
+        guard.on_tick(now, Some(1));
+        assert_eq!(problems.current(now).len(), count);
+        assert_eq!(guard.load_fault().iter().len(), count);
+    }
+}
+
+#[test]
+fn other_settings_of_the_authorizer_become_a_problem() {
+    let (_dir, own) = with_files(Protocol::SaslPlaintext, "");
+    let (mut open, mut with_eve) = (own.clone(), own.clone());
+    open.allows_without_rule = true;
+    with_eve.super_users.push("User:eve".to_owned());
+    for (other, count) in [(own.clone(), 0), (open, 1), (with_eve, 1)] {
+        let (problems, later) = (Problems::default(), Instant(1).plus_ms(60_000));
+        let guard = Guard::load(own.clone(), problems.clone(), None).unwrap();
+        let other = Guard::load(other, Problems::default(), None).unwrap();
+        for now in [Instant(1), later] {
+            guard.compare_both(now, 2, "h:1", (other.checksum(), other.authorizer_checksum));
+        }
+        assert_eq!(problems.current(later).len(), count);
+    }
+}
+
+#[test]
+fn restored_node_that_would_be_open_waits_for_its_rules() {
+    let (dir, mut settings) = with_files(Protocol::Plaintext, "");
+    settings.allows_without_rule = true;
+    fs::remove_file(dir.path().join("acls.txt")).unwrap();
+    let open = || {
+        Guard::load(
+            settings.clone(),
+            Problems::default(),
+            Some(dir.path().into()),
+        )
+    };
+    assert!(!open().unwrap().is_locked());
+    assert!(demand_rules(&settings, dir.path()).unwrap().is_some());
+    assert!(open().unwrap().is_locked());
+}
+
+#[test]
+fn node_without_its_users_fails_no_login_before_it_has_met_the_quorum() {
+    let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
+    fs::remove_file(dir.path().join("users.txt")).unwrap();
+    let guard = Guard::load(settings, Problems::default(), Some(dir.path().into())).unwrap();
+    let gate = guard.gates(ListenerKind::Client).remove(0);
+    let enters = || ConnectionSecurity::enter(&gate, "10.1.1.1".parse().unwrap()).is_ok();
+    assert!(!enters());
+    guard.on_tick(Instant(0), Some(1));
+    assert!(enters(), "a first set-up");
+}
+
+#[test]
+fn fetch_that_has_waited_gets_no_records_after_its_rule_is_removed() {
+    let (dir, mut settings) = with_files(Protocol::Plaintext, "");
+    settings.allows_without_rule = true;
+    let allow = |user| {
+        let rule = format!("allow READ topic * User:{user}\n");
+        fs::write(dir.path().join("acls.txt"), rule).unwrap();
+    };
+    allow("ANONYMOUS");
+    let guard = Guard::load(settings, Problems::default(), None).unwrap();
+    let gate = guard.gates(ListenerKind::Client).remove(0);
+    let (mut security, _) = ConnectionSecurity::enter(&gate, "10.1.1.1".parse().unwrap()).unwrap();
+    security.judge(Instant(0), None, &mut MetadataRequest::default().into(), 9);
+    let response = ApiResponse::Fetch(FetchResponse {
+        responses: vec![FetchTopicResponse {
+            partitions: vec![FetchPartitionResponse {
+                records: vec!["records".into()],
+                ..Default::default()
+            }],
+            ..Default::default()
+        }],
+        ..Default::default()
+    });
+    let sent = || match &*security.edit(&response) {
+        ApiResponse::Fetch(fetch) => {
+            let partition = &fetch.responses[0].partitions[0];
+            (partition.error_code.0, partition.records.len())
+        }
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(sent(), (0, 1));
+    allow("bob");
+    assert_eq!(guard.reload(), []);
+    assert_eq!(sent(), (29, 0));
+}

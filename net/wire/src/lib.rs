@@ -1,0 +1,32 @@
+//! Kafka's messages and frames, in both directions and without I/O.
+//!
+//! `messages.rs` has the table of all APIs. Each API's file is a table of its fields: name, type,
+//! versions and default, as in Kafka's schemas. Nothing here judges values. Nothing here allocates
+//! more than the received bytes pay for.
+#![forbid(unsafe_code)]
+
+mod api_key;
+pub mod apis;
+mod codec;
+pub mod frame;
+mod messages;
+pub mod right;
+
+#[cfg(test)]
+mod tests;
+
+pub use api_key::{ApiKey, ListenerKind};
+pub use apis::{
+    ApiRequest, ApiResponse, KRAFT_VERSION_FEATURE, KRAFT_VERSIONS, QUORATE_PEER_FEATURE,
+};
+pub use codec::error::{DecodeError, EncodeError};
+pub use codec::field::{Few, Name};
+pub use codec::header::{RequestHeader, ResponseHeader};
+pub use codec::reader::{ELEMENTS_MAX, Reader};
+pub use codec::uuid::Uuid;
+pub use codec::writer::Writer;
+pub use messages::common::{
+    BrokerEndpoint, LeaderEndpoint, LeaderIdAndEpoch, NodeEndpoint, NodeStamp, RequestSender,
+    TargetError,
+};
+pub use messages::*;

@@ -1,0 +1,90 @@
+//! OffsetCommit (api key 8): a consumer stores how far its group has read.
+
+use crate::codec::message::message;
+use crate::codec::refusal::Refusal;
+use quorate_raft::{Epoch, ErrorCode, Offset};
+
+message! {
+    /// Stores offsets for a group.
+    pub struct OffsetCommitRequest {
+        /// The group.
+        group_id: String [0 +];
+        /// The group's generation, or the member's epoch; -1 outside of a group.
+        generation_id_or_member_epoch: i32 [1 +] [default -1] [ignorable];
+        /// The member; empty outside of a group.
+        member_id: String [1 +] [ignorable];
+        /// The member's fixed id; null for none.
+        group_instance_id: Option<String> [7 +] [nullable 7];
+        /// How long to keep the offsets, in ms; -1 for the server's default.
+        retention_time_ms: i64 [2 - 4] [default -1] [ignorable];
+        /// Offsets by topic.
+        topics: Vec<OffsetCommitTopic> [0 +];
+    }
+
+    /// Offsets of one topic.
+    pub struct OffsetCommitTopic {
+        /// The topic.
+        name: String [0 +];
+        /// Its partitions.
+        partitions: Vec<OffsetCommitPartition> [0 +];
+    }
+
+    /// The offset of one partition.
+    pub struct OffsetCommitPartition {
+        /// The partition.
+        partition_index: i32 [0 +];
+        /// The next offset to read.
+        committed_offset: Offset [0 +];
+        /// The epoch of the last record before it; -1 if unknown.
+        committed_leader_epoch: Epoch [6 +] [default Epoch(-1)] [ignorable];
+        /// Any text.
+        committed_metadata: Option<String> [0 +] [nullable 0] [default Some(String::new())];
+    }
+
+    /// Answer to an OffsetCommit.
+    pub struct OffsetCommitResponse {
+        /// How long the client was held back, in ms.
+        throttle_time_ms: i32 [3 +] [ignorable];
+        /// Results by topic.
+        topics: Vec<OffsetCommitTopicResponse> [0 +];
+    }
+
+    /// Results of one topic.
+    pub struct OffsetCommitTopicResponse {
+        /// The topic.
+        name: String [0 +];
+        /// Its partitions.
+        partitions: Vec<OffsetCommitPartitionResponse> [0 +];
+    }
+
+    /// The result of one partition.
+    pub struct OffsetCommitPartitionResponse {
+        /// The partition.
+        partition_index: i32 [0 +];
+        /// NONE, or the reason why nothing was stored.
+        error_code: ErrorCode [0 +];
+    }
+}
+
+impl OffsetCommitRequest {
+    /// The response that refuses all of it.
+    pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> OffsetCommitResponse {
+        let refused = |partition_index| OffsetCommitPartitionResponse {
+            partition_index,
+            error_code: refusal.error,
+        };
+        let topics = self.topics.iter().map(|topic| OffsetCommitTopicResponse {
+            name: topic.name.clone(),
+            partitions: topic
+                .partitions
+                .iter()
+                .map(|one| one.partition_index)
+                .map(refused)
+                .collect(),
+        });
+        OffsetCommitResponse {
+            topics: topics.collect(),
+            ..Default::default()
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Compresses records anew after some of a batch were removed, in the codec that they had. Whoever
+//! could read the batch before can read it then.
+
+use crate::batch::Codec;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
+use std::io::{self, Write};
+
+/// Bytes of a snappy block before compression, as snappy-java has them.
+const SNAPPY_BLOCK_BYTES: usize = 32 * 1024;
+
+/// What snappy-java writes before its blocks, with its two version numbers.
+const SNAPPY_HEADER: &[u8; 16] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
+
+/// `records` as one stream of `codec`.
+///
+/// # Errors
+/// What the library says; `Unsupported` for a codec that Kafka has not given out.
+pub(crate) fn compress(codec: Codec, records: &[u8]) -> io::Result<Vec<u8>> {
+    match codec {
+        Codec::None => Ok(records.to_vec()),
+        Codec::Gzip => {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+            encoder.write_all(records)?;
+            encoder.finish()
+        }
+        Codec::Snappy => snappy(records),
+        Codec::Lz4 => {
+            let info = FrameInfo::new().block_size(BlockSize::Max64KB);
+            let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
+            encoder.write_all(records)?;
+            encoder.finish().map_err(io::Error::other)
+        }
+        // This frame names its content size. librdkafka cannot read a large one without it.
+        Codec::Zstd => zstd::bulk::compress(records, 0),
+        Codec::Unknown(_) => Err(io::ErrorKind::Unsupported.into()),
+    }
+}
+
+fn snappy(records: &[u8]) -> io::Result<Vec<u8>> {
+    let mut out = SNAPPY_HEADER.to_vec();
+    for block in records.chunks(SNAPPY_BLOCK_BYTES) {
+        let block = snap::raw::Encoder::new()
+            .compress_vec(block)
+            .map_err(io::Error::other)?;
+        let size = u32::try_from(block.len()).map_err(io::Error::other)?;
+        out.extend_from_slice(&size.to_be_bytes());
+        out.extend_from_slice(&block);
+    }
+    Ok(out)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zstd_frame_names_its_content_size() {
+        let frame = compress(Codec::Zstd, &vec![7; 1 << 20]).unwrap();
+        let size = zstd::zstd_safe::get_frame_content_size(&frame);
+        assert_eq!(size.ok().flatten(), Some(1 << 20));
+    }
+}

@@ -1,0 +1,47 @@
+//! The members of a consumer group, as a control record of type 10001. Each has a batch of its
+//! own. Releases that do not know the type replicate it unchanged.
+//!
+//! | bytes | field of the value |
+//! |---|---|
+//! | 2 | version, 0 |
+//! | 2, n | name of the group, UTF-8 |
+//! | 4, n | the members, as `stored.rs` in `quorate_groups` writes them. Empty: there are none |
+
+use crate::control::{control_batch, first_value};
+use crate::group_offset::{put_text, take_text};
+use bytes::{Buf, BufMut};
+use quorate_raft::{Epoch, Offset};
+
+const GROUP_MEMBERS: i16 = 10_001;
+
+/// The batch that stores the members of `group`. It has no place in the log yet.
+///
+/// # Panics
+/// If the name has more than 65,535 bytes, or the members have 4 GiB.
+#[doc(hidden)]
+#[must_use]
+pub fn group_members_batch(group: &str, members: &[u8], time_ms: i64) -> Vec<u8> {
+    let mut value = vec![0, 0];
+    put_group_members(&mut value, group, members);
+    control_batch((Offset(0), Epoch(0)), time_ms, GROUP_MEMBERS, &value)
+}
+
+/// The group and its members, if `batch` is one of [`group_members_batch`].
+#[doc(hidden)]
+pub fn group_members_in(batch: &[u8]) -> Option<(String, &[u8])> {
+    take_group_members(&mut first_value(batch, GROUP_MEMBERS)?.strip_prefix(&[0, 0])?)
+}
+
+#[doc(hidden)]
+pub fn put_group_members(out: &mut Vec<u8>, group: &str, members: &[u8]) {
+    put_text(out, group);
+    out.put_u32(u32::try_from(members.len()).expect("the coordinator limits members"));
+    out.put_slice(members);
+}
+
+#[doc(hidden)]
+pub fn take_group_members<'a>(rest: &mut &'a [u8]) -> Option<(String, &'a [u8])> {
+    let group = take_text(rest)?;
+    let length = usize::try_from(rest.try_get_u32().ok()?).ok()?;
+    Some((group, rest.split_off(..length)?))
+}

@@ -1,0 +1,85 @@
+//! The committed offset of a consumer group, as a control record of type 10000. Each has a batch
+//! of its own. Releases that do not know the type replicate it unchanged.
+//!
+//! | bytes | field of the value |
+//! |---|---|
+//! | 2 | version, 0 |
+//! | 2, n | name of the group, UTF-8 |
+//! | 1 | 0: the offset is deleted, and nothing follows. 1: it is committed |
+//! | 8, 4 | offset, and the epoch of the record before it |
+//! | 8 | time of the commit, in ms since 1970 |
+//! | 2, n | the consumer's own text, UTF-8 |
+
+use crate::control::{control_batch, first_value};
+use bytes::{Buf, BufMut};
+use quorate_raft::{Epoch, Offset};
+
+const GROUP_OFFSET: i16 = 10_000;
+
+/// The position of a consumer group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommittedOffset {
+    /// The next offset to read.
+    pub offset: Offset,
+    /// The epoch of the record before it; -1 if unknown.
+    pub epoch: Epoch,
+    /// The time of the commit, in ms since 1970.
+    pub time_ms: i64,
+    /// The consumer's own text.
+    pub metadata: String,
+}
+
+/// The batch that commits the offset of `group`, or deletes it. It has no place in the log yet.
+///
+/// # Panics
+/// If a text has more than 65,535 bytes.
+#[must_use]
+pub fn group_offset_batch(group: &str, offset: Option<&CommittedOffset>, time_ms: i64) -> Vec<u8> {
+    let mut value = vec![0, 0];
+    put_group_offset(&mut value, group, offset);
+    control_batch((Offset(0), Epoch(0)), time_ms, GROUP_OFFSET, &value)
+}
+
+/// The group and its offset, if `batch` is one of [`group_offset_batch`].
+#[must_use]
+pub fn group_offset_in(batch: &[u8]) -> Option<(String, Option<CommittedOffset>)> {
+    take_group_offset(&mut first_value(batch, GROUP_OFFSET)?.strip_prefix(&[0, 0])?)
+}
+
+#[doc(hidden)]
+pub fn put_group_offset(out: &mut Vec<u8>, group: &str, offset: Option<&CommittedOffset>) {
+    put_text(out, group);
+    out.put_u8(offset.is_some().into());
+    if let Some(committed) = offset {
+        out.put_i64(committed.offset.0);
+        out.put_i32(committed.epoch.0);
+        out.put_i64(committed.time_ms);
+        put_text(out, &committed.metadata);
+    }
+}
+
+#[doc(hidden)]
+pub fn take_group_offset(rest: &mut &[u8]) -> Option<(String, Option<CommittedOffset>)> {
+    let group = take_text(rest)?;
+    if rest.try_get_u8().ok()? == 0 {
+        return Some((group, None));
+    }
+    let committed = CommittedOffset {
+        offset: Offset(rest.try_get_i64().ok()?),
+        epoch: Epoch(rest.try_get_i32().ok()?),
+        time_ms: rest.try_get_i64().ok()?,
+        metadata: take_text(rest)?,
+    };
+    Some((group, Some(committed)))
+}
+
+pub(super) fn put_text(out: &mut Vec<u8>, text: &str) {
+    out.put_u16(u16::try_from(text.len()).expect("the coordinator limits texts"));
+    out.put_slice(text.as_bytes());
+}
+
+pub(super) fn take_text(rest: &mut &[u8]) -> Option<String> {
+    let length = rest.try_get_u16().ok()?;
+    let text = rest.split_off(..usize::from(length))?;
+    str::from_utf8(text).ok().map(str::to_owned)
+}

@@ -1,0 +1,192 @@
+//! Batches in the one form that Kafka's raft nodes can read.
+//!
+//! Their reader (`org.apache.kafka.raft.internals.RecordsIterator`) ends the node on a data record
+//! with a key or a header, without a value, or with another timestamp than its batch. It also takes
+//! what a decompressor gives it in one go for the whole record, so compressed batches end it too.
+
+use crate::batch::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, Codec, crc32c};
+use crate::compressed::Decompressor;
+use crate::produced::check_produced;
+use crate::varint::take_i64;
+
+/// A producer's batch, checked as by [`check_produced`], in a form that Kafka's raft nodes can
+/// read: not compressed, and all records with the timestamp of the batch. Of compressed records
+/// `bytes_max` bytes are decompressed at most.
+///
+/// # Errors
+/// The first fault found: `Record` also for one with a key, with headers, or without a value;
+/// `Decompressed` if there is more than `bytes_max`, or than a batch may hold.
+pub fn for_kraft(
+    batch: &[u8],
+    bytes_max: u64,
+    decompressor: &mut Decompressor,
+) -> Result<Vec<u8>, BatchError> {
+    let info = check_produced(batch)?;
+    let mut plain = batch[..BATCH_HEADER_BYTES].to_vec();
+    if info.codec == Codec::None {
+        plain.extend_from_slice(&batch[BATCH_HEADER_BYTES..]);
+    } else {
+        let batch_max = BATCH_BYTES_MAX - BATCH_HEADER_BYTES;
+        decompressor.decompress(batch, bytes_max.min(batch_max as u64), &mut plain)?;
+    }
+    let mut records = &mut plain[BATCH_HEADER_BYTES..];
+    for index in 0..info.count {
+        let settled = settle_record(records);
+        records = settled.map_err(|fault| BatchError::Record { index, fault })?;
+    }
+    let length = i32::try_from(plain.len() - 12).expect("bounded above");
+    plain[8..12].copy_from_slice(&length.to_be_bytes());
+    plain[21..23].fill(0); // attributes: not compressed
+    plain.copy_within(27..35, 35); // greatest timestamp: that of the batch
+    let crc = crc32c(&plain[21..]);
+    plain[17..21].copy_from_slice(&crc.to_be_bytes());
+    Ok(plain)
+}
+
+/// Gives the first of `records`, which are well formed, the timestamp of its batch. The others.
+fn settle_record(records: &mut [u8]) -> Result<&mut [u8], &'static str> {
+    let mut rest = &*records;
+    let length = take(&mut rest);
+    let end = records.len() - rest.len() + usize::try_from(length).expect("checked");
+    let (record, others) = records.split_at_mut(end);
+    let mut rest = &record[record.len() - length as usize + 1..]; // behind the attributes
+    let delta_at = record.len() - rest.len();
+    take(&mut rest);
+    let delta_end = record.len() - rest.len();
+    take(&mut rest); // offset delta
+    if take(&mut rest) >= 0 {
+        return Err("it has a key, which Kafka's raft nodes cannot read (records=kraft)");
+    }
+    let value = usize::try_from(take(&mut rest)).unwrap_or(0);
+    if value == 0 {
+        return Err("it has no value, which Kafka's raft nodes cannot read (records=kraft)");
+    }
+    if take(&mut &rest[value..]) > 0 {
+        return Err("it has headers, which Kafka's raft nodes cannot read (records=kraft)");
+    }
+    // A zero of the same length, so that nothing moves: seven bits a byte, the last without a flag.
+    record[delta_at..delta_end].fill(0x80);
+    record[delta_end - 1] = 0;
+    Ok(others)
+}
+
+fn take(from: &mut &[u8]) -> i64 {
+    take_i64(from).expect("the record is well formed")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{BatchBuilder, NewRecord, records};
+    use std::io::Write;
+
+    fn produced(batch: BatchBuilder, timestamps: &[i64]) -> Vec<u8> {
+        let mut batch = batch;
+        for timestamp in timestamps {
+            let value = timestamp.to_string();
+            batch.push(NewRecord::value(*timestamp, value.as_bytes()));
+        }
+        batch.build()
+    }
+
+    fn settled(batch: &[u8]) -> Result<Vec<u8>, BatchError> {
+        for_kraft(batch, u64::MAX, &mut Decompressor::new())
+    }
+
+    /// The same with gzip.
+    fn compressed(batch: &[u8]) -> Vec<u8> {
+        let mut out = batch[..BATCH_HEADER_BYTES].to_vec();
+        let mut gzip = flate2::write::GzEncoder::new(&mut out, flate2::Compression::fast());
+        gzip.write_all(&batch[BATCH_HEADER_BYTES..]).unwrap();
+        gzip.finish().unwrap();
+        let length = out.len() as i32 - 12;
+        out[8..12].copy_from_slice(&length.to_be_bytes());
+        out[22] = 1;
+        let crc = crc32c(&out[21..]);
+        out[17..21].copy_from_slice(&crc.to_be_bytes());
+        out
+    }
+
+    #[test]
+    fn all_records_get_the_timestamp_of_their_batch_and_nothing_else_changes() {
+        let times = [1_000, 1_001, 999, 1_700_000_000_000, i64::MAX, 1_000];
+        let sent = produced(BatchBuilder::produced().idempotent(7, 3, 40), &times);
+        for batch in [sent.clone(), compressed(&sent)] {
+            let plain = settled(&batch).unwrap();
+            let info = check_produced(&plain).unwrap();
+            assert_eq!(info.codec, Codec::None);
+            assert_eq!((info.base_timestamp, info.max_timestamp), (1_000, 1_000));
+            let of_producer = (info.producer_id, info.producer_epoch, info.base_sequence);
+            assert_eq!(of_producer, (7, 3, 40));
+            assert_eq!(plain.len(), sent.len());
+            let found: Vec<_> = records(&plain).unwrap().map(Result::unwrap).collect();
+            for (record, time) in found.iter().zip(times) {
+                assert_eq!(record.timestamp, 1_000);
+                assert_eq!(record.value, Some(time.to_string().as_bytes()));
+            }
+            assert_eq!(found.len(), times.len());
+            assert_eq!(settled(&plain).unwrap(), plain, "settled twice");
+        }
+    }
+
+    #[test]
+    fn what_kafka_cannot_read_is_refused_by_name() {
+        let good = NewRecord::value(1, b"value");
+        for (record, word) in [
+            (
+                NewRecord {
+                    key: Some(b""),
+                    ..good
+                },
+                "key",
+            ),
+            (
+                NewRecord {
+                    value: None,
+                    ..good
+                },
+                "value",
+            ),
+            (
+                NewRecord {
+                    value: Some(b""),
+                    ..good
+                },
+                "value",
+            ),
+            (
+                NewRecord {
+                    headers: &[("h", None)],
+                    ..good
+                },
+                "headers",
+            ),
+        ] {
+            let mut batch = BatchBuilder::produced();
+            batch.push(good);
+            batch.push(record);
+            let batch = batch.build();
+            for batch in [compressed(&batch), batch] {
+                let told = settled(&batch).unwrap_err().to_string();
+                assert!(told.starts_with("record 1"), "{told}");
+                assert!(told.contains(word), "{told}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_damaged_batch_gets_no_new_checksum() {
+        let mut batch = produced(BatchBuilder::produced(), &[1, 2]);
+        *batch.last_mut().unwrap() ^= 1;
+        assert!(matches!(settled(&batch), Err(BatchError::Crc { .. })));
+    }
+
+    #[test]
+    fn one_that_decompresses_to_more_than_a_batch_is_refused() {
+        let value = vec![0; BATCH_BYTES_MAX];
+        let mut batch = BatchBuilder::produced();
+        batch.push(NewRecord::value(1, &value));
+        let error = settled(&compressed(&batch.build())).unwrap_err();
+        assert!(matches!(error, BatchError::Decompressed(_)), "{error}");
+    }
+}

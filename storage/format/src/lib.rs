@@ -1,0 +1,95 @@
+//! Pure codecs of everything that stands in the log's directory: bytes in, values out, and back.
+//! No files, no clock. What comes from outside is a typed error, whatever its bytes are.
+#![forbid(unsafe_code)]
+
+mod batch;
+mod builder;
+mod compress;
+mod compressed;
+mod control;
+mod epoch_checkpoint;
+mod group_members;
+mod group_offset;
+mod kraft;
+mod log_identity;
+mod mark;
+mod metadata_layouts;
+mod metadata_record;
+mod partition_metadata;
+mod policy;
+mod produced;
+mod quorum_state_file;
+mod record;
+mod record_check;
+mod retained;
+mod snapshot;
+mod stored_states;
+mod varint;
+mod voter_holders;
+mod voters;
+
+pub use batch::{
+    BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Batches,
+    Codec, batches, crc32c, stamp,
+};
+pub use builder::{BatchBuilder, Header, NewRecord};
+pub use compressed::Decompressor;
+#[doc(hidden)]
+pub use control::ends_memberships;
+pub use control::{
+    ControlError, ControlRecord, LeaderChange, decode_control_record, filler_batch,
+    leader_change_batch, leader_change_keeping_members, snapshot_footer_batch,
+    snapshot_header_batch,
+};
+pub use epoch_checkpoint::{decode_epoch_checkpoint, encode_epoch_checkpoint};
+pub use group_members::group_members_batch;
+#[doc(hidden)]
+pub use group_members::{group_members_in, put_group_members, take_group_members};
+pub use group_offset::{CommittedOffset, group_offset_batch, group_offset_in};
+#[doc(hidden)]
+pub use group_offset::{put_group_offset, take_group_offset};
+pub use kraft::for_kraft;
+#[doc(hidden)]
+pub use log_identity::LogFormat;
+pub use log_identity::{
+    LogIdentity, decode_log_identity, decode_names_voters, encode_log_identity,
+    encode_log_identity_with_voters,
+};
+#[doc(hidden)]
+pub use mark::{BLOCK, BLOCK_BYTES, MARK_SLOTS};
+#[doc(hidden)]
+pub use mark::{ChunkState, GROUP_BLOCKS_MAX, RunningSums, is_mark};
+pub use mark::{GroupSums, MARK_BYTES, Mark};
+pub use metadata_record::{MetadataRecord, decode_metadata_record};
+pub use partition_metadata::{decode_partition_metadata, encode_partition_metadata};
+pub use policy::{Cleanup, CleanupPolicy, POLICY_SETTINGS, PolicyError};
+pub use produced::{BatchInfo, check_produced, with_max_timestamp};
+pub use quorum_state_file::{
+    decode_quorum_state, decode_quorum_state_voters, encode_quorum_state_v0, encode_quorum_state_v1,
+};
+pub use record::{Record, Records, records};
+#[doc(hidden)]
+pub use retained::{KeyedRecord, Retainer};
+#[doc(hidden)]
+pub use snapshot::{
+    SnapshotFooter, SnapshotHeader, SnapshotPlace, place_sum, snapshot_footer, snapshot_header,
+};
+#[doc(hidden)]
+pub use stored_states::{join_states, split_states};
+pub use voter_holders::{decode_voter_holders, encode_voter_holders};
+pub use voters::{LoggedVoter, LoggedVoters, VoterListener, decode_voters, voters_batch};
+
+/// What is wrong with the content of a small file.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FileFormatError {
+    /// It does not say what it should.
+    #[error("{0}")]
+    Malformed(String),
+    /// It is of a version that this release does not know.
+    #[error("version {0}")]
+    Version(i64),
+}
+
+pub(crate) fn malformed(reason: impl Into<String>) -> FileFormatError {
+    FileFormatError::Malformed(reason.into())
+}

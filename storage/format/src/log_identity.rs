@@ -1,0 +1,126 @@
+//! The file `quorate-log`: says that the directory's segments are ours, and under which identity.
+//!
+//! Written once, durably, before the first mark. Every mark carries the identity, so that no
+//! client's record can pass for a mark: the identity is random and never leaves the disk. Without
+//! the file the directory was written by Kafka, and Kafka's recovery rule holds for it.
+//!
+//! JSON, one line: `{"version":0,"log_id":"<base64url of 16 bytes>"}`. A release refuses a log
+//! version that it does not know. From version 1 on the log names the voters, unless the file has
+//! `"fixed_voters":true`: a voter stores a version before the leader makes the switch.
+
+use crate::partition_metadata::{decode_uuid, encode_uuid};
+use crate::{FileFormatError, malformed};
+use quorate_raft::LOG_VERSION_MAX;
+use serde::{Deserialize, Serialize};
+
+/// Identity of one log on one disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogIdentity(pub [u8; 16]);
+
+#[derive(Serialize, Deserialize)]
+struct Json {
+    version: i64,
+    log_id: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    fixed_voters: bool,
+}
+
+/// All that the file says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct LogFormat {
+    pub identity: LogIdentity,
+    pub version: u8,
+    pub names_voters: bool,
+}
+
+/// The file's content, for a log that does not name the voters.
+#[must_use]
+pub fn encode_log_identity(identity: LogIdentity) -> Vec<u8> {
+    encode(0, identity)
+}
+
+/// The file's content, for a log that names the voters.
+#[must_use]
+pub fn encode_log_identity_with_voters(identity: LogIdentity) -> Vec<u8> {
+    encode(1, identity)
+}
+
+fn encode(version: u8, identity: LogIdentity) -> Vec<u8> {
+    let format = LogFormat {
+        identity,
+        version,
+        names_voters: version > 0,
+    };
+    format.encode()
+}
+
+/// Reads the identity.
+///
+/// # Errors
+/// If it is not the one line of JSON, or the version is not 0 or 1.
+pub fn decode_log_identity(bytes: &[u8]) -> Result<LogIdentity, FileFormatError> {
+    LogFormat::decode(bytes).map(|format| format.identity)
+}
+
+/// Whether the log names the voters, as the file says.
+///
+/// # Errors
+/// As [`decode_log_identity`].
+pub fn decode_names_voters(bytes: &[u8]) -> Result<bool, FileFormatError> {
+    LogFormat::decode(bytes).map(|format| format.names_voters)
+}
+
+impl LogFormat {
+    #[doc(hidden)]
+    pub fn encode(self) -> Vec<u8> {
+        let json = Json {
+            version: self.version.into(),
+            log_id: encode_uuid(self.identity.0),
+            fixed_voters: self.version > 0 && !self.names_voters,
+        };
+        let text = serde_json::to_string(&json).expect("numbers and strings");
+        (text + "\n").into_bytes()
+    }
+
+    #[doc(hidden)]
+    pub fn decode(bytes: &[u8]) -> Result<Self, FileFormatError> {
+        let json: Json = serde_json::from_slice(bytes).map_err(|e| malformed(e.to_string()))?;
+        let version = u8::try_from(json.version).ok();
+        let version = version.filter(|version| *version <= LOG_VERSION_MAX);
+        let version = version.ok_or(FileFormatError::Version(json.version))?;
+        let invalid = || malformed(format!("log_id '{}' is not a valid id", json.log_id));
+        Ok(Self {
+            identity: LogIdentity(decode_uuid(&json.log_id).ok_or_else(invalid)?),
+            version,
+            names_voters: version > 0 && !json.fixed_voters,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_identity_comes_back_and_a_cut_file_does_not() {
+        let identity = LogIdentity([7; 16]);
+        let bytes = encode_log_identity(identity);
+        assert_eq!(decode_log_identity(&bytes), Ok(identity));
+        for end in 0..bytes.len() - 1 {
+            assert!(decode_log_identity(&bytes[..end]).is_err());
+        }
+        let named = encode_log_identity_with_voters(identity);
+        assert_eq!(decode_log_identity(&named), Ok(identity));
+        assert_eq!(decode_names_voters(&named), Ok(true));
+        assert_eq!(decode_names_voters(&bytes), Ok(false));
+        let locked = LogFormat {
+            identity,
+            version: 1,
+            names_voters: false,
+        };
+        assert_eq!(LogFormat::decode(&locked.encode()), Ok(locked));
+        let later = decode_log_identity(b"{\"version\":3,\"log_id\":\"\"}");
+        assert_eq!(later, Err(FileFormatError::Version(3)));
+    }
+}

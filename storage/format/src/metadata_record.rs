@@ -1,0 +1,227 @@
+//! Records of Kafka's cluster metadata (KRaft): topics, partitions, configurations, registrations.
+//!
+//! For people who look at a log that Kafka's controllers write; the quorum itself never looks into
+//! a record. A value is a frame version (1), the type's number, the record's version, and a body in
+//! flexible encoding (`org.apache.kafka.server.common.serialization.AbstractApiMessageSerde`). The
+//! layouts are in `metadata_layouts.rs`.
+
+use crate::metadata_layouts::{Field, Kind, LAYOUTS};
+use crate::partition_metadata::encode_uuid;
+use crate::varint::take_unsigned;
+use serde::ser::SerializeMap;
+use serde::{Serialize, Serializer};
+use std::fmt;
+
+const FRAME_VERSION: u64 = 1;
+
+/// A record of Kafka's metadata. As text: its type as Kafka names it, and its fields as JSON.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct MetadataRecord {
+    /// Its type, such as `TOPIC_RECORD`.
+    #[serde(rename = "type")]
+    pub kind: &'static str,
+    /// Version of its layout.
+    pub version: i16,
+    /// Its fields that are there.
+    pub data: Fields,
+}
+
+impl fmt::Display for MetadataRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let data = serde_json::to_string(&self.data).map_err(|_| fmt::Error)?;
+        write!(f, "{} {data}", self.kind)
+    }
+}
+
+/// Names and values, in the order of the layout.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Fields(Vec<(&'static str, Value)>);
+
+impl Serialize for Fields {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(Some(self.0.len()))?;
+        for (name, value) in &self.0 {
+            map.serialize_entry(name, value)?;
+        }
+        map.end()
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(untagged)]
+enum Value {
+    Null,
+    Bool(bool),
+    Int(i64),
+    Float(f64),
+    Text(String),
+    List(Vec<Value>),
+    Struct(Fields),
+}
+
+/// Reads the value of a record; `None` if it is no metadata record of a type and version that
+/// Kafka 4.4 has, from its first to its last byte.
+#[must_use]
+pub fn decode_metadata_record(value: &[u8]) -> Option<MetadataRecord> {
+    let mut rest = value;
+    if take_unsigned(&mut rest)? != FRAME_VERSION {
+        return None;
+    }
+    let number = take_unsigned(&mut rest)?;
+    let version = i16::try_from(take_unsigned(&mut rest)?).ok()?;
+    let layout = LAYOUTS.iter().find(|layout| layout.number == number)?;
+    if version > layout.version_max {
+        return None;
+    }
+    let data = take_fields(&mut rest, layout.fields, version)?;
+    rest.is_empty().then_some(MetadataRecord {
+        kind: layout.name,
+        version,
+        data,
+    })
+}
+
+fn take_fields(bytes: &mut &[u8], fields: &[Field], version: i16) -> Option<Fields> {
+    let mut found = Vec::new();
+    let there = |field: &&Field| field.since <= version;
+    for field in fields
+        .iter()
+        .filter(there)
+        .filter(|field| field.tag.is_none())
+    {
+        found.push((field.name, take_value(bytes, &field.kind, version)?));
+    }
+    // Those that have a tag are left out where they have their default.
+    for _ in 0..take_unsigned(bytes)? {
+        let tag = take_unsigned(bytes)?;
+        let size = take_unsigned(bytes)?;
+        let mut content = take_bytes(bytes, size)?;
+        let known = fields
+            .iter()
+            .filter(there)
+            .find(|field| field.tag == Some(tag));
+        if let Some(field) = known {
+            found.push((field.name, take_value(&mut content, &field.kind, version)?));
+            if !content.is_empty() {
+                return None;
+            }
+        }
+    }
+    Some(Fields(found))
+}
+
+fn take_value(bytes: &mut &[u8], kind: &Kind, version: i16) -> Option<Value> {
+    Some(match kind {
+        Kind::Bool => Value::Bool(take_number(bytes, 1)? != 0),
+        Kind::Int(size) => Value::Int(take_number(bytes, *size)?),
+        Kind::Port => Value::Int(take_number(bytes, 2)? & 0xffff),
+        Kind::Float => Value::Float(f64::from_bits(take_number(bytes, 8)?.cast_unsigned())),
+        Kind::Uuid => Value::Text(encode_uuid(take_bytes(bytes, 16)?.try_into().ok()?)),
+        Kind::Text => match take_unsigned(bytes)?.checked_sub(1) {
+            Some(size) => Value::Text(String::from_utf8(take_bytes(bytes, size)?.to_vec()).ok()?),
+            None => Value::Null,
+        },
+        // What a user's password is checked with is nobody's business.
+        Kind::Secret => {
+            let size = take_unsigned(bytes)?.checked_sub(1)?;
+            take_bytes(bytes, size)?;
+            Value::Text(format!("({size} bytes)"))
+        }
+        Kind::List(of) => match take_unsigned(bytes)?.checked_sub(1) {
+            // Each takes bytes, so the length of the record bounds them.
+            Some(count) => {
+                let list: Option<_> = (0..count).map(|_| take_value(bytes, of, version)).collect();
+                Value::List(list?)
+            }
+            None => Value::Null,
+        },
+        Kind::Struct(fields) => Value::Struct(take_fields(bytes, fields, version)?),
+    })
+}
+
+fn take_bytes<'a>(bytes: &mut &'a [u8], size: u64) -> Option<&'a [u8]> {
+    let (taken, rest) = bytes.split_at_checked(usize::try_from(size).ok()?)?;
+    *bytes = rest;
+    Some(taken)
+}
+
+/// A big-endian signed number of `size` bytes.
+fn take_number(bytes: &mut &[u8], size: u32) -> Option<i64> {
+    let taken = take_bytes(bytes, size.into())?;
+    let number = taken
+        .iter()
+        .fold(0, |number, byte| number << 8 | i64::from(*byte));
+    let unused = 64 - 8 * size;
+    Some(number << unused >> unused)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{batches, records};
+
+    /// What `kafka-storage format` writes.
+    const CHECKPOINT: &[u8] = include_bytes!("../testdata/bootstrap-standalone-0-0.checkpoint");
+
+    fn values() -> Vec<Vec<u8>> {
+        let batches = batches(CHECKPOINT).map(|batch| batch.unwrap());
+        let data = batches.filter(|(header, _)| !header.is_control());
+        data.flat_map(|(_, range)| {
+            let records = records(&CHECKPOINT[range]).unwrap();
+            records
+                .map(|record| record.unwrap().value.unwrap().to_vec())
+                .collect::<Vec<_>>()
+        })
+        .collect()
+    }
+
+    #[test]
+    fn kafkas_features_are_shown() {
+        let shown: Vec<_> = (values().iter())
+            .map(|value| decode_metadata_record(value).unwrap().to_string())
+            .collect();
+        let first = r#"FEATURE_LEVEL_RECORD {"name":"metadata.version","featureLevel":33}"#;
+        assert_eq!(shown[0], first);
+        assert_eq!(shown.len(), 6);
+    }
+
+    #[test]
+    fn tagged_fields_lists_and_structs_are_shown() {
+        // RegisterBrokerRecord, version 3, with one endpoint, no rack and one directory.
+        let mut value = vec![1, 0, 3, 0, 0, 0, 7, 0];
+        value.extend([0; 16]);
+        value.extend(9_i64.to_be_bytes());
+        value.extend(*b"\x02\x0aPLAINTEXT\x02h\xea\x60\0\0\0\x01\0\x01\0\x01\0\x11\x02");
+        value.extend([0; 16]);
+        let record = decode_metadata_record(&value).unwrap();
+        let expected = serde_json::json!({
+            "type": "REGISTER_BROKER_RECORD", "version": 3,
+            "data": {
+                "brokerId": 7, "isMigratingZkBroker": false,
+                "incarnationId": "AAAAAAAAAAAAAAAAAAAAAA", "brokerEpoch": 9,
+                "endPoints": [
+                    {"name": "PLAINTEXT", "host": "h", "port": 60000, "securityProtocol": 0}
+                ],
+                "features": [], "rack": null, "fenced": true, "inControlledShutdown": false,
+                "logDirs": ["AAAAAAAAAAAAAAAAAAAAAA"],
+            }
+        });
+        assert_eq!(serde_json::to_value(&record).unwrap(), expected);
+    }
+
+    #[test]
+    fn anything_else_is_no_metadata_record() {
+        assert_eq!(decode_metadata_record(b"hello"), None);
+        for value in values() {
+            for end in 0..value.len() {
+                assert_eq!(decode_metadata_record(&value[..end]), None);
+            }
+            assert_eq!(decode_metadata_record(&[&value[..], &[0]].concat()), None);
+        }
+        // A list that says that it is longer than any memory.
+        assert_eq!(
+            decode_metadata_record(b"\x01\x0e\0\xff\xff\xff\xff\xff\xff\xff\x7f"),
+            None
+        );
+    }
+}

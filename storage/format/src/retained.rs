@@ -1,0 +1,341 @@
+//! A batch of which some records stay and others go, as Kafka's log cleaner leaves it: base offset,
+//! last offset and producer fields are those of the whole batch, and the records are unchanged.
+
+use crate::batch::{
+    BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, crc32c,
+};
+use crate::compress::compress;
+use crate::compressed::Decompressor;
+use crate::varint::{put_signed, take_i32, take_i64};
+use quorate_raft::Offset;
+use std::borrow::Cow;
+
+/// The most that the records of a batch may be when decompressed: all that a node may be set to
+/// take.
+const RECORDS_BYTES_MAX: u64 = 1 << 30;
+
+/// What of a record decides whether it stays.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct KeyedRecord<'a> {
+    pub offset: Offset,
+    pub key: Option<&'a [u8]>,
+    /// Whether it has a value. One without marks its key as deleted.
+    pub has_value: bool,
+}
+
+/// A record and the bytes that it stands in, from its length on.
+struct Found<'a> {
+    record: KeyedRecord<'a>,
+    bytes: &'a [u8],
+}
+
+/// The records of a batch, in memory that is used again.
+#[derive(Debug, Default)]
+#[doc(hidden)]
+pub struct Retainer {
+    decompressor: Decompressor,
+    plain: Vec<u8>,
+    kept: Vec<u8>,
+}
+
+impl Retainer {
+    /// Calls `see` for each record of a whole batch whose CRC was checked.
+    ///
+    /// # Errors
+    /// If a record is malformed.
+    #[doc(hidden)]
+    pub fn look_at(
+        &mut self,
+        header: &BatchHeader,
+        batch: &[u8],
+        mut see: impl FnMut(KeyedRecord<'_>),
+    ) -> Result<(), BatchError> {
+        let mut rest = plain(&mut self.decompressor, &mut self.plain, header, batch)?;
+        for index in 0..header.count {
+            let found = take_record(header, &mut rest, index)?;
+            see(found.record);
+        }
+        Ok(())
+    }
+
+    /// The batch with those records alone that `stays` is true for. `None` if none stays.
+    /// It may be several batches: a client may have compressed the records better than we do.
+    ///
+    /// # Errors
+    /// If a record is malformed.
+    #[doc(hidden)]
+    pub fn retain<'b>(
+        &mut self,
+        header: &BatchHeader,
+        batch: &'b [u8],
+        mut stays: impl FnMut(KeyedRecord<'_>) -> bool,
+    ) -> Result<Option<Cow<'b, [u8]>>, BatchError> {
+        let mut rest = plain(&mut self.decompressor, &mut self.plain, header, batch)?;
+        self.kept.clear();
+        let mut count = 0;
+        for index in 0..header.count {
+            let found = take_record(header, &mut rest, index)?;
+            if stays(found.record) {
+                self.kept.extend_from_slice(found.bytes);
+                count += 1;
+            }
+        }
+        if count == 0 {
+            return Ok(None);
+        }
+        if count == header.count {
+            return Ok(Some(batch.into()));
+        }
+        let mut out = Vec::new();
+        pack(&batch[..BATCH_HEADER_BYTES], count, &self.kept, &mut out)?;
+        Ok(Some(out.into()))
+    }
+}
+
+fn plain<'a>(
+    decompressor: &mut Decompressor,
+    into: &'a mut Vec<u8>,
+    header: &BatchHeader,
+    batch: &'a [u8],
+) -> Result<&'a [u8], BatchError> {
+    if header.codec() == Codec::None {
+        return Ok(&batch[BATCH_HEADER_BYTES..header.size]);
+    }
+    into.clear();
+    decompressor.decompress(batch, RECORDS_BYTES_MAX, into)?;
+    Ok(into)
+}
+
+fn take_record<'a>(
+    header: &BatchHeader,
+    rest: &mut &'a [u8],
+    index: i32,
+) -> Result<Found<'a>, BatchError> {
+    let all = *rest;
+    let taken = take_body(rest).and_then(|body| {
+        let used = all.len() - rest.len();
+        Some((read(header, body)?, &all[..used]))
+    });
+    let fault = "it is not a whole record";
+    let (record, bytes) = taken.ok_or(BatchError::Record { index, fault })?;
+    Ok(Found { record, bytes })
+}
+
+fn take_body<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(take_i32(rest)?).ok()?;
+    let (body, after) = rest.split_at_checked(length)?;
+    *rest = after;
+    Some(body)
+}
+
+fn read<'a>(header: &BatchHeader, body: &'a [u8]) -> Option<KeyedRecord<'a>> {
+    let mut body = body.get(1..)?; // behind the attributes
+    take_i64(&mut body)?; // timestamp
+    let delta = take_i32(&mut body).filter(|delta| *delta >= 0)?;
+    let key = match take_i32(&mut body)? {
+        -1 => None,
+        length => {
+            let (key, after) = body.split_at_checked(usize::try_from(length).ok()?)?;
+            body = after;
+            Some(key)
+        }
+    };
+    let has_value = take_i32(&mut body)? >= 0;
+    Some(KeyedRecord {
+        offset: Offset(header.base_offset.0 + i64::from(delta)),
+        key,
+        has_value,
+    })
+}
+
+/// Appends a batch with the header `head` and these records, or several if one would be too large.
+fn pack(head: &[u8], count: i32, records: &[u8], out: &mut Vec<u8>) -> Result<(), BatchError> {
+    let header = BatchHeader::parse(head)?;
+    let packed = match header.codec() {
+        Codec::None => Cow::from(records),
+        codec => compress(codec, records)
+            .map_err(|_| BatchError::Compression(codec))?
+            .into(),
+    };
+    let (bytes, limit) = (BATCH_HEADER_BYTES + packed.len(), BATCH_BYTES_LIMIT);
+    if bytes <= header.size.max(BATCH_BYTES_MAX) || count == 1 && bytes <= limit {
+        out.extend(with_records(head, count, &packed));
+        return Ok(());
+    }
+    if count == 1 {
+        return Err(BatchError::TooLarge { bytes, limit });
+    }
+    drop(packed);
+    let (half, mut rest) = (count / 2, records);
+    for index in 0..half {
+        take_record(&header, &mut rest, index)?;
+    }
+    let base = take_record(&header, &mut &*rest, half)?.record.offset;
+    let shift = i32::try_from(base.0 - header.base_offset.0).expect("an offset delta");
+    let mut head = head.to_vec();
+    head[23..27].copy_from_slice(&(shift - 1).to_be_bytes());
+    pack(&head, half, &records[..records.len() - rest.len()], out)?;
+    head[..8].copy_from_slice(&base.0.to_be_bytes());
+    head[23..27].copy_from_slice(&(header.last_offset_delta - shift).to_be_bytes());
+    if header.base_sequence >= 0 {
+        let sequence = header.base_sequence.wrapping_add(shift) & i32::MAX;
+        head[53..57].copy_from_slice(&sequence.to_be_bytes());
+    }
+    let later = rebased(rest, shift).expect("records that were read before");
+    pack(&head, count - half, &later, out)
+}
+
+/// The same records for a batch that begins `shift` offsets later.
+fn rebased(mut records: &[u8], shift: i32) -> Option<Vec<u8>> {
+    let mut out = Vec::with_capacity(records.len());
+    while !records.is_empty() {
+        let body = take_body(&mut records)?;
+        let mut rest = body.get(1..)?;
+        take_i64(&mut rest)?;
+        let mut start = body[..body.len() - rest.len()].to_vec();
+        put_signed(&mut start, (take_i32(&mut rest)? - shift).into());
+        put_signed(&mut out, i64::try_from(start.len() + rest.len()).ok()?);
+        out.extend_from_slice(&start);
+        out.extend_from_slice(rest);
+    }
+    Some(out)
+}
+
+/// `batch` with `count` records in place of its own.
+fn with_records(batch: &[u8], count: i32, records: &[u8]) -> Vec<u8> {
+    let mut out = [&batch[..BATCH_HEADER_BYTES], records].concat();
+    let length = i32::try_from(out.len() - 12).expect("fewer records than before");
+    out[8..12].copy_from_slice(&length.to_be_bytes());
+    out[57..61].copy_from_slice(&count.to_be_bytes());
+    let crc = crc32c(&out[21..]);
+    out[17..21].copy_from_slice(&crc.to_be_bytes());
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{BatchBuilder, NewRecord};
+    use quorate_raft::Epoch;
+
+    fn batch() -> Vec<u8> {
+        let mut builder = BatchBuilder::new(Offset(40), Epoch(3)).idempotent(7, 1, 9);
+        for number in 0..6_u8 {
+            builder.push(NewRecord {
+                timestamp: 1000 + i64::from(number),
+                key: (number != 2).then_some(&[number % 3]),
+                value: (number != 4).then_some(&[number; 300]),
+                headers: &[],
+            });
+        }
+        builder.build()
+    }
+
+    fn compressed(codec: Codec, number: u8) -> Vec<u8> {
+        let plain = batch();
+        let records = compress(codec, &plain[BATCH_HEADER_BYTES..]).unwrap();
+        let mut batch = with_records(&plain, 6, &records);
+        batch[22] = number;
+        let crc = crc32c(&batch[21..]);
+        batch[17..21].copy_from_slice(&crc.to_be_bytes());
+        batch
+    }
+
+    fn offsets(retainer: &mut Retainer, batch: &[u8]) -> Vec<(i64, bool)> {
+        let header = BatchHeader::parse_whole(batch).unwrap();
+        let mut seen = Vec::new();
+        let see = |record: KeyedRecord<'_>| seen.push((record.offset.0, record.has_value));
+        retainer.look_at(&header, batch, see).unwrap();
+        seen
+    }
+
+    /// Only a long window finds the repeated value.
+    #[test]
+    fn batch_that_we_compress_worse_than_its_client_is_split() {
+        let mut state = 1_u64;
+        let mut next = |_| {
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
+            state.to_be_bytes()[0]
+        };
+        let value: Vec<u8> = (0..3 << 20).map(&mut next).collect();
+        let mut records = Vec::new();
+        for delta in 0..5 {
+            let mut body = vec![0, 0, delta * 2, 1];
+            put_signed(&mut body, 3 << 20);
+            body.extend(value.iter().chain([&0]));
+            put_signed(&mut records, i64::try_from(body.len()).unwrap());
+            records.extend(body);
+        }
+        let mut compressor = zstd::bulk::Compressor::new(1).unwrap();
+        compressor.long_distance_matching(true).unwrap();
+        compressor.window_log(24).unwrap();
+        let mut head = batch();
+        head[22] = 4;
+        let batch = with_records(&head, 5, &compressor.compress(&records).unwrap());
+        let (header, mut retainer) = (BatchHeader::parse(&batch).unwrap(), Retainer::default());
+        let kept = retainer.retain(&header, &batch, |record| record.offset != Offset(42));
+        let kept = kept.unwrap().unwrap();
+        let mut found = Vec::new();
+        for (header, range) in crate::batches(&kept).map(Result::unwrap) {
+            let mut offsets = Vec::new();
+            let see = |record: KeyedRecord<'_>| offsets.push(record.offset.0);
+            retainer.look_at(&header, &kept[range], see).unwrap();
+            found.push((offsets, header.end_offset().0, header.base_sequence));
+        }
+        assert_eq!(found, [(vec![40, 41], 43, 9), (vec![43, 44], 46, 12)]);
+    }
+
+    #[test]
+    fn records_that_stay_keep_their_offsets_in_every_codec() {
+        let mut retainer = Retainer::default();
+        let codecs = [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
+        let all = codecs.into_iter().zip(1..);
+        let all = all.map(|(codec, number)| compressed(codec, number));
+        for batch in all.chain([batch()]) {
+            let header = BatchHeader::parse_whole(&batch).unwrap();
+            let odd = |record: KeyedRecord<'_>| record.offset.0 % 2 == 1;
+            let kept = retainer.retain(&header, &batch, odd).unwrap().unwrap();
+            let after = BatchHeader::parse_whole(&kept).unwrap();
+            assert_eq!(after.codec(), header.codec());
+            assert_eq!((after.count, after.last_offset()), (3, Offset(45)));
+            assert_eq!((after.producer_id, after.base_sequence), (7, 9));
+            let seen = offsets(&mut retainer, &kept);
+            assert_eq!(seen, [(41, true), (43, true), (45, true)]);
+            // What is left can be thinned out again.
+            let one = |record: KeyedRecord<'_>| record.offset == Offset(43);
+            let kept = retainer.retain(&after, &kept, one).unwrap().unwrap();
+            assert_eq!(offsets(&mut retainer, &kept), [(43, true)]);
+        }
+    }
+
+    #[test]
+    fn whole_batch_is_not_copied_and_an_empty_one_is_none() {
+        let batch = batch();
+        let header = BatchHeader::parse(&batch).unwrap();
+        let mut retainer = Retainer::default();
+        let all = retainer.retain(&header, &batch, |_| true).unwrap();
+        assert!(matches!(all, Some(Cow::Borrowed(_))));
+        assert_eq!(retainer.retain(&header, &batch, |_| false), Ok(None));
+        let mut keys = Vec::new();
+        let see = |record: KeyedRecord<'_>| keys.push(record.key.map(<[u8]>::to_vec));
+        retainer.look_at(&header, &batch, see).unwrap();
+        assert_eq!((keys[2].clone(), keys[4].clone()), (None, Some(vec![1])));
+    }
+
+    #[test]
+    fn no_change_of_a_byte_panics() {
+        let mut retainer = Retainer::default();
+        let batch = batch();
+        for at in 57..200 {
+            for value in [0, 1, 0x7f, 0x80, 0xff] {
+                let mut changed = batch.clone();
+                changed[at] = value;
+                let header = BatchHeader::parse(&changed).unwrap();
+                let _ = retainer.retain(&header, &changed, |record| record.offset.0 % 2 == 0);
+            }
+        }
+    }
+}

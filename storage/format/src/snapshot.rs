@@ -1,0 +1,392 @@
+//! The first and the last batch of a snapshot file (KIP-630). Both are control batches. Between
+//! them stand batches of the log with their own offsets and epochs.
+//!
+//! The first record is Kafka's SnapshotHeader. If the log names the voters, a KRaftVersion and a
+//! Voters record follow in the same batch. The last batch has a SnapshotFooter. Kafka's nodes pass
+//! over our tagged fields. Integers are big-endian.
+//!
+//! | tag of the header | bytes | field |
+//! |---|---|---|
+//! | 10000 | 8, 4 | end offset (exclusive), epoch of the last record |
+//! | | 8 | first offset that consumers can ask for |
+//! | 10001 | | id of the cluster, UTF-8 |
+//! | 10002 | | producers and offsets of consumer groups, the first part of `stored_states.rs` |
+//! | 10003 | 8, 8 each | ends of earlier snapshots, and when they were made, in ms |
+//! | 10004 | | members of consumer groups and the end of the data, the second part |
+//! | 10060 | 8 | offset of the first tombstone that can expire, or the largest number |
+//! | 10080 | 25 | the policy (`policy.rs`), if no Voters record follows |
+//!
+//! | tag of the footer | bytes | field |
+//! |---|---|---|
+//! | 10000 | 8, 8 each | offsets of some batches, ascending, and their positions in the file |
+//! | 10001 | 8, 8 each | offsets, ascending, and the largest timestamp before each |
+//! | 10070 | 4 each | sums of [`place_sum`]: header, each part between those batches, footer |
+//! | 10071 | 4 | size of the footer's batch. It ends one byte before the file does. |
+//!
+//! The size is found by its position, so its tag must be the last. In older files it is 10002.
+
+use crate::batch::{BATCH_HEADER_BYTES, crc32c};
+use crate::builder::{BatchBuilder, NewRecord};
+use crate::control::first_value;
+use crate::policy::CleanupPolicy;
+use crate::record::records;
+use crate::stored_states::{join_states, split_states};
+use crate::varint::{put_unsigned, take_unsigned};
+use crate::voters::{KRAFT_VERSION, KRAFT_VOTERS, LoggedVoters, decode_voters, encode};
+use bytes::Buf;
+use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
+
+const SNAPSHOT_HEADER: i16 = 3;
+const SNAPSHOT_FOOTER: i16 = 4;
+
+const PLACE_TAG: u64 = 10_000;
+const CLUSTER_TAG: u64 = 10_001;
+const PRODUCERS_TAG: u64 = 10_002;
+const EARLIER_TAG: u64 = 10_003;
+const MEMBERS_TAG: u64 = 10_004;
+const TOMBSTONE_TAG: u64 = 10_060;
+const POLICY_TAG: u64 = 10_080;
+
+const INDEX_TAG: u64 = 10_000;
+const TIMES_TAG: u64 = 10_001;
+const SUMS_TAG: u64 = 10_070;
+const SIZE_TAG: u64 = 10_071;
+
+/// What a snapshot says of itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct SnapshotHeader {
+    /// Timestamp of the last record that the snapshot covers, in ms.
+    pub last_timestamp: i64,
+    /// What Kafka's snapshots say in their names only.
+    pub place: Option<SnapshotPlace>,
+    pub cluster_id: Option<String>,
+    pub producers: Option<Vec<u8>>,
+    /// Ends of earlier snapshots, ascending, and when they were made, in ms.
+    pub earlier: Vec<(Offset, i64)>,
+    /// The first tombstone that can expire; `i64::MAX` if there is none. `None`: unknown.
+    pub first_tombstone: Option<Offset>,
+    pub voters: Option<LoggedVoters>,
+}
+
+/// What a snapshot covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct SnapshotPlace {
+    pub id: OffsetAndEpoch,
+    /// The first offset that consumers can ask for.
+    pub readable_from: Offset,
+}
+
+/// What stands at the end of a snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct SnapshotFooter {
+    /// Offsets of some batches, ascending, and their positions in the file.
+    pub index: Vec<(Offset, u64)>,
+    /// Offsets, ascending, and the largest timestamp before each.
+    pub times: Vec<(Offset, i64)>,
+    /// For each part of the file, the wrapping sum of [`place_sum`]. Older files have none.
+    pub sums: Vec<u32>,
+}
+
+/// The checksum of a batch's offset and epoch. Both lie outside its CRC, and in a snapshot they do
+/// not follow from the batch before.
+#[doc(hidden)]
+pub fn place_sum(base: Offset, epoch: Epoch) -> u32 {
+    let mut place = [0; 12];
+    place[..8].copy_from_slice(&base.0.to_be_bytes());
+    place[8..].copy_from_slice(&epoch.0.to_be_bytes());
+    crc32c(&place)
+}
+
+fn put_tag(tags: &mut Vec<u8>, tag: u64, value: &[u8]) {
+    put_unsigned(tags, tag);
+    put_unsigned(tags, value.len() as u64);
+    tags.extend_from_slice(value);
+}
+
+fn put_pairs(pairs: impl Iterator<Item = (i64, u64)>) -> Vec<u8> {
+    pairs
+        .flat_map(|(first, second)| [first.to_be_bytes(), second.to_be_bytes()].concat())
+        .collect()
+}
+
+fn take_pairs(mut value: &[u8]) -> Option<Vec<(i64, u64)>> {
+    let mut pairs = Vec::with_capacity(value.len() / 16);
+    while !value.is_empty() {
+        pairs.push((value.try_get_i64().ok()?, value.try_get_u64().ok()?));
+    }
+    Some(pairs)
+}
+
+fn put_times(times: &[(Offset, i64)]) -> Vec<u8> {
+    put_pairs(
+        times
+            .iter()
+            .map(|(offset, ms)| (offset.0, ms.cast_unsigned())),
+    )
+}
+
+fn take_times(value: &[u8]) -> Option<Vec<(Offset, i64)>> {
+    let pairs = take_pairs(value)?.into_iter();
+    Some(
+        pairs
+            .map(|(offset, ms)| (Offset(offset), ms.cast_signed()))
+            .collect(),
+    )
+}
+
+fn push(builder: &mut BatchBuilder, timestamp: i64, kind: i16, value: &[u8]) {
+    let [high, low] = kind.to_be_bytes();
+    builder.push(NewRecord {
+        timestamp,
+        key: Some(&[0, 0, high, low]),
+        value: Some(value),
+        headers: &[],
+    });
+}
+
+/// The first batch, at offset 0.
+#[doc(hidden)]
+pub fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
+    let mut tags = Vec::new();
+    let mut count = 0;
+    let mut put = |tag, value: &[u8]| {
+        put_tag(&mut tags, tag, value);
+        count += 1;
+    };
+    if let Some(place) = &header.place {
+        let mut value = place.id.offset.0.to_be_bytes().to_vec();
+        value.extend_from_slice(&place.id.epoch.0.to_be_bytes());
+        value.extend_from_slice(&place.readable_from.0.to_be_bytes());
+        put(PLACE_TAG, &value);
+    }
+    if let Some(id) = &header.cluster_id {
+        put(CLUSTER_TAG, id.as_bytes());
+    }
+    let (producers, members) = header.producers.as_deref().map(split_states).unzip();
+    if let Some(producers) = producers {
+        put(PRODUCERS_TAG, producers);
+    }
+    if !header.earlier.is_empty() {
+        put(EARLIER_TAG, &put_times(&header.earlier));
+    }
+    if let Some(members) = members.flatten() {
+        put(MEMBERS_TAG, members);
+    }
+    if let Some(offset) = header.first_tombstone {
+        put(TOMBSTONE_TAG, &offset.0.to_be_bytes());
+    }
+    let (fixed, voters) = match &header.voters {
+        Some(voters) if voters.is_only_policy() => (voters.policy, None),
+        voters => (None, voters.as_ref()),
+    };
+    if let Some(policy) = fixed {
+        put(POLICY_TAG, &policy.encode());
+    }
+    let mut value = vec![0, 0];
+    value.extend_from_slice(&header.last_timestamp.to_be_bytes());
+    put_unsigned(&mut value, count);
+    value.extend_from_slice(&tags);
+    let mut builder = BatchBuilder::control(Offset(0), epoch);
+    push(&mut builder, header.last_timestamp, SNAPSHOT_HEADER, &value);
+    if let Some(voters) = voters {
+        let version = [0, 0, 0, 1, 0];
+        push(&mut builder, header.last_timestamp, KRAFT_VERSION, &version);
+        push(
+            &mut builder,
+            header.last_timestamp,
+            KRAFT_VOTERS,
+            &encode(voters),
+        );
+    }
+    builder.build()
+}
+
+/// The last batch, at `base`.
+#[doc(hidden)]
+pub fn snapshot_footer(
+    footer: &SnapshotFooter,
+    base: Offset,
+    epoch: Epoch,
+    timestamp: i64,
+) -> Vec<u8> {
+    let index = footer.index.iter();
+    let index = put_pairs(index.map(|(offset, position)| (offset.0, *position)));
+    let times = put_times(&footer.times);
+    let sums = footer.sums.iter();
+    let sums: Vec<u8> = sums.flat_map(|sum| sum.to_be_bytes()).collect();
+    let build = |size: u32| {
+        let mut value = vec![0, 0];
+        put_unsigned(&mut value, 4);
+        put_tag(&mut value, INDEX_TAG, &index);
+        put_tag(&mut value, TIMES_TAG, &times);
+        put_tag(&mut value, SUMS_TAG, &sums);
+        put_tag(&mut value, SIZE_TAG, &size.to_be_bytes());
+        let mut builder = BatchBuilder::control(base, epoch);
+        push(&mut builder, timestamp, SNAPSHOT_FOOTER, &value);
+        builder.build()
+    };
+    let size = u32::try_from(build(0).len()).expect("the index is bounded");
+    build(size)
+}
+
+/// The tagged fields at the end of a record.
+fn take_tags(mut value: &[u8], mut see: impl FnMut(u64, &[u8]) -> Option<()>) -> Option<()> {
+    for _ in 0..take_unsigned(&mut value)? {
+        let tag = take_unsigned(&mut value)?;
+        let size = usize::try_from(take_unsigned(&mut value)?).ok()?;
+        let (field, rest) = value.split_at_checked(size)?;
+        see(tag, field)?;
+        value = rest;
+    }
+    Some(())
+}
+
+impl SnapshotHeader {
+    /// `None` if this is not the first batch of a snapshot.
+    #[doc(hidden)]
+    pub fn decode(batch: &[u8]) -> Option<Self> {
+        let value = first_value(batch, SNAPSHOT_HEADER)?;
+        let mut header = Self {
+            last_timestamp: value.get(2..)?.try_get_i64().ok()?,
+            ..Self::default()
+        };
+        take_tags(value.get(10..)?, |tag, field| {
+            match tag {
+                PLACE_TAG => header.place = Some(take_place(field)?),
+                CLUSTER_TAG => header.cluster_id = Some(str::from_utf8(field).ok()?.to_owned()),
+                PRODUCERS_TAG => header.producers = Some(field.to_vec()),
+                EARLIER_TAG => header.earlier = take_times(field)?,
+                MEMBERS_TAG => {
+                    let first = header.producers.as_deref()?;
+                    header.producers = Some(join_states(first, field));
+                }
+                TOMBSTONE_TAG => {
+                    let offset = i64::from_be_bytes(field.try_into().ok()?);
+                    header.first_tombstone = Some(Offset(offset));
+                }
+                POLICY_TAG => {
+                    header.voters = Some(LoggedVoters::only_policy(CleanupPolicy::decode(field)?));
+                }
+                _ => {}
+            }
+            Some(())
+        })?;
+        header.voters = records(batch)
+            .ok()?
+            .filter_map(|record| decode_voters(&record.ok()?))
+            .last()
+            .or(header.voters);
+        Some(header)
+    }
+}
+
+fn take_place(mut field: &[u8]) -> Option<SnapshotPlace> {
+    let id = OffsetAndEpoch {
+        offset: Offset(field.try_get_i64().ok()?),
+        epoch: Epoch(field.try_get_i32().ok()?),
+    };
+    Some(SnapshotPlace {
+        id,
+        readable_from: Offset(field.try_get_i64().ok()?),
+    })
+}
+
+impl SnapshotFooter {
+    /// `None` if this is not the last batch of a snapshot. Kafka's have no index.
+    #[doc(hidden)]
+    pub fn decode(batch: &[u8]) -> Option<Self> {
+        let value = first_value(batch, SNAPSHOT_FOOTER)?;
+        let mut footer = Self::default();
+        take_tags(value.get(2..)?, |tag, field| {
+            if tag == INDEX_TAG {
+                let pairs = take_pairs(field)?.into_iter();
+                footer.index = pairs.map(|(offset, at)| (Offset(offset), at)).collect();
+            } else if tag == TIMES_TAG {
+                footer.times = take_times(field)?;
+            } else if tag == SUMS_TAG {
+                let (sums, _) = field.as_chunks();
+                footer.sums = sums.iter().copied().map(u32::from_be_bytes).collect();
+            }
+            Some(())
+        })?;
+        Some(footer)
+    }
+
+    /// Size of the batch that these bytes end with, if a file with an index ends with them.
+    #[doc(hidden)]
+    pub fn size_at_end(last_bytes: [u8; 5]) -> Option<u64> {
+        let [a, b, c, d, headers] = last_bytes;
+        let size = u32::from_be_bytes([a, b, c, d]);
+        (headers == 0 && size as usize > BATCH_HEADER_BYTES).then_some(size.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ControlRecord, decode_control_record, snapshot_header_batch};
+
+    fn header() -> SnapshotHeader {
+        SnapshotHeader {
+            last_timestamp: 77,
+            place: Some(SnapshotPlace {
+                id: OffsetAndEpoch {
+                    offset: Offset(243),
+                    epoch: Epoch(4),
+                },
+                readable_from: Offset(9),
+            }),
+            cluster_id: Some("a cluster".into()),
+            producers: Some(vec![1, 2, 3]),
+            earlier: vec![(Offset(5), 7), (Offset(9), 11)],
+            first_tombstone: Some(Offset(11)),
+            voters: Some(LoggedVoters::default()),
+        }
+    }
+
+    /// Conformance 299.
+    #[test]
+    fn header_comes_back_and_kafkas_is_read() {
+        let batch = snapshot_header(&header(), Epoch(4));
+        assert_eq!(SnapshotHeader::decode(&batch), Some(header()));
+        let record = records(&batch).unwrap().next().unwrap().unwrap();
+        let kind = decode_control_record(&record);
+        assert!(matches!(kind, Ok(ControlRecord::SnapshotHeader { .. })));
+        let kafkas = SnapshotHeader::decode(&snapshot_header_batch(5)).unwrap();
+        assert_eq!((kafkas.last_timestamp, kafkas.place), (5, None));
+        let plain = SnapshotHeader {
+            last_timestamp: 5,
+            ..SnapshotHeader::default()
+        };
+        assert_eq!(
+            snapshot_header(&plain, Epoch(0)),
+            snapshot_header_batch(5),
+            "without fields of our own it is Kafka's, byte for byte"
+        );
+    }
+
+    #[test]
+    fn footer_is_found_from_the_end_of_the_file() {
+        let footer = SnapshotFooter {
+            times: vec![(Offset(9), -1), (Offset(70), 5)],
+            index: vec![(Offset(3), 100), (Offset(400), 70_000)],
+            sums: vec![1, 2, 3, 4],
+        };
+        let batch = snapshot_footer(&footer, Offset(9), Epoch(4), 77);
+        assert_eq!(SnapshotFooter::decode(&batch), Some(footer));
+        let last_bytes = batch.last_chunk().unwrap();
+        let size = SnapshotFooter::size_at_end(*last_bytes);
+        assert_eq!(size, Some(batch.len() as u64));
+    }
+
+    #[test]
+    fn cut_off_batches_are_none() {
+        let batch = snapshot_header(&header(), Epoch(4));
+        for end in 0..batch.len() {
+            assert_eq!(SnapshotHeader::decode(&batch[..end]), None);
+        }
+    }
+}

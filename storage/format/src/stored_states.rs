@@ -1,0 +1,44 @@
+//! The two parts of the state that is derived from the log. Release 0.2.0 reads only the first.
+//!
+//! A snapshot has a tag for each part. A file has both in one envelope, which that release ignores:
+//!
+//! ```text
+//! uint32 CRC-32C of the rest
+//! int16  version, 1
+//! uint32 length of the second part
+//! the second part, then the first one. That begins with a checksum and the version 0
+//! ```
+
+use crate::batch::crc32c;
+use bytes::{Buf, BufMut};
+
+const VERSION: i16 = 1;
+
+/// The envelope with both parts.
+#[doc(hidden)]
+pub fn join_states(first: &[u8], second: &[u8]) -> Vec<u8> {
+    let mut content = vec![0; 4];
+    content.put_i16(VERSION);
+    content.put_u32(u32::try_from(second.len()).expect("the second part is bounded"));
+    content.put_slice(second);
+    content.put_slice(first);
+    let sum = crc32c(&content[4..]);
+    content[..4].copy_from_slice(&sum.to_be_bytes());
+    content
+}
+
+/// Both parts of an envelope. Any other content is a first part, whose own checksum judges it.
+#[doc(hidden)]
+pub fn split_states(content: &[u8]) -> (&[u8], Option<&[u8]>) {
+    let split = || {
+        let mut rest = content;
+        let sum = rest.try_get_u32().ok()?;
+        if rest.try_get_i16().ok()? != VERSION || sum != crc32c(&content[4..]) {
+            return None;
+        }
+        let length = usize::try_from(rest.try_get_u32().ok()?).ok()?;
+        let (second, first) = rest.split_at_checked(length)?;
+        Some((first, Some(second)))
+    };
+    split().unwrap_or((content, None))
+}

@@ -1,0 +1,342 @@
+//! Voter sets in the log: the records KRaftVersion and Voters (KIP-853).
+//!
+//! Value of a Voters record, version 0. Texts are a varint of their length + 1, then the bytes:
+//!
+//! | bytes | field |
+//! |---|---|
+//! | 2 | version, 0 |
+//! | varint | voters + 1, then for each: |
+//! | 4, 16 | node id, directory id |
+//! | varint | listeners + 1, then per listener: name, host, 2 bytes port, tagged fields |
+//! | 2, 2, 1 | least and greatest kraft.version that it supports, tagged fields |
+//! | 1 | tagged fields of the voter |
+//! | varint | tagged fields of the record |
+//!
+//! Four tagged fields are Quorate's, and Kafka's nodes pass over them: 10000, the voters at the
+//! end of a reassignment, and 10001, those before it. Each is a varint of their number + 1, then 4
+//! bytes id, 16 bytes directory and tagged fields for each. 10002 is a text, the id of the cluster.
+//! 10003 says how much of the log is kept (`policy.rs`).
+
+use crate::builder::{BatchBuilder, NewRecord};
+use crate::control::skip_tags;
+use crate::policy::CleanupPolicy;
+use crate::record::Record;
+use crate::varint::{put_unsigned, take_unsigned};
+use quorate_raft::{DirectoryId, Endpoint, Epoch, NodeId, Offset, ReplicaKey};
+
+pub(super) const KRAFT_VERSION: i16 = 5;
+pub(super) const KRAFT_VOTERS: i16 = 6;
+const TARGET_TAG: u64 = 10_000;
+const ORIGINAL_TAG: u64 = 10_001;
+const CLUSTER_TAG: u64 = 10_002;
+const POLICY_TAG: u64 = 10_003;
+
+/// A listener of a voter.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VoterListener {
+    /// Its name, in capitals.
+    pub name: String,
+    /// Where it is reached.
+    pub endpoint: Endpoint,
+}
+
+/// A voter as the log describes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LoggedVoter {
+    /// The voter and its data directory.
+    pub key: ReplicaKey,
+    /// Its controller listeners; the default one is the first.
+    pub listeners: Vec<VoterListener>,
+    /// The least and the greatest kraft.version that it supports.
+    pub versions: (i16, i16),
+}
+
+/// A Voters record.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LoggedVoters {
+    /// The voters, in the order in which they are shown.
+    pub voters: Vec<LoggedVoter>,
+    /// The voters at the end of a reassignment; empty if there is none.
+    pub target: Vec<ReplicaKey>,
+    /// The voters before it.
+    pub original: Vec<ReplicaKey>,
+    /// The id of the cluster, if the record says it.
+    pub cluster_id: Option<String>,
+    /// How much of the log is kept. `None`: as before.
+    pub policy: Option<CleanupPolicy>,
+}
+
+impl LoggedVoters {
+    /// The policy of a quorum with fixed voters, which a restore gives it. Only snapshots hold it.
+    #[doc(hidden)]
+    pub fn only_policy(policy: CleanupPolicy) -> Self {
+        Self {
+            policy: Some(policy),
+            ..Self::default()
+        }
+    }
+
+    /// Whether this says only the policy, and the configuration names the voters.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_only_policy(&self) -> bool {
+        self.voters.is_empty() && self.policy.is_some()
+    }
+}
+
+/// The control batch that makes these the voters. `begins`: it is the log's first, which also sets
+/// the kraft.version to 1. The Voters record is then the second of the batch. `timestamp` in ms.
+#[must_use]
+pub fn voters_batch(
+    base_offset: Offset,
+    epoch: Epoch,
+    timestamp: i64,
+    begins: bool,
+    voters: &LoggedVoters,
+) -> Vec<u8> {
+    let mut builder = BatchBuilder::control(base_offset, epoch);
+    let mut push = |kind: i16, value: &[u8]| {
+        let [high, low] = kind.to_be_bytes();
+        builder.push(NewRecord {
+            timestamp,
+            key: Some(&[0, 0, high, low]),
+            value: Some(value),
+            headers: &[],
+        });
+    };
+    if begins {
+        push(KRAFT_VERSION, &[0, 0, 0, 1, 0]);
+    }
+    push(KRAFT_VOTERS, &encode(voters));
+    builder.build()
+}
+
+pub(super) fn encode(record: &LoggedVoters) -> Vec<u8> {
+    let mut out = vec![0, 0];
+    put_unsigned(&mut out, record.voters.len() as u64 + 1);
+    for voter in &record.voters {
+        put_key(&mut out, voter.key);
+        put_unsigned(&mut out, voter.listeners.len() as u64 + 1);
+        for listener in &voter.listeners {
+            for text in [&*listener.name, &*listener.endpoint.host] {
+                put_unsigned(&mut out, text.len() as u64 + 1);
+                out.extend_from_slice(text.as_bytes());
+            }
+            out.extend_from_slice(&listener.endpoint.port.to_be_bytes());
+            out.push(0);
+        }
+        out.extend_from_slice(&voter.versions.0.to_be_bytes());
+        out.extend_from_slice(&voter.versions.1.to_be_bytes());
+        out.extend_from_slice(&[0, 0]);
+    }
+    let tags = [
+        (TARGET_TAG, &record.target),
+        (ORIGINAL_TAG, &record.original),
+    ];
+    let tags = tags.into_iter().filter(|(_, keys)| !keys.is_empty());
+    let count = tags.clone().count()
+        + usize::from(record.cluster_id.is_some())
+        + usize::from(record.policy.is_some());
+    put_unsigned(&mut out, count as u64);
+    for (tag, keys) in tags {
+        let mut value = Vec::new();
+        put_unsigned(&mut value, keys.len() as u64 + 1);
+        for key in keys {
+            put_key(&mut value, *key);
+            value.push(0);
+        }
+        put_unsigned(&mut out, tag);
+        put_unsigned(&mut out, value.len() as u64);
+        out.extend_from_slice(&value);
+    }
+    if let Some(id) = &record.cluster_id {
+        let mut value = Vec::new();
+        put_unsigned(&mut value, id.len() as u64 + 1);
+        value.extend_from_slice(id.as_bytes());
+        put_unsigned(&mut out, CLUSTER_TAG);
+        put_unsigned(&mut out, value.len() as u64);
+        out.extend_from_slice(&value);
+    }
+    if let Some(policy) = &record.policy {
+        let value = policy.encode();
+        put_unsigned(&mut out, POLICY_TAG);
+        put_unsigned(&mut out, value.len() as u64);
+        out.extend_from_slice(&value);
+    }
+    out
+}
+
+fn put_key(out: &mut Vec<u8>, key: ReplicaKey) {
+    out.extend_from_slice(&key.id.to_be_bytes());
+    out.extend_from_slice(&key.directory_id.0);
+}
+
+/// The voters that a control record names; `None` if it is another one, or malformed.
+#[must_use]
+pub fn decode_voters(record: &Record<'_>) -> Option<LoggedVoters> {
+    let key = record.key.unwrap_or_default();
+    if key.get(2..4) != Some(&KRAFT_VOTERS.to_be_bytes()) {
+        return None;
+    }
+    let mut value = record.value?.get(2..)?;
+    let mut decoded = LoggedVoters::default();
+    // Each takes bytes, so the value's length bounds the loops.
+    for _ in 0..take_count(&mut value)? {
+        decoded.voters.push(take_voter(&mut value)?);
+    }
+    for _ in 0..take_unsigned(&mut value)? {
+        let tag = take_unsigned(&mut value)?;
+        let size = usize::try_from(take_unsigned(&mut value)?).ok()?;
+        let mut field = value.get(..size)?;
+        value = &value[size..];
+        match tag {
+            TARGET_TAG => decoded.target = take_keys(&mut field)?,
+            ORIGINAL_TAG => decoded.original = take_keys(&mut field)?,
+            CLUSTER_TAG => decoded.cluster_id = Some(take_text(&mut field)?.to_owned()),
+            POLICY_TAG => decoded.policy = Some(CleanupPolicy::decode(field)?),
+            _ => {}
+        }
+    }
+    Some(decoded)
+}
+
+fn take_voter(value: &mut &[u8]) -> Option<LoggedVoter> {
+    let key = take_key(value)?;
+    let mut listeners = Vec::new();
+    for _ in 0..take_count(value)? {
+        let (name, host) = (take_text(value)?, take_text(value)?);
+        let port = u16::from_be_bytes(take_array(value)?);
+        skip_tags(value)?;
+        let host = host.into();
+        listeners.push(VoterListener {
+            name: name.to_owned(),
+            endpoint: Endpoint { host, port },
+        });
+    }
+    let least = i16::from_be_bytes(take_array(value)?);
+    let greatest = i16::from_be_bytes(take_array(value)?);
+    skip_tags(value)?;
+    skip_tags(value)?;
+    Some(LoggedVoter {
+        key,
+        listeners,
+        versions: (least, greatest),
+    })
+}
+
+fn take_keys(value: &mut &[u8]) -> Option<Vec<ReplicaKey>> {
+    let mut keys = Vec::new();
+    for _ in 0..take_count(value)? {
+        keys.push(take_key(value)?);
+        skip_tags(value)?;
+    }
+    Some(keys)
+}
+
+fn take_key(value: &mut &[u8]) -> Option<ReplicaKey> {
+    Some(ReplicaKey {
+        id: NodeId::from_be_bytes(take_array(value)?),
+        directory_id: DirectoryId(take_array(value)?),
+    })
+}
+
+fn take_count(value: &mut &[u8]) -> Option<u64> {
+    take_unsigned(value)?.checked_sub(1)
+}
+
+fn take_text<'a>(value: &mut &'a [u8]) -> Option<&'a str> {
+    let size = usize::try_from(take_count(value)?).ok()?;
+    let text = value.get(..size)?;
+    *value = &value[size..];
+    std::str::from_utf8(text).ok()
+}
+
+fn take_array<const N: usize>(value: &mut &[u8]) -> Option<[u8; N]> {
+    let (taken, rest) = value.split_first_chunk::<N>()?;
+    *value = rest;
+    Some(*taken)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{BatchHeader, records};
+
+    /// A label and a batch in hex on each line. Kafka 4.4.0 wrote those without a reassignment and
+    /// read the others.
+    const GOLDEN: &str = include_str!("../testdata/voters-records.txt");
+
+    fn golden() -> impl Iterator<Item = (&'static str, Vec<u8>)> {
+        GOLDEN.lines().map(|line| {
+            let (label, hex) = line.split_once(' ').unwrap();
+            let byte = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+            (label, (0..hex.len()).step_by(2).map(byte).collect())
+        })
+    }
+
+    fn decoded(batch: &[u8]) -> LoggedVoters {
+        let mut all = records(batch)
+            .unwrap()
+            .map(|record| decode_voters(&record.unwrap()));
+        all.find_map(|voters| voters).unwrap()
+    }
+
+    #[test]
+    fn batches_are_kafkas_byte_for_byte() {
+        let mut seen = 0;
+        for (label, batch) in golden() {
+            let header = BatchHeader::parse(&batch).unwrap();
+            let (base, epoch) = (header.base_offset, header.epoch);
+            let begins = label.starts_with("upgrade");
+            let voters = decoded(&batch);
+            let ours = voters_batch(base, epoch, header.base_timestamp, begins, &voters);
+            assert_eq!(ours, batch, "{label}");
+            seen += 1;
+        }
+        assert_eq!(seen, 7);
+    }
+
+    /// Conformance 262.
+    #[test]
+    fn reassignment_names_its_target_and_the_voters_before_it() {
+        let (_, batch) = golden()
+            .find(|(label, _)| *label == "reassignment-step")
+            .unwrap();
+        let voters = decoded(&batch);
+        let ids = |keys: &[ReplicaKey]| keys.iter().map(|key| key.id).collect::<Vec<_>>();
+        assert_eq!(voters.voters.len(), 4);
+        assert_eq!(ids(&voters.target), [1, 2, 4]);
+        assert_eq!(ids(&voters.original), [1, 2, 3]);
+        let (_, batch) = golden()
+            .find(|(label, _)| *label == "reassignment-done")
+            .unwrap();
+        assert_eq!(decoded(&batch).target, []);
+    }
+
+    #[test]
+    fn cluster_id_and_policy_come_back() {
+        let (_, batch) = golden()
+            .find(|(label, _)| *label == "reassignment-step")
+            .unwrap();
+        let mut voters = decoded(&batch);
+        assert_eq!(voters.cluster_id, None);
+        voters.cluster_id = Some("a cluster".to_owned());
+        voters.policy = Some(CleanupPolicy::default());
+        let batch = voters_batch(Offset(7), Epoch(2), 0, false, &voters);
+        assert_eq!(decoded(&batch), voters);
+    }
+
+    #[test]
+    fn record_that_is_cut_off_is_none() {
+        let (_, batch) = golden().next().unwrap();
+        let record = records(&batch).unwrap().nth(1).unwrap().unwrap();
+        let value = record.value.unwrap();
+        for end in 0..value.len() {
+            let cut = Record {
+                value: Some(&value[..end]),
+                ..record.clone()
+            };
+            assert_eq!(decode_voters(&cut), None, "cut to {end}");
+        }
+    }
+}

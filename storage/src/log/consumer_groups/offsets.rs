@@ -1,0 +1,109 @@
+//! The committed offset of each consumer group, as the log says it up to some offset.
+//!
+//! It is part of [`ProducerStates`](crate::log::producers::ProducerStates), because both follow the
+//! log in the same way: through snapshots, starts and truncations.
+
+use quorate_format::{CommittedOffset, put_group_offset, take_group_offset};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Stored bytes of a group besides its two texts.
+const ENTRY_BYTES: usize = 25;
+
+/// The committed offsets of all consumer groups. Copies share their memory until one changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GroupOffsets {
+    groups: Arc<BTreeMap<String, CommittedOffset>>,
+    bytes: usize,
+}
+
+fn stored_bytes(group: &str, offset: Option<&CommittedOffset>) -> usize {
+    offset.map_or(0, |offset| {
+        ENTRY_BYTES + group.len() + offset.metadata.len()
+    })
+}
+
+impl GroupOffsets {
+    /// The space for all groups. They share the first batch of a snapshot with the producers.
+    pub const BYTES_MAX: usize = 1 << 20;
+
+    /// The offset of `group`.
+    #[must_use]
+    pub fn get(&self, group: &str) -> Option<&CommittedOffset> {
+        self.groups.get(group)
+    }
+
+    /// All groups, sorted by name.
+    pub fn iter(&self) -> impl Iterator<Item = (&String, &CommittedOffset)> {
+        self.groups.iter()
+    }
+
+    /// The space that all groups take.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether all groups stay within [`Self::BYTES_MAX`] if `group` commits `offset`.
+    #[must_use]
+    pub fn fits(&self, group: &str, offset: &CommittedOffset) -> bool {
+        self.bytes_with(group, Some(offset)) <= Self::BYTES_MAX
+    }
+
+    fn bytes_with(&self, group: &str, offset: Option<&CommittedOffset>) -> usize {
+        self.bytes - stored_bytes(group, self.get(group)) + stored_bytes(group, offset)
+    }
+
+    /// Sets or deletes the offset of `group`.
+    pub fn set(&mut self, group: String, offset: Option<CommittedOffset>) {
+        self.bytes = self.bytes_with(&group, offset.as_ref());
+        let groups = Arc::make_mut(&mut self.groups);
+        match offset {
+            Some(offset) => groups.insert(group, offset),
+            None => groups.remove(&group),
+        };
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        for (group, offset) in self.iter() {
+            put_group_offset(out, group, Some(offset));
+        }
+    }
+
+    pub(crate) fn decode(mut rest: &[u8]) -> Option<Self> {
+        let mut offsets = Self::default();
+        while !rest.is_empty() {
+            let (group, offset) = take_group_offset(&mut rest)?;
+            offsets.set(group, Some(offset?));
+        }
+        Some(offsets)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_raft::{Epoch, Offset};
+
+    #[test]
+    fn many_commits_take_the_space_of_one_for_each_group() {
+        let mut offsets = GroupOffsets::default();
+        for number in 0..1000 {
+            let offset = CommittedOffset {
+                offset: Offset(number),
+                epoch: Epoch(2),
+                time_ms: 7,
+                metadata: "ü".into(),
+            };
+            offsets.set(format!("g{}", number % 3), Some(offset));
+        }
+        offsets.set("g1".into(), None);
+        let mut stored = Vec::new();
+        offsets.encode(&mut stored);
+        assert_eq!((stored.len(), offsets.bytes), (58, 58));
+        assert_eq!(offsets.get("g0").unwrap().offset, Offset(999));
+        assert_eq!(GroupOffsets::decode(&stored), Some(offsets));
+        assert_eq!(GroupOffsets::decode(&stored[..57]), None);
+    }
+}

@@ -1,0 +1,164 @@
+//! What a killed node need not read again: the file `quorate-proof.tmp`. It is written about once a
+//! segment. It names an offset before which everything is durable and committed, the lengths of the
+//! segments before the one that holds it, the newest records there that name the voters, and the
+//! producers at that offset. The next start reads the log from that segment on, if the others are
+//! as long as they were. They are checked in the background.
+//!
+//! The name ends in `.tmp` because releases up to 0.2.0 don't know the file, and remove such files
+//! when they start. So what they write is always read.
+//!
+//! | bytes | field |
+//! |---|---|
+//! | 4 | `QPRF` |
+//! | 4 | version 1 |
+//! | 8 | the offset |
+//! | 4 | count of segments, then for each its base offset (8) and its length (8) |
+//! | 4 | bytes of the records that name the voters, then these |
+//! | 4 | bytes of the producer states, then these |
+//! | 4 | CRC-32C of all that |
+
+use crate::disk::reserve::write_file_atomically;
+use crate::disk::{Disk, found, read_file};
+use crate::error::{Context, Operation, StorageError};
+use crate::log::producers::{PRODUCERS_FILE_BYTES_MAX, ProducerSnapshot};
+use crate::segment::{SegmentFile, segment_path};
+use bytes::{Buf, BufMut};
+use quorate_format::crc32c;
+use quorate_raft::Offset;
+use std::path::Path;
+
+pub(crate) const RECOVERY_POINT_NAME: &str = "quorate-proof.tmp";
+const MAGIC: u32 = u32::from_be_bytes(*b"QPRF");
+const VERSION: u32 = 1;
+/// A larger file is not read.
+const BYTES_MAX: usize = PRODUCERS_FILE_BYTES_MAX + 64 * 1024 * 1024;
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RecoveryPoint {
+    pub at: Offset,
+    /// Base offset and length of the segments before the one that holds `at`.
+    pub segments: Vec<(Offset, u64)>,
+    pub voters: Vec<u8>,
+    pub producers: Vec<u8>,
+}
+
+/// What a [`RecoveryPoint`] is made of.
+#[derive(Debug)]
+pub(crate) struct RecoveryPointPlan {
+    pub segments: Vec<Offset>,
+    pub voters: Vec<u8>,
+    pub producers: ProducerSnapshot,
+}
+
+impl RecoveryPointPlan {
+    /// Writes the file, durably. Without room for it the next start takes longer, that is all.
+    pub(crate) fn run<D: Disk>(&self, disk: &D, dir: &Path) -> Result<(), StorageError> {
+        let point = RecoveryPoint {
+            at: self.producers.end,
+            segments: segment_lengths(disk, dir, &self.segments)?,
+            voters: self.voters.clone(),
+            producers: self.producers.encode(),
+        };
+        let written = write_file_atomically(disk, dir, RECOVERY_POINT_NAME, &point.encode())
+            .during(Operation::WriteStateFile, &dir.join(RECOVERY_POINT_NAME));
+        match written {
+            Err(error) if error.is_no_room() => Ok(()),
+            written => written,
+        }
+    }
+}
+
+impl RecoveryPoint {
+    fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        out.put_u32(MAGIC);
+        out.put_u32(VERSION);
+        out.put_i64(self.at.0);
+        out.put_u32(u32::try_from(self.segments.len()).expect("few segments"));
+        for (base, bytes) in &self.segments {
+            out.put_i64(base.0);
+            out.put_u64(*bytes);
+        }
+        for part in [&self.voters, &self.producers] {
+            out.put_u32(u32::try_from(part.len()).expect("small parts"));
+            out.put_slice(part);
+        }
+        let sum = crc32c(&out);
+        out.put_u32(sum);
+        out
+    }
+
+    fn decode(content: &[u8]) -> Option<Self> {
+        let (mut rest, mut sum) = content.split_at_checked(content.len().checked_sub(4)?)?;
+        if sum.get_u32() != crc32c(rest) {
+            return None;
+        }
+        if rest.try_get_u32().ok()? != MAGIC || rest.try_get_u32().ok()? != VERSION {
+            return None;
+        }
+        let at = Offset(rest.try_get_i64().ok()?);
+        let count = rest.try_get_u32().ok()?;
+        let mut segments = Vec::new();
+        for _ in 0..count {
+            let base = Offset(rest.try_get_i64().ok()?);
+            segments.push((base, rest.try_get_u64().ok()?));
+        }
+        let mut part = || {
+            let bytes = usize::try_from(rest.try_get_u32().ok()?).ok()?;
+            let (part, behind) = rest.split_at_checked(bytes)?;
+            rest = behind;
+            Some(part.to_vec())
+        };
+        Some(Self {
+            at,
+            segments,
+            voters: part()?,
+            producers: part()?,
+        })
+    }
+
+    /// Reads the file. `None` if there is none, or it is damaged: it only repeats what the segments
+    /// say.
+    pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Option<Self> {
+        let content = found(read_file(disk, &dir.join(RECOVERY_POINT_NAME), BYTES_MAX));
+        Self::decode(&content.ok()??)
+    }
+}
+
+/// Each segment's base offset and the length of its file.
+pub(crate) fn segment_lengths<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    segments: &[Offset],
+) -> Result<Vec<(Offset, u64)>, StorageError> {
+    let length = |base: &Offset| {
+        let path = segment_path(dir, *base, SegmentFile::Log);
+        let bytes = disk.file_bytes(&path).during(Operation::Read, &path)?;
+        Ok((*base, bytes))
+    };
+    segments.iter().map(length).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn proof_comes_back_and_a_damaged_one_is_none() {
+        let point = RecoveryPoint {
+            at: Offset(77),
+            segments: vec![(Offset(0), 500), (Offset(12), 900)],
+            voters: vec![1, 2, 3],
+            producers: vec![7; 40],
+        };
+        let content = point.encode();
+        assert_eq!(RecoveryPoint::decode(&content), Some(point));
+        for at in 0..content.len() {
+            let mut damaged = content.clone();
+            damaged[at] ^= 1;
+            assert_eq!(RecoveryPoint::decode(&damaged), None, "byte {at}");
+            assert_eq!(RecoveryPoint::decode(&content[..at]), None, "cut to {at}");
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! Repairs a segment with damaged records: its sound batches stay as they are, and the others come
+//! from somebody who has them.
+//!
+//! Every replica has the same bytes, so each batch says where the next one begins. A sealed segment
+//! is written anew beside the old one, and takes its name when it is whole and durable. In the
+//! active segment, and in one with uncommitted records, the damaged batches are overwritten where
+//! they stand. A crash leaves them damaged then, as they were.
+
+use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
+use crate::error::{Context, Operation, StorageError};
+use crate::log::read::ReadPlan;
+use crate::log::scan::Scanner;
+use crate::segment::{TEMPORARY_SUFFIX, block_floor};
+use bytes::Bytes;
+use quorate_format::{BatchHeader, batches};
+use quorate_raft::Offset;
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+
+/// The repair of one segment.
+#[derive(Clone, Debug)]
+pub struct SegmentRepair {
+    /// Reads the segment.
+    pub(crate) plan: ReadPlan,
+    /// Where the repair ends (exclusive).
+    pub(crate) end: Offset,
+    /// The segment goes on after `end`, with records that may be truncated meanwhile.
+    pub(crate) is_part: bool,
+}
+
+/// What came of a repair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repaired {
+    /// All records can be read again. So many batches came from elsewhere.
+    Whole {
+        /// 0: nothing was wrong any more.
+        batches: u64,
+    },
+    /// Nobody gave the record at this offset.
+    Lacking(Offset),
+}
+
+/// Gives whole committed batches from the one at an offset on, as another replica has them.
+pub type FetchRecords<'a> = &'a mut dyn FnMut(Offset) -> Option<Bytes>;
+
+/// Takes a batch, where it belongs, and whether it came from elsewhere.
+pub(crate) type Emit<'a> = &'a mut dyn FnMut(&[u8], u64, bool) -> Result<(), StorageError>;
+
+/// How far the batches of a segment could be had.
+pub(crate) struct Walked {
+    pub next: Offset,
+    pub position: u64,
+    /// Batches that came from elsewhere.
+    pub fetched: u64,
+}
+
+impl SegmentRepair {
+    /// Base offset of the segment.
+    #[must_use]
+    pub fn base(&self) -> Offset {
+        self.plan.base
+    }
+
+    /// Directory of the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dir(&self) -> &Path {
+        &self.plan.dir
+    }
+
+    /// Where the repair ends (exclusive): with the segment, or with its committed records.
+    #[must_use]
+    pub fn end(&self) -> Offset {
+        self.end
+    }
+
+    /// Carries the repair out. Blocks.
+    ///
+    /// # Errors
+    /// If the disk does not take the repaired segment. The old one stays as it is.
+    pub fn run<D: Disk>(
+        &self,
+        disk: &D,
+        fetch: FetchRecords<'_>,
+    ) -> Result<Repaired, StorageError> {
+        let path = self.plan.segment();
+        match self.plan.is_last || self.is_part {
+            true => self.repair_active(disk, &path, fetch),
+            false => self.replace(disk, &path, fetch),
+        }
+    }
+
+    fn replace<D: Disk>(
+        &self,
+        disk: &D,
+        path: &Path,
+        fetch: FetchRecords<'_>,
+    ) -> Result<Repaired, StorageError> {
+        let mut part = path.to_path_buf().into_os_string();
+        part.push(TEMPORARY_SUFFIX);
+        let part = PathBuf::from(part);
+        let old = found(disk.open(path, OpenMode::Read)).during(Operation::Open, path)?;
+        let new = disk.open(&part, OpenMode::Create);
+        let new = new.during(Operation::Open, &part)?;
+        // The new file never has the next batch, so all of them come from elsewhere then.
+        let old = old.as_ref().unwrap_or(&new);
+        let done = self.walk(old, path, fetch, &mut |batch, position, _| {
+            write_all(&new, batch, position).during(Operation::Write, &part)
+        });
+        if !matches!(done, Ok(Repaired::Whole { batches: 1.. })) {
+            let _ = disk.remove(&part);
+            return done;
+        }
+        new.sync_all().during(Operation::Flush, &part)?;
+        disk.rename(&part, path).during(Operation::Rename, path)?;
+        let dir = &self.plan.dir;
+        disk.sync_dir(dir).during(Operation::FlushDir, dir)?;
+        done
+    }
+
+    /// The writer goes on with the last block, also after a truncation. So that one stays.
+    fn repair_active<D: Disk>(
+        &self,
+        disk: &D,
+        path: &Path,
+        fetch: FetchRecords<'_>,
+    ) -> Result<Repaired, StorageError> {
+        let file = disk.open(path, OpenMode::Update);
+        let file = file.during(Operation::Open, path)?;
+        // Each waits until the block with its end is surely not the last one of the repair.
+        let mut waiting: VecDeque<(u64, Vec<u8>)> = VecDeque::new();
+        let done = self.walk(&file, path, fetch, &mut |batch, position, is_new| {
+            if is_new {
+                waiting.push_back((position, batch.to_vec()));
+            }
+            let limit = block_floor(match self.is_part {
+                true => position + batch.len() as u64,
+                false => self.plan.end_position,
+            });
+            let is_early = |(at, batch): &mut (u64, Vec<u8>)| *at + batch.len() as u64 <= limit;
+            while let Some((at, batch)) = waiting.pop_front_if(is_early) {
+                write_all(&file, &batch, at).during(Operation::Write, path)?;
+            }
+            Ok(())
+        })?;
+        file.sync_data().during(Operation::Flush, path)?;
+        match waiting.is_empty() {
+            true => Ok(done),
+            false => Ok(Repaired::Lacking(self.end)),
+        }
+    }
+
+    /// Gives each batch of the segment to `emit`, from the file or from elsewhere.
+    fn walk<F: DiskFile>(
+        &self,
+        file: &F,
+        path: &Path,
+        fetch: FetchRecords<'_>,
+        emit: Emit<'_>,
+    ) -> Result<Repaired, StorageError> {
+        let walked = self.walk_batches(file, path, fetch, emit)?;
+        let batches = walked.fetched;
+        let is_at_end = self.is_part || walked.position == self.plan.end_position;
+        match walked.next == self.end && is_at_end {
+            true => Ok(Repaired::Whole { batches }),
+            false => Ok(Repaired::Lacking(walked.next)),
+        }
+    }
+
+    /// The same for a segment whose length is not known. It stops at a batch that nobody has.
+    pub(crate) fn walk_batches<F: DiskFile>(
+        &self,
+        file: &F,
+        path: &Path,
+        fetch: FetchRecords<'_>,
+        emit: Emit<'_>,
+    ) -> Result<Walked, StorageError> {
+        let (mut next, mut position, mut count) = (self.plan.base, 0, 0);
+        let (end, mut fetched) = (self.plan.end_position, Bytes::new());
+        let scan = |position| Scanner::new(file, position, end).during(Operation::Read, path);
+        let mut scanner = scan(0)?;
+        while next < self.end {
+            let is_in_place = |header: &BatchHeader| self.plan.check_place(header, next).is_ok();
+            if let Ok(Some(batch)) = scanner.next()
+                && is_in_place(&batch.header)
+            {
+                emit(batch.bytes, position, false)?;
+                next = batch.header.end_offset();
+                position += batch.bytes.len() as u64;
+                continue;
+            }
+            if !starts_at(&fetched, next) {
+                fetched = fetch(next).unwrap_or_default();
+            }
+            let Some(Ok((header, range))) = batches(&fetched).next() else {
+                break;
+            };
+            let size = range.len() as u64;
+            if !is_in_place(&header) || position + size > end {
+                break;
+            }
+            emit(&fetched[range.clone()], position, true)?;
+            fetched = fetched.slice(range.end..);
+            next = header.end_offset();
+            position += size;
+            count += 1;
+            scanner = scan(position)?;
+        }
+        Ok(Walked {
+            next,
+            position,
+            fetched: count,
+        })
+    }
+}
+
+fn starts_at(bytes: &[u8], offset: Offset) -> bool {
+    BatchHeader::parse(bytes).is_ok_and(|header| header.base_offset == offset)
+}

@@ -1,0 +1,428 @@
+//! The second half of recovery. It makes the log end durably where `inspect.rs` found the end, and
+//! prepares a new active segment. A crash can interrupt each step. The next start then repeats it,
+//! with the same result.
+//!
+//! Readable records are not always durable, because a process may die between write and flush. So
+//! the records after the newest mark's durable point are written again and flushed before their end
+//! is reported. Their bytes stay the same: a crash in between changes nothing that the marks cover.
+
+use crate::ProducerStates;
+use crate::disk::reserve::{RESERVE_BYTES, write_file_atomically};
+use crate::disk::{Disk, DiskFile, OpenMode, found, write_blocks};
+use crate::error::{Context, Operation, RecoveryError, StorageError};
+use crate::log::ages::Ages;
+use crate::log::clean_shutdown::remove_clean_shutdown;
+use crate::log::config::LogConfig;
+use crate::log::known_end::KnownEnd;
+use crate::log::log_writer::{LogWriter, WriterStart};
+use crate::log::scan::read_blocks;
+use crate::log::seal::{
+    SealAt, Spare, SpareInProgress, activate, cut, reuse_spare, seal, write_indexes,
+};
+use crate::log::segment_index::SegmentIndex;
+use crate::log::state_file::{LOG_IDENTITY_NAME, PARTITION_METADATA_NAME, write_epoch_checkpoint};
+use crate::log::voter_sets::LoggedSet;
+use crate::recovery::found::{Found, Tail, Torn};
+use crate::segment::{Layout, SPARE_NAME, SegmentFile, block_ceil, block_floor, segment_path};
+use crate::snapshot::info::SnapshotInfo;
+use quorate_format::{
+    LogIdentity, encode_log_identity, encode_log_identity_with_voters, encode_partition_metadata,
+};
+use quorate_raft::{Epoch, EpochStart, Offset};
+use quorate_ring::AlignedBuf;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// An open log.
+#[derive(Debug)]
+pub struct OpenedLog<D: Disk> {
+    /// Appends, truncates, closes.
+    pub writer: LogWriter<D>,
+    /// Plans reads.
+    pub index: SegmentIndex,
+    /// First offset of the log.
+    pub log_start: Offset,
+    /// Epoch of the record before it; 0 if there is none.
+    pub start_epoch: Epoch,
+    /// The newest snapshot.
+    pub snapshot: Option<SnapshotInfo>,
+    /// End of the log (exclusive); all of it is durable.
+    pub log_end: Offset,
+    /// Where each epoch begins, ascending.
+    pub epochs: Vec<EpochStart>,
+    /// The voters that the log names, ascending by offset: the newest, and those before it that a
+    /// truncation can bring back. None if the configuration names them.
+    pub voters: Vec<LoggedSet>,
+    /// What the log knows of idempotent producers. Their ages are not known yet.
+    pub producers: ProducerStates,
+    /// The same as it was at an earlier end (exclusive), for a log that is cut again; `None` if the
+    /// log was not read.
+    pub earlier_producers: Option<(Offset, ProducerStates)>,
+    /// What was found and done.
+    pub report: RecoveryReport,
+}
+
+/// What recovery found and did.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecoveryReport {
+    /// Directory of the log.
+    pub dir: PathBuf,
+    /// There was no log; it was created.
+    pub is_new: bool,
+    /// The log had been closed cleanly.
+    pub is_clean: bool,
+    /// The log was written by Kafka and is taken over.
+    pub is_foreign: bool,
+    /// Segments that hold batches.
+    pub segments: usize,
+    /// Batches that were read; `None` if the log was closed cleanly and not read.
+    pub batches: Option<u64>,
+    /// Where reading began: earlier records were durable long before the process died.
+    pub read_from: Offset,
+    /// Bytes of these batches.
+    pub bytes: u64,
+    /// First offset.
+    pub log_start: Offset,
+    /// End (exclusive).
+    pub log_end: Offset,
+    /// Epoch of the last batch; 0 for an empty log.
+    pub end_epoch: Epoch,
+    /// Bytes that were there but perhaps not durable, and were written again.
+    pub rewritten_bytes: u64,
+    /// What was cut off.
+    pub torn: Option<Torn>,
+    /// Entries of the epoch checkpoint that were dropped: nothing of these epochs had been written.
+    pub epochs_dropped: usize,
+}
+
+impl fmt::Display for RecoveryReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: ", self.dir.display())?;
+        if self.is_new {
+            return f.write_str("created an empty log");
+        }
+        let how = match (self.is_clean, self.is_foreign) {
+            (true, _) => "closed cleanly",
+            (_, true) => "written by Kafka",
+            _ => "not closed cleanly",
+        };
+        write!(
+            f,
+            "{how}; offsets {} to {} in {} segments, {} bytes",
+            self.log_start, self.log_end, self.segments, self.bytes
+        )?;
+        match self.batches {
+            Some(batches) if self.read_from > self.log_start => {
+                let from = self.read_from;
+                write!(f, ", {batches} batches checked, from offset {from} on")?;
+            }
+            Some(batches) => write!(f, ", {batches} batches, all checked")?,
+            None => f.write_str(", not checked again")?,
+        }
+        if self.rewritten_bytes > 0 {
+            write!(f, "; rewrote the last {} bytes", self.rewritten_bytes)?;
+        }
+        if self.epochs_dropped > 0 {
+            write!(
+                f,
+                "; removed {} epochs without records",
+                self.epochs_dropped
+            )?;
+        }
+        if let Some(torn) = &self.torn {
+            let (file, at) = (torn.segment.display(), torn.position);
+            write!(
+                f,
+                "; removed an unfinished write from {file} at byte {at} ({})",
+                torn.reason
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Acts on what was found.
+pub(crate) fn repair<D: Disk>(
+    disk: D,
+    config: LogConfig,
+    found: Found,
+) -> Result<OpenedLog<D>, RecoveryError> {
+    let layout = Layout::for_data(config.segment_bytes);
+    let needed = layout.file_bytes() + RESERVE_BYTES as u64;
+    let dir = config.dir.clone();
+    act_on(disk, config, found).map_err(|source| {
+        if source.is_no_room() {
+            RecoveryError::NoRoom {
+                dir,
+                needed,
+                source,
+            }
+        } else {
+            RecoveryError::Storage(source)
+        }
+    })
+}
+
+fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog<D>, StorageError> {
+    let repair = Repair {
+        disk: &disk,
+        dir: &config.dir,
+        found: &found,
+    };
+    repair.prepare_directory(config.topic_id)?;
+    repair.seal_last_but_one()?;
+    let rewritten_bytes = repair.settle_tail()?;
+    repair.tidy()?;
+    let epochs_dropped = repair.settle_epochs()?;
+    // Only now: from here on the segments are ours and marks count.
+    let (identity, names_voters) = repair.identity()?;
+    let active = repair.activate(identity, Layout::for_data(config.segment_bytes))?;
+    KnownEnd::writing(found.log_end, found.log_end).write(&disk, &config.dir)?;
+    remove_clean_shutdown(&disk, &config.dir)?;
+    let voters = newest_voters(&found);
+    let report = report(&config.dir, &found, rewritten_bytes, epochs_dropped);
+    let mut segments = found.segments;
+    segments.retain(|base| *base < found.log_end);
+    segments.push(found.log_end);
+    let mut index = SegmentIndex::new(
+        config.dir.clone(),
+        found.log_start.offset,
+        found.log_end,
+        found.indexed,
+        found.epochs.clone(),
+    );
+    index.ages = Ages::read(&disk, &config.dir, found.log_end);
+    let writer = LogWriter::new(WriterStart {
+        disk,
+        config,
+        identity,
+        segments,
+        active,
+        epochs: found.epochs.clone(),
+        start: found.log_start,
+        end_epoch: found.end_epoch,
+        voter_sets: found.voter_sets,
+        names_voters,
+    });
+    Ok(OpenedLog {
+        voters,
+        writer,
+        index,
+        log_start: found.log_start.offset,
+        start_epoch: found.log_start.epoch,
+        snapshot: found.snapshot,
+        log_end: found.log_end,
+        epochs: found.epochs,
+        producers: found.producers,
+        earlier_producers: found.earlier_producers,
+        report,
+    })
+}
+
+/// The voters that the log names, ascending by offset.
+pub(crate) fn newest_voters(found: &Found) -> Vec<LoggedSet> {
+    let mut voters = found.voter_sets.sets();
+    let is_first = |set: &&LoggedSet| voters.first().is_none_or(|first| set.offset < first.offset);
+    if let Some(first) = found.first_voters.as_ref().filter(is_first) {
+        voters.insert(0, first.clone());
+    }
+    voters
+}
+
+struct Repair<'a, D> {
+    disk: &'a D,
+    dir: &'a Path,
+    found: &'a Found,
+}
+
+impl<D: Disk> Repair<'_, D> {
+    fn prepare_directory(&self, topic_id: [u8; 16]) -> Result<(), StorageError> {
+        self.disk
+            .create_dir_all(self.dir)
+            .during(Operation::CreateDir, self.dir)?;
+        // The process may have died while the last segment got its name. The segment before it
+        // must not be sealed, nor an end be noted, while a power cut can take that name away.
+        if !self.found.segments.is_empty() && self.found.clean.is_none() {
+            let synced = self.disk.sync_dir(self.dir);
+            synced.during(Operation::FlushDir, self.dir)?;
+        }
+        if self.found.has_partition_metadata {
+            return Ok(());
+        }
+        self.write_file(
+            PARTITION_METADATA_NAME,
+            &encode_partition_metadata(topic_id),
+        )
+    }
+
+    fn write_file(&self, name: &str, content: &[u8]) -> Result<(), StorageError> {
+        write_file_atomically(self.disk, self.dir, name, content)
+            .during(Operation::WriteStateFile, &self.dir.join(name))
+    }
+
+    /// A roll may have been cut short after the new segment had its name: the one before it was cut
+    /// to its end, or is to be, and perhaps not flushed since.
+    fn seal_last_but_one(&self) -> Result<(), StorageError> {
+        let Some(&segment) = self.found.segments.iter().rev().nth(1) else {
+            return Ok(());
+        };
+        if self.found.clean.is_some() {
+            return Ok(());
+        }
+        let path = segment_path(self.dir, segment, SegmentFile::Log);
+        let opened = self.disk.open(&path, OpenMode::Direct);
+        let file = opened.during(Operation::Open, &path)?;
+        if let Some((_, position)) = self.found.unsealed {
+            cut(&file, &path, position)?;
+        }
+        file.sync_all().during(Operation::Flush, &path)
+    }
+
+    /// Makes the end of the last segment durable and exact. Returns the bytes written again.
+    fn settle_tail(&self) -> Result<u64, StorageError> {
+        let (Some(&base), Some(position)) = (self.found.segments.last(), self.tail_position())
+        else {
+            return Ok(0);
+        };
+        let path = segment_path(self.dir, base, SegmentFile::Log);
+        let opened = self.disk.open(&path, OpenMode::Direct);
+        let file = Arc::new(opened.during(Operation::Open, &path)?);
+        let mut rewritten = 0;
+        if let Tail::Active {
+            durable_position, ..
+        } = self.found.tail
+        {
+            rewritten = position - durable_position;
+            rewrite::<D>(&file, &path, durable_position, position)?;
+        }
+        if self.found.clean.is_none() {
+            KnownEnd::sealing(self.found.log_end).write(self.disk, self.dir)?;
+        }
+        // An empty one is replaced by the new active segment of the same name.
+        if base < self.found.log_end {
+            let at = SealAt {
+                segment: base,
+                file: Some(file),
+                position,
+            };
+            seal(self.disk, self.dir, &self.found.segments, &at)?;
+        }
+        Ok(rewritten)
+    }
+
+    fn tail_position(&self) -> Option<u64> {
+        match self.found.tail {
+            Tail::Missing => None,
+            Tail::Sealed { position }
+            | Tail::Active { position, .. }
+            | Tail::Foreign { position, .. } => Some(position),
+        }
+    }
+
+    fn tidy(&self) -> Result<(), StorageError> {
+        for indexes in &self.found.stale_indexes {
+            write_indexes(self.disk, self.dir, indexes)?;
+        }
+        for path in &self.found.strays {
+            found(self.disk.remove(path)).during(Operation::Remove, path)?;
+        }
+        self.disk
+            .sync_dir(self.dir)
+            .during(Operation::FlushDir, self.dir)
+    }
+
+    /// Makes the checkpoint say what the batches say. Returns how many entries it had too many.
+    fn settle_epochs(&self) -> Result<usize, StorageError> {
+        let stored = self.found.checkpoint.as_ref();
+        if stored == Some(&self.found.epochs) {
+            return Ok(0);
+        }
+        write_epoch_checkpoint(self.disk, self.dir, &self.found.epochs)?;
+        let before = stored.map_or(0, Vec::len);
+        Ok(before.saturating_sub(self.found.epochs.len()))
+    }
+
+    /// The log's identity, and whether it says that the log names the voters. That is not added to
+    /// one that is there: another release may still go back to it.
+    fn identity(&self) -> Result<(LogIdentity, bool), StorageError> {
+        if let Some(identity) = self.found.identity {
+            return Ok((identity, self.found.names_voters));
+        }
+        let path = self.dir.join(LOG_IDENTITY_NAME);
+        let id = self.disk.unique_id().during(Operation::Read, &path)?;
+        let identity = LogIdentity(id);
+        let names_voters = !self.found.voter_sets.is_empty() || self.found.first_voters.is_some();
+        let content = match names_voters {
+            true => encode_log_identity_with_voters(identity),
+            false => encode_log_identity(identity),
+        };
+        self.write_file(LOG_IDENTITY_NAME, &content)?;
+        Ok((identity, names_voters))
+    }
+
+    fn activate(
+        &self,
+        identity: LogIdentity,
+        layout: Layout,
+    ) -> Result<Spare<D::File>, StorageError> {
+        let left = reuse_spare(self.disk, self.dir, layout, identity)?;
+        if self.found.clean.is_none()
+            && let Some(spare) = &left
+        {
+            spare.wipe(&self.dir.join(SPARE_NAME))?;
+        }
+        let spare = match left {
+            Some(spare) => spare,
+            None => SpareInProgress::new(layout, identity).finish(self.disk, self.dir)?,
+        };
+        activate(self.disk, self.dir, self.found.log_end)?;
+        Ok(spare)
+    }
+}
+
+/// Writes the bytes from `from` to `to` again as they are, and flushes them.
+fn rewrite<D: Disk>(file: &D::File, path: &Path, from: u64, to: u64) -> Result<(), StorageError> {
+    const STEP_BYTES: u64 = 1024 * 1024;
+    if from == to {
+        return Ok(());
+    }
+    let (mut at, end) = (block_floor(from), block_ceil(to));
+    while at < end {
+        let count = STEP_BYTES.min(end - at) as usize;
+        let mut buf = AlignedBuf::zeroed(count);
+        let failed = |operation| move |source| StorageError::new(operation, path, at, source);
+        read_blocks(file, &mut buf, at, count).map_err(failed(Operation::Read))?;
+        write_blocks(file, &buf, at).map_err(failed(Operation::Write))?;
+        at += count as u64;
+    }
+    file.sync_data().during(Operation::Flush, path)
+}
+
+fn report(
+    dir: &Path,
+    found: &Found,
+    rewritten_bytes: u64,
+    epochs_dropped: usize,
+) -> RecoveryReport {
+    let torn = match &found.tail {
+        Tail::Active { torn, .. } | Tail::Foreign { torn, .. } => torn.clone(),
+        Tail::Missing | Tail::Sealed { .. } => None,
+    };
+    RecoveryReport {
+        dir: dir.to_path_buf(),
+        is_new: found.segments.is_empty() && found.snapshot.is_none(),
+        is_clean: found.clean.is_some(),
+        is_foreign: found.identity.is_none() && !found.segments.is_empty(),
+        segments: found.indexed.len(),
+        batches: found.batches,
+        read_from: found.read_from,
+        bytes: found.bytes,
+        log_start: found.log_start.offset,
+        log_end: found.log_end,
+        end_epoch: found.end_epoch,
+        rewritten_bytes,
+        torn,
+        epochs_dropped,
+    }
+}

@@ -1,0 +1,24 @@
+//! A start after a kill reads the log from its recovery point on.
+
+use crate::common::{config, open};
+use quorate_raft::Offset;
+use quorate_storage::LogCommand;
+use quorate_storage::sim_disk::SimDisk;
+
+#[test]
+fn recovery_point_counts_at_each_place_in_its_segment() {
+    // A segment holds 11 batches. So the last point lies where the third segment begins later.
+    for batches in 12..=22 {
+        let disk = SimDisk::new();
+        let mut driver = open(&disk, config(8192)).unwrap();
+        driver.fill(1, batches, 700);
+        let point = LogCommand::Prove(driver.producers());
+        driver.writer.on_command(point);
+        driver.settle().unwrap();
+        driver.fill(1, 30 - batches, 700);
+        drop(driver);
+        let opened = open(&disk, config(8192)).unwrap().opened;
+        assert_eq!(opened.log_end, Offset(30));
+        assert_eq!(opened.report.read_from, Offset(11), "point at {batches}");
+    }
+}
