@@ -48,8 +48,8 @@ const RECEIVE_BYTES_MIN: usize = 4 * 1024;
 /// arrive.
 const RECEIVE_BYTES_MAX: usize = 32 * 1024;
 
-/// What a connection may keep in memory, of requests and of responses each, without asking whether
-/// the common budget has room.
+/// A connection may keep so many bytes of requests, and as many of responses, even if the common
+/// budget has no room.
 pub const SHARE_BYTES: usize = 64 * 1024;
 
 /// Pause before accepting again when the process is out of descriptors or memory.

@@ -169,7 +169,7 @@ fn session(id: i64, answers: u64, position: OffsetAndEpoch) -> Request {
     })
 }
 
-/// What the response brings (from where on) and where the session goes on, if it has been given.
+/// The first offset of the response and the next offset of its session, if there is a response.
 fn told(leader: &Replica, token: RequestToken) -> Option<(Option<i64>, Option<i64>)> {
     match leader.answer(token)? {
         Response::Fetch(answer) => Some((

@@ -18,7 +18,7 @@ pub struct ConnectionShares {
 }
 
 impl ConnectionShares {
-    /// What so many `descriptors` allow of `clients_wanted`, with a warning if that is less.
+    /// Divides the `descriptors`. Warns if clients get fewer than `clients_wanted`.
     #[must_use]
     pub fn within(descriptors: usize, clients_wanted: usize) -> Self {
         let shares = Self::of(descriptors, clients_wanted);

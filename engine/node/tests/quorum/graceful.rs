@@ -33,7 +33,7 @@ fn three_voters_commit_within_100_ms_after_the_leader_is_asked_to_stop() -> Test
 }
 
 #[test]
-#[ignore = "takes long; the README has the command"]
+#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn five_voters_commit_within_100_ms_after_the_leader_is_asked_to_stop() -> TestResult {
     hand_over_again_and_again(5)
 }

@@ -49,7 +49,7 @@ impl Watch {
         watch
     }
 
-    /// What the leader of the newest epoch says, if one has responded of late.
+    /// The response of the leader of the newest epoch, if one has responded lately.
     pub(super) fn leader(&self) -> Option<DescribeQuorumPartitionResponse> {
         let claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
         let fresh = claims.values().filter(|(at, _)| at.elapsed() < FRESH);

@@ -19,8 +19,8 @@ message! {
         endpoint_type: i8 [1 +] [default ENDPOINT_TYPE_BROKER];
         /// Whether to list fenced brokers; Quorate has none.
         include_fenced_brokers: bool [2 +];
-        /// Of the users and rules of the node that asks; 0 if it has none. Not part of Kafka's
-        /// protocol.
+        /// The checksum of the users and rules of the node that asks; 0 if it has none.
+        /// Not part of Kafka's protocol.
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
         /// In which of those two files it has entries; 0 if it does not say it.
         security_files: i8 [0 +] [tag 10001] [ignorable];
@@ -46,8 +46,8 @@ message! {
         brokers: Vec<DescribeClusterBroker> [0 +];
         /// Bit set, or -2^31 when it was not asked for.
         cluster_authorized_operations: i32 [0 +] [default i32::MIN];
-        /// Of the users and rules of the node that responds, for other nodes. Not part of Kafka's
-        /// protocol.
+        /// The checksum of the users and rules of the node that responds, for other nodes.
+        /// Not part of Kafka's protocol.
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
         /// In which of those two files it has entries; 0 if it does not say it.
         security_files: i8 [0 +] [tag 10001] [ignorable];

@@ -11,8 +11,10 @@ pub(super) struct ClusterRefusals {
 }
 
 impl ClusterRefusals {
-    /// Counts a response. Who has refused this node, if that is a majority of `voters` and nobody
-    /// ever took it: a single stray node cannot make others believe that they are in the wrong
+    /// Counts a response. Returns the nodes that refuse this one, if they are a majority of
+    /// `voters` and no node ever took it.
+    ///
+    /// A single stray node cannot make others believe that they are in the wrong
     /// place, not even if it is a bootstrap server as well, which answers by another id. An
     /// observer that knows no voters goes by its bootstrap servers.
     pub(super) fn on_answer(
