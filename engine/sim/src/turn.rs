@@ -4,13 +4,13 @@
 use crate::addresses::check_addresses;
 use crate::checkers::{DurableLog, Entry, Violation};
 use crate::mutant::Mutant;
-use crate::node::{Input, Running, Task};
+use crate::node::{Input, Loss, Node, Running, Task};
 use crate::queue::{MS, Nanos};
 use crate::setup::id_of;
 use crate::voters::place_of_id;
 use crate::world::{NEVER, Sequel, World};
 use quorate_format::BatchHeader;
-use quorate_raft::{Epoch, NodeId, Offset, ReplicaKey, Request, RequestToken, Role};
+use quorate_raft::{Epoch, Introduction, NodeId, Offset, ReplicaKey, Request, RequestToken, Role};
 use quorate_replica::Work;
 use quorate_replica::member::Stage;
 use quorate_storage::{LogCommand, LogEvent, StampedBatch, StorageError, voters_in};
@@ -152,7 +152,7 @@ impl World {
                 let sender = sender.as_deref();
                 replica.on_stamped_request(now, RequestToken(token), sender, stamp, &request);
                 if let Some(id) = fetching {
-                    return self.check_credit(node, running, id, before);
+                    return self.check_credit(node, running, (id, sender), before);
                 }
             }
             Input::Forget { token } => replica.forget_request(RequestToken(token)),
@@ -221,13 +221,13 @@ impl World {
     }
 
     /// A Fetch within a session makes its leader believe no more than the replica has on its disk.
-    /// A lone one may come late, and tell of a disk that is lost, and what the leader believed
-    /// `before` may: who replaces a disk sees to it that this does no harm.
+    /// A late Fetch of an earlier process may tell of a disk that is lost, and so may what the
+    /// leader believed `before`. The leader lets a new disk count only when that does no harm.
     fn check_credit(
         &self,
         node: usize,
         running: &Running,
-        id: NodeId,
+        (id, sender): (NodeId, Option<&Introduction>),
         before: Option<Offset>,
     ) -> Result<(), Violation> {
         let raft = running.member.replica.raft();
@@ -243,7 +243,10 @@ impl World {
             .as_ref()
             .is_some_and(|running| running.member.replica.raft().epoch() == raft.epoch());
         let durable = self.checkers.logs[follower].flushed().end();
-        if !follows || acknowledged <= durable || before > Some(durable) {
+        let Node { loss, process, .. } = &self.nodes[follower];
+        let is_of_lost_disk =
+            *loss != Loss::Nothing && sender.is_some_and(|sender| sender.start != process.start);
+        if !follows || is_of_lost_disk || acknowledged <= durable || before > Some(durable) {
             return Ok(());
         }
         Err(Violation::CreditedTooMuch {

@@ -12,6 +12,8 @@ pub struct Votes {
     durable: BTreeMap<NodeId, ElectionState>,
     /// Of voters with a new disk: the first epoch in which their votes count.
     over: BTreeMap<NodeId, Epoch>,
+    /// Of voters with a new disk: the last epoch in which a lost disk may have voted.
+    lost_until: BTreeMap<NodeId, Epoch>,
     /// The newest epoch that any disk has held.
     newest: Epoch,
 }
@@ -57,9 +59,10 @@ impl Votes {
             return Err(Violation::ElectionWentBack { node, from, to });
         }
         let itself = election.leader_id.filter(|leader| *leader == node);
-        match itself.or(election.voted.map(|voted| voted.id)) {
-            Some(candidate) => self.give(node, election.epoch, candidate),
-            None => Ok(()),
+        match (itself, election.voted) {
+            (Some(leader), _) => self.give(node, election.epoch, leader),
+            (None, Some(voted)) => self.vote(node, election.epoch, voted.id),
+            (None, None) => Ok(()),
         }
     }
 
@@ -85,7 +88,21 @@ impl Votes {
                 candidate,
             });
         }
-        self.give(voter, epoch, candidate)
+        self.vote(voter, epoch, candidate)
+    }
+
+    /// A new disk does not know the votes of the lost one, and may stand in their epochs. The other
+    /// voters must refuse it, so that vote counts only if it leads.
+    fn vote(&mut self, voter: NodeId, epoch: Epoch, candidate: NodeId) -> Result<(), Violation> {
+        match voter == candidate
+            && self
+                .lost_until
+                .get(&voter)
+                .is_some_and(|last| epoch <= *last)
+        {
+            true => Ok(()),
+            false => self.give(voter, epoch, candidate),
+        }
     }
 
     /// `node` restarted and read `election` from its disk.
@@ -118,6 +135,7 @@ impl Votes {
         let reached = epochs.iter().copied().max().unwrap_or_default();
         // A candidacy that no other voter has stored ended with the disk.
         (self.given).retain(|(voter, epoch), _| *voter != node || *epoch <= reached);
+        self.lost_until.insert(node, reached);
         self.over
             .insert(node, epochs.into_iter().min().unwrap_or_default());
     }
@@ -215,6 +233,24 @@ mod tests {
         votes.on_disk_lost(1, 1..=3);
         assert!(matches!(
             votes.on_persisted(1, voted(2, 2)),
+            Err(Violation::VotedTwice { .. })
+        ));
+    }
+
+    #[test]
+    fn new_disk_may_stand_in_an_epoch_of_the_lost_one_but_not_lead() {
+        let mut votes = Votes::default();
+        votes.on_persisted(3, voted(2, 3)).unwrap();
+        votes.on_persisted(1, voted(2, 3)).unwrap();
+        votes.on_disk_lost(1, 1..=3);
+        assert_eq!(votes.on_persisted(1, voted(2, 1)), Ok(()));
+        assert_eq!(votes.on_told(1, Epoch(2), 1), Ok(()));
+        let leads = ElectionState {
+            leader_id: Some(1),
+            ..voted(2, 1)
+        };
+        assert!(matches!(
+            votes.on_persisted(1, leads),
             Err(Violation::VotedTwice { .. })
         ));
     }
