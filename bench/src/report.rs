@@ -2,20 +2,20 @@
 //!
 //! `performance`, `storage`, `functions`, `failover`, `snapshots` and `security` write one page
 //! each. `origin`
-//! describes where and when figures were measured, `table` writes them, and `goal` compares them
-//! with goals.
+//! describes where and when figures were measured, `table` writes them, and `summary` picks the
+//! headline figures.
 //! `plot` and `flame` draw.
 
 mod failover;
 mod flame;
 mod functions;
-mod goal;
 mod origin;
 mod performance;
 mod plot;
 mod security;
 mod snapshots;
 mod storage;
+mod summary;
 mod table;
 
 use crate::quorum::{FLUSH_METHOD, flush_method};

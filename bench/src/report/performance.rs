@@ -2,12 +2,12 @@
 //! a quorum, and the effect of settings.
 //!
 //! Its parts are measured one by one, and each keeps its figures in a CSV file. So one part can be
-//! measured again while the others stay. `goals` has the goals, `text` writes the page,
+//! measured again while the others stay. `headlines` has the summary, `text` writes the page,
 //! `compared` its sections about other systems, and `costs` those about costs.
 
 mod compared;
 mod costs;
-mod goals;
+mod headlines;
 mod text;
 
 use super::origin::Origin;
@@ -17,11 +17,10 @@ use crate::quorum::{Quorum, Setup, flush_method};
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use std::error::Error;
-use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 /// Clients while the flamegraphs are recorded, and how long.
 const FLAME_CLIENTS: usize = 16;
@@ -59,7 +58,7 @@ pub(crate) enum Part {
     Floor,
     /// Calls, switches, allocations and instructions of a commit
     Costs,
-    /// This program and an earlier one in turn
+    /// This program and release 0.2.0 in turn
     Before,
     /// The cost of a commit as the work grows
     Scale,
@@ -114,7 +113,6 @@ impl Part {
             Part::Floor => &["what", "method", "p50_us", "p99_us", "p999_us"],
             Part::Stages => &["clients", "role", "stage", "mean_us", "p99_us"],
             Part::Costs => &[
-                "what",
                 "role",
                 "calls",
                 "switches",
@@ -213,7 +211,7 @@ fn measure(report: &Report<'_>, part: Part) -> Result<Vec<Value>, Box<dyn Error>
         Part::Flames => return flames(report),
         Part::Stages => report.measure(&["stages", "--seconds", report.either("3", "0.5")]),
         Part::Writes => report.measure(&["writes", "--rounds", report.either("30", "5")]),
-        Part::Costs => return costs::count(report),
+        Part::Costs => report.measure(&["costs"]),
         Part::Before => costs::beside_before(report),
         Part::Scale => report.measure(&["scale", "--sizes", report.either("5", "1")]),
         Part::Reading => report.measure(&[

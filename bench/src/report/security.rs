@@ -1,6 +1,6 @@
 //! The report on encryption: what it costs beside a plain listener.
 
-use super::goal::{Bound, Goal, summary};
+use super::summary::{Headline, summary};
 use super::{Report, list, number, origin::Origin, table, words};
 use std::error::Error;
 
@@ -18,15 +18,12 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     let rounds = report.either("15", "1");
     let rows = report.measure(&["secured", "--rounds", rounds])?;
     let origin = Origin::now(report, "security")?;
-    let bounds = [Bound::AtMost(1.1), Bound::AtLeast(0.8), Bound::AtLeast(0.6)];
-    let goals = list(&rows).iter().zip(bounds).map(|(row, bound)| Goal {
-        subject: format!("{}, relative to the plain listener", words(row, "what")),
-        figure: "",
-        reached: row["ratio"].as_f64(),
-        bound,
+    let headlines = list(&rows).iter().map(|row| {
+        let subject = format!("{}, relative to the plain listener", words(row, "what"));
+        Headline::new(subject, &row["ratio"])
     });
     let mut text = INTRODUCTION.to_owned();
-    text += &summary(&goals.collect::<Vec<_>>());
+    text += &summary(&headlines.collect::<Vec<_>>());
     text += &format!("\n{origin}\n\n{}\n{METHOD}", origin.command("security"));
     text += &table::header(&["figure", "plain", "encrypted", "ratio"]);
     for row in list(&rows) {

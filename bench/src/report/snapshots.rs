@@ -1,7 +1,7 @@
 //! The report on snapshots: how fast they are made, what commits feel of them, and how soon a
 //! killed node is back.
 
-use super::goal::{Bound, Goal, summary};
+use super::summary::{Headline, summary};
 use super::{Report, list, number, origin::Origin, table};
 use serde_json::Value;
 use std::error::Error;
@@ -48,7 +48,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     let starts = report.measure(&["start", "--mb", report.either("1000,20000", "50")])?;
     let origin = Origin::now(report, "snapshots")?;
     let mut text = INTRODUCTION.to_owned();
-    text += &summary(&goals(list(&making), list(&beside), list(&starts)));
+    text += &summary(&headlines(list(&making), list(&beside), list(&starts)));
     text += &format!("\n{origin}\n\n{}\n{MAKING}", origin.command("snapshots"));
     text += &rows(
         list(&making),
@@ -112,20 +112,14 @@ fn rows(rows: &[Value], columns: &[(&str, &str, usize)]) -> String {
     text
 }
 
-fn goals(making: &[Value], beside: &[Value], starts: &[Value]) -> Vec<Goal> {
-    let goal = |subject: String, reached: &Value, bound| Goal {
-        subject,
-        figure: "",
-        reached: reached.as_f64(),
-        bound,
-    };
-    let mut goals = Vec::new();
+fn headlines(making: &[Value], beside: &[Value], starts: &[Value]) -> Vec<Headline> {
+    let mut headlines = Vec::new();
     for row in making {
         let subject = format!(
             "Speed of a snapshot of {} keys, relative to plain writes",
             row["keys"]
         );
-        goals.push(goal(subject, &row["ratio_to_disk"], Bound::AtLeast(0.5)));
+        headlines.push(Headline::new(subject, &row["ratio_to_disk"]));
     }
     for row in beside {
         let what = match row["by"].as_str() {
@@ -133,14 +127,14 @@ fn goals(making: &[Value], beside: &[Value], starts: &[Value]) -> Vec<Goal> {
             _ => "while a new voter loads one",
         };
         let subject = format!("p99 of commits {what}, relative to the quiet one");
-        goals.push(goal(subject, &row["p99_ratio"], Bound::AtMost(1.5)));
+        headlines.push(Headline::new(subject, &row["p99_ratio"]));
     }
     for row in starts {
         let subject = format!(
             "Start of a killed node with a log of {} MB, in seconds",
             row["log_mb"]
         );
-        goals.push(goal(subject, &row["seconds"], Bound::AtMost(2.0)));
+        headlines.push(Headline::new(subject, &row["seconds"]));
     }
-    goals
+    headlines
 }

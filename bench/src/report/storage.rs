@@ -1,6 +1,6 @@
 //! The storage report: the engine of the log beside a bare ring.
 
-use super::goal::{Bound, Goal, summary};
+use super::summary::{Headline, summary};
 use super::{Report, flame, list, number, origin::Origin, table, words};
 use quorate_engine::start::flush_probe;
 use quorate_engine::start::flush_probe::Choice;
@@ -11,9 +11,6 @@ use std::time::Duration;
 
 /// How long the flush methods are compared, idle and again busy.
 const METHODS_MEASURED: Duration = Duration::from_secs(8);
-
-const LATENCY_RATIO_MAX: f64 = 1.10;
-const BANDWIDTH_RATIO_MIN: f64 = 0.90;
 
 /// Columns of the CSV file.
 const GROUPS: &[&str] = &[
@@ -77,7 +74,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
 fn text(report: &Report<'_>, origin: &Origin, measured: &Measured) -> String {
     let Measured { log, methods, open } = measured;
     let mut text = INTRODUCTION.to_owned();
-    text += &summary(&goals(log, list(open)));
+    text += &summary(&headlines(log, list(open)));
     text += &format!("\n{origin}\n\n{}\n", origin.command("storage"));
     text += &groups(list(&log["rows"]));
     text += REASONS;
@@ -98,50 +95,38 @@ fn text(report: &Report<'_>, origin: &Origin, measured: &Measured) -> String {
     text
 }
 
-fn goals(log: &Value, open: &[Value]) -> Vec<Goal> {
-    let goal = |subject: &str, reached: &Value, bound| Goal {
-        subject: subject.to_owned(),
-        figure: "",
-        reached: reached.as_f64(),
-        bound,
-    };
+fn headlines(log: &Value, open: &[Value]) -> Vec<Headline> {
     let rolls = &log["rolls"];
-    let mut goals = vec![
-        goal(
+    let mut headlines = vec![
+        Headline::new(
             "Latency of a group with one record, relative to the bare ring",
             &log["latency_ratio_to_raw"],
-            Bound::AtMost(LATENCY_RATIO_MAX),
         ),
-        goal(
+        Headline::new(
             "Bandwidth of full groups without a pause, relative to the bare ring",
             &log["bandwidth_ratio_to_raw"],
-            Bound::AtLeast(BANDWIDTH_RATIO_MIN),
         ),
-        goal(
+        Headline::new(
             "p99.9 of appends while the next segment is prepared, relative to that without",
             &rolls["preparing_p999_ratio"],
-            Bound::AtMost(1.1),
         ),
-        goal(
+        Headline::new(
             "First append of a new segment, in us above the p99 of the others",
             &rolls["first_over_quiet_p99_us"],
-            Bound::AtMost(300.0),
         ),
     ];
     for row in open {
         let size = gib(row);
-        goals.push(goal(
-            &format!("Recovery of {size} after a crash, relative to a bare sequential read"),
+        headlines.push(Headline::new(
+            format!("Recovery of {size} after a crash, relative to a bare sequential read"),
             &row["scan_ratio_to_raw"],
-            Bound::AtLeast(0.8),
         ));
-        goals.push(goal(
-            &format!("Opening {size} after a clean shutdown, in ms"),
+        headlines.push(Headline::new(
+            format!("Opening {size} after a clean shutdown, in ms"),
             &row["clean_open_ms"][0],
-            Bound::AtMost(50.0),
         ));
     }
-    goals
+    headlines
 }
 
 fn gib(row: &Value) -> String {
@@ -197,8 +182,8 @@ fn rolls(rolls: &Value) -> String {
 fn overlap(rows: &[Value]) -> String {
     let mut text = "\n## Overlapping groups\n\nBare rings write each group after the fsync of the \
                     group before, or during it. A commit waits for half the distance between two \
-                    groups and for its own group. [overlap.md](overlap.md) explains why the \
-                    engine overlaps full groups only.\n\n"
+                    groups and for its own group. The engine overlaps full groups only \
+                    ([why](../bench/README.md#overlapping-groups)).\n\n"
         .to_owned();
     text += &table::header(&[
         "group bytes",
@@ -258,24 +243,4 @@ fn opening(rows: &[Value]) -> String {
         ]);
     }
     text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn slow_recovery_misses_its_goal() {
-        let log = json!({"latency_ratio_to_raw": 1.03});
-        let open =
-            [json!({"log_bytes": 1 << 30, "scan_ratio_to_raw": 0.7, "clean_open_ms": [8, 9]})];
-        let missed: Vec<String> = goals(&log, &open)
-            .iter()
-            .filter(|goal| goal.is_missed())
-            .map(|goal| goal.subject.clone())
-            .collect();
-        let recovery = "Recovery of 1 GiB after a crash, relative to a bare sequential read";
-        assert_eq!(missed, [recovery]);
-    }
 }

@@ -43,6 +43,8 @@ Limits of this comparison:
 
 - All nodes and the client share the machine, so a system that needs more CPU also gets less of
   it.
+- Systems take turns in short blocks. Kafka gets faster after a longer warm-up:
+  [bench/README.md](../bench/README.md#other-systems-after-a-longer-warm-up) has such a run.
 - etcd keeps keys and an index, and a Kafka broker keeps many topics. A log alone does less work.
 - etcd and Kafka run with their defaults, except for what their names say and a heap of 700 MB
   for each Kafka broker. Systems that are not being measured are idle, but they run.

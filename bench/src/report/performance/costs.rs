@@ -1,7 +1,7 @@
-//! The parts about costs: counts, the comparison with an earlier program, scale and reading.
+//! The parts about costs: counts, the comparison with release 0.2.0, scale and reading.
 
-use super::{Figures, Part, with};
-use crate::report::{Report, list, number, table};
+use super::{Figures, Part};
+use crate::report::{Report, number, table};
 use serde_json::Value;
 use std::error::Error;
 
@@ -10,11 +10,10 @@ const COUNTS: &str = "
 
 One client, records of 256 bytes, `log.flush.method=parallel`, raft threads only.
 Calls are those of `io_uring_enter`. Callgrind
-counts allocations and instructions in user space. \"before\" is the last program whose turns did
-all work after every event. `bench/peers/get` builds it.\n\n";
+counts allocations and instructions in user space.\n\n";
 
 const BEFORE: &str =
-    "\nBoth programs in turn, \"defaults\" being this one. Voter 2 leads in both:\n\n";
+    "\nThis program (\"defaults\") and release 0.2.0 take turns. Voter 2 leads in both:\n\n";
 
 const SCALE: &str = "
 ## Cost as the work grows
@@ -44,15 +43,6 @@ fn before(report: &Report<'_>) -> String {
         .into_owned()
 }
 
-pub(super) fn count(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
-    let earlier = report.measure(&["costs", "--quorate", &before(report)])?;
-    let now = report.measure(&["costs"])?;
-    let pairs = list(&earlier).iter().zip(list(&now));
-    Ok(pairs
-        .flat_map(|(earlier, now)| [with(earlier, "before"), with(now, "now")])
-        .collect())
-}
-
 pub(super) fn beside_before(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     let (before, rounds) = (before(report), report.either("9", "1"));
     report.measure(&[
@@ -77,7 +67,6 @@ pub(super) fn write(out: &mut String, figures: &Figures) {
     let plain = |key, digits| (key, key, digits);
     let counts = [
         plain("role", 0),
-        ("program", "what", 0),
         plain("calls", 2),
         plain("switches", 2),
         cpu,

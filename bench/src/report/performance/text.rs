@@ -1,10 +1,10 @@
 //! The page of the performance report.
 
-use super::{BASELINE_PULL, Figures, Part, Written, compared, costs, goals};
+use super::{BASELINE_PULL, Figures, Part, Written, compared, costs, headlines};
 use crate::latency::median;
-use crate::report::goal::summary;
 use crate::report::origin::{Origin, command};
 use crate::report::plot::{self, Words, distinct};
+use crate::report::summary::summary;
 use crate::report::{Report, number, table, words};
 use serde_json::Value;
 use std::error::Error;
@@ -15,16 +15,15 @@ const INTRODUCTION: &str = "\
 
 A ratio compares figures of one run on one machine, where all systems take turns. Absolute figures
 depend on the machine. The floor is the disk and network work of a commit without any protocol.
-\"Before\" is an earlier Quorate. p50 is the median, and 99 of 100 commits are faster than \
-p99.\n\n";
+p50 is the median, and 99 of 100 commits are faster than p99.\n\n";
 
 const FLOOR: &str = "\
 ## Commit latency and the floor
 
 The floor is the same work without a protocol: a client, a leader and two followers exchange
 messages over TCP, and each node does one write and one fsync. `quorate-bench floor` tries all
-ways to wait and to place the threads, and the fastest one counts. Medians of the rounds, with
-their range:\n\n";
+ways to wait and to place the threads, and takes the fastest of a short trial. The floor that
+sleeps never spins, and can be faster in the rounds. Medians of the rounds, with their range:\n\n";
 
 const STAGES: &str = "
 ## Stages of a commit
@@ -60,7 +59,8 @@ const SETTINGS: &str = "
 ## Settings
 
 Each row changes one setting. Ratios compare p50 and p99 with the defaults, and are medians of the
-rounds.\n\n";
+rounds. A row that repeats the default flush method shows the noise, so small differences say
+nothing.\n\n";
 
 /// Draws the plots and returns the page.
 pub(super) fn write(
@@ -70,7 +70,7 @@ pub(super) fn write(
 ) -> Result<String, Box<dyn Error>> {
     let mut text = INTRODUCTION.to_owned();
     let out = &mut text;
-    *out += &summary(&goals::all(figures));
+    *out += &summary(&headlines::all(figures));
     method(out, report, origins)?;
     floor(out, figures.of(Part::Floor))?;
     costs::write(out, figures);
@@ -86,14 +86,6 @@ pub(super) fn write(
 }
 
 fn method(out: &mut String, report: &Report<'_>, origins: &[Origin]) -> Written {
-    // What was tried is a page by hand, and not of this run.
-    if report.beside("tried", "md").exists() {
-        writeln!(
-            out,
-            "\n[{0}]({0}) explains these ratios, and lists experiments that did and did not help.",
-            report.name("tried", "md")
-        )?;
-    }
     writeln!(out, "\n## Method\n")?;
     let mut left: Vec<&Origin> = origins.iter().collect();
     while let Some(first) = left.first().copied() {

@@ -1,12 +1,12 @@
-//! The goals of the performance report, as ratios of figures from one run.
+//! The headlines of the performance report, as ratios of figures from one run.
 
 use super::{BASELINE_PULL, Figures, Part};
 use crate::latency::median;
-use crate::report::goal::{Bound, Goal};
+use crate::report::summary::Headline;
 use serde_json::Value;
 
-/// All goals with the ratios that the parts give.
-pub(super) fn all(figures: &Figures) -> Vec<Goal> {
+/// The ratios that the parts give.
+pub(super) fn all(figures: &Figures) -> Vec<Headline> {
     let over_floor = |floor: &'static str, key: &str| {
         let rows = figures.of(Part::Floor).iter();
         let of = |what| rows.clone().filter(move |row| row["what"] == what);
@@ -38,61 +38,37 @@ pub(super) fn all(figures: &Figures) -> Vec<Goal> {
         )
         .map(f64::recip)
     };
-    let gain = |clients| {
-        cell(
-            Part::Before,
-            ("setting", "before"),
-            ("clients", clients),
-            "commits_ratio",
-        )
-        .map(f64::recip)
-    };
-    let count = |what: &str, role: &str, key: &str| {
+    let count = |role: &str, key: &str| {
         let mut rows = figures.of(Part::Costs).iter();
-        number(&rows.find(|row| row["what"] == what && row["role"] == role)?[key])
+        number(&rows.find(|row| row["role"] == role)?[key])
     };
-    let share =
-        |role| Some(count("now", role, "instructions")? / count("before", role, "instructions")?);
     let read = |ms: u64, key: &str| {
         let mut rows = figures.of(Part::Reading).iter();
         number(&rows.find(|row| row["round_trip_ms"] == ms)?[key])
     };
 
-    use Bound::{AtLeast, AtMost};
-    let mut goals = Vec::new();
-    let mut line = |subject: &str, figures: &[(&'static str, Option<f64>, Bound)]| {
-        goals.extend(figures.iter().map(|&(figure, reached, bound)| Goal {
+    let mut headlines = Vec::new();
+    let mut line = |subject: &str, figures: &[(&'static str, Option<f64>)]| {
+        headlines.extend(figures.iter().map(|&(figure, value)| Headline {
             subject: subject.to_owned(),
             figure,
-            reached,
-            bound,
+            value,
         }));
     };
     let asleep = over_floor("floor that sleeps", "p50_us");
     line(
         "Latency of one client relative to the floor",
         &[
-            ("p50", over_floor("floor", "p50_us"), AtMost(1.5)),
-            ("p99", over_floor("floor", "p99_us"), AtMost(1.5)),
-            ("p50 to a floor that sleeps", asleep, AtMost(1.25)),
+            ("p50", over_floor("floor", "p50_us")),
+            ("p99", over_floor("floor", "p99_us")),
+            ("p50 to a floor that sleeps", asleep),
         ],
     );
     line(
         "System calls for a commit",
         &[
-            ("leader", count("now", "leader", "calls"), AtMost(5.0)),
-            ("follower", count("now", "follower", "calls"), AtMost(3.0)),
-        ],
-    );
-    line(
-        "Instructions for a commit, relative to before",
-        &["leader", "follower"].map(|role| (role, share(role), AtMost(0.5))),
-    );
-    line(
-        "Commits/s relative to before",
-        &[
-            ("256 in flight", gain(256.0), AtLeast(1.3)),
-            ("1,024 in flight", gain(1024.0), AtLeast(1.3)),
+            ("leader", count("leader", "calls")),
+            ("follower", count("follower", "calls")),
         ],
     );
     let kafka = ratio(
@@ -104,55 +80,43 @@ pub(super) fn all(figures: &Figures) -> Vec<Goal> {
     line(
         "p50 of one client relative to other systems",
         &[
-            ("etcd", ratio("quorate", "etcd", 1.0, "p50_us"), AtMost(0.4)),
-            ("Kafka with fsync", kafka, AtMost(0.125)),
+            ("etcd", ratio("quorate", "etcd", 1.0, "p50_us")),
+            ("Kafka with fsync", kafka),
         ],
     );
     let rate = |other, in_flight| ratio("quorate", other, in_flight, "commits_per_s");
     line(
         "Commits/s relative to other systems",
         &[
-            (
-                "etcd with 256 in flight",
-                rate("etcd", 256.0),
-                AtLeast(10.0),
-            ),
-            (
-                "an echo server with 1,024",
-                rate("echo", 1024.0),
-                AtLeast(0.6),
-            ),
+            ("etcd with 256 in flight", rate("etcd", 256.0)),
+            ("an echo server with 1,024", rate("echo", 1024.0)),
         ],
     );
     line(
         "p99 during other work, relative to a quiet quorum",
         &[
-            ("segment roll", disturbed("roll"), AtMost(1.5)),
-            ("consumer at 50 MB/s", disturbed("reader"), AtMost(1.5)),
-            (
-                "follower that catches up",
-                disturbed("catch-up"),
-                AtMost(1.5),
-            ),
+            ("segment roll", disturbed("roll")),
+            ("consumer at 50 MB/s", disturbed("reader")),
+            ("follower that catches up", disturbed("catch-up")),
         ],
     );
     let distances = [("nearby", 0), ("50 ms away", 50)];
     line(
         "Speed of a consumer on a cold log, relative to the disk",
-        &distances.map(|(name, ms)| (name, read(ms, "speed_ratio"), AtLeast(0.5))),
+        &distances.map(|(name, ms)| (name, read(ms, "speed_ratio"))),
     );
     line(
         "p99 beside that consumer, relative to a quiet quorum",
-        &distances.map(|(name, ms)| (name, read(ms, "p99_ratio"), AtMost(1.5))),
+        &distances.map(|(name, ms)| (name, read(ms, "p99_ratio"))),
     );
     line(
         "Pipelined Fetch relative to the baseline pull, 0.5 ms one way, half of the highest rate",
         &[
-            ("p50", pipelined("p50_ratio"), AtMost(0.85)),
-            ("p99", pipelined("p99_ratio"), AtMost(0.65)),
+            ("p50", pipelined("p50_ratio")),
+            ("p99", pipelined("p99_ratio")),
         ],
     );
-    goals
+    headlines
 }
 
 /// The figures of a system with 256-byte records in a closed loop.
@@ -175,7 +139,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn goals_are_compared_with_the_figures_of_the_parts() {
+    fn headlines_are_ratios_of_the_figures_of_the_parts() {
         let round = |floor, commit| {
             [
                 json!({"what": "floor", "p50_us": floor}),
@@ -196,14 +160,11 @@ mod tests {
                 vec![row("quorate", 256.0, 900.0), row("etcd", 256.0, 100.0)],
             ),
         ]);
-        let goals = all(&figures);
-        assert_eq!(goals[0].reached, Some(1.3));
-        assert!(!goals[0].is_missed());
-        let mut subjects = goals.iter();
-        let rate = subjects.find(|goal| goal.subject.starts_with("Commits/s relative to other"));
-        assert_eq!(rate.unwrap().reached, Some(9.0));
-        assert!(rate.unwrap().is_missed());
-        assert_eq!(goals[6].reached, None);
-        assert!(!goals[6].is_missed());
+        let headlines = all(&figures);
+        assert_eq!(headlines[0].value, Some(1.3));
+        let mut subjects = headlines.iter();
+        let rate = subjects.find(|one| one.subject.starts_with("Commits/s relative to other"));
+        assert_eq!(rate.unwrap().value, Some(9.0));
+        assert_eq!(headlines[3].value, None);
     }
 }
