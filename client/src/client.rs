@@ -30,7 +30,7 @@ pub struct ClientOptions {
     pub topic: String,
     /// How long one call may take, all its tries included.
     pub deadline: Duration,
-    /// How long a server may take to accept a connection, or to answer (beyond a Fetch's wait).
+    /// How long a server may take to accept a connection, or to respond (beyond a Fetch's wait).
     /// Shorter when `deadline` is near.
     pub answer_timeout: Duration,
     /// Batches that [`Client::produce_many`] keeps in flight.

@@ -35,7 +35,7 @@ pub enum ClientError {
     /// The kernel refuses what the client's loop needs.
     #[error("cannot start the client's I/O loop: {0}")]
     Runtime(io::Error),
-    /// Nobody answers there.
+    /// Nobody responds there.
     #[error("cannot connect to {address}: {error}")]
     Connect {
         /// Where.
@@ -75,7 +75,7 @@ pub enum ClientError {
         /// Why.
         error: UnsupportedVersion,
     },
-    /// The server answered with an error.
+    /// The server responded with an error.
     #[error("{address} responded to {api} with {error}{}", detail(.error, .message))]
     Server {
         /// Who.

@@ -1,5 +1,5 @@
 //! How a client finds the leader: Metadata on client listeners, DescribeCluster on controllers'
-//! (KIP-919). Whoever answers names the leader and the others, which are asked when it is gone.
+//! (KIP-919). Whoever responds names the leader and the others, which are asked when it is gone.
 
 use crate::error::{Address, ClientError};
 use crate::transport::Transport;

@@ -1,7 +1,7 @@
 //! The client's side of one connection, sans-IO: a node's to its peers, and the client library's.
 //!
 //! It asks for ApiVersions first, then speaks each API in the highest version that both sides have,
-//! keeps several requests in flight and pairs answers with them. It never retries and knows no
+//! keeps several requests in flight and pairs responses with them. It never retries and knows no
 //! time.
 
 use bytes::Bytes;
@@ -26,7 +26,7 @@ pub const SOFTWARE_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Highest ApiVersions version that is asked for.
 const API_VERSIONS_MAX: i16 = 5;
 
-/// Correlation id of the ApiVersions request. It need not differ from others': answers come in
+/// Correlation id of the ApiVersions request. It need not differ from others': responses come in
 /// order.
 const NEGOTIATION_ID: i32 = 0;
 
@@ -70,7 +70,7 @@ pub enum OutboundError {
         /// Its correlation id.
         correlation_id: i32,
     },
-    /// Answers must come in the order of the requests.
+    /// Responses must come in the order of the requests.
     #[error("the response to {api} has correlation id {got}, expected {expected}")]
     WrongCorrelation {
         /// API of the request whose turn it is.
@@ -80,7 +80,7 @@ pub enum OutboundError {
         /// That of the response.
         got: i32,
     },
-    /// A malformed answer.
+    /// A malformed response.
     #[error("malformed {api} response of version {version}: {error}")]
     Decode {
         /// API of the request.
@@ -142,8 +142,8 @@ pub struct Outbound {
 impl Outbound {
     /// A new connection. The ApiVersions request is in its output already.
     ///
-    /// `client_id` is the name in every request's header. Answers above [`FRAME_BYTES_MAX`] end the
-    /// connection.
+    /// `client_id` is the name in every request's header. Responses above [`FRAME_BYTES_MAX`] end
+    /// the connection.
     ///
     /// # Panics
     /// If `client_id` is longer than 32,767 bytes: it is ours.
@@ -430,7 +430,7 @@ impl Outbound {
         Ok(())
     }
 
-    /// The request that `frame` answers, and a reader behind the frame's header.
+    /// The request that `frame` responds to, and a reader behind the frame's header.
     fn pair<'a>(&mut self, frame: &'a Bytes) -> Result<(InFlight, Reader<'a>), OutboundError> {
         let mut reader = Reader::new(frame);
         let Some(asked) = self.in_flight.pop_front() else {

@@ -1,9 +1,10 @@
 //! Paths and functions of release 0.2.0 that the code no longer uses.
 
 use crate::blocking_client::BlockingClient;
-use crate::describe_client::{DescribeClient, LeaderClient};
+use crate::describe_client::DescribeClient;
 use crate::{Client, ClientError, ClientOptions, ClientSecurity, ListenerKind, Search};
 use quorate_raft::Endpoint;
+use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use std::io;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -92,5 +93,55 @@ impl LeaderClient {
     pub fn secured(security: impl Fn() -> ClientSecurity + Send + 'static) -> Self {
         let security = Mutex::new(security);
         Self::new(move || security.lock().unwrap_or_else(PoisonError::into_inner)())
+    }
+}
+
+/// Asks whoever leads, and stays connected to it.
+#[derive(Default)]
+#[doc(hidden)]
+pub struct LeaderClient {
+    connection: Option<(Endpoint, DescribeClient)>,
+    security: Option<SecuritySource>,
+}
+
+/// Gives what counts now for new connections.
+type SecuritySource = Box<dyn Fn() -> ClientSecurity + Send + Sync>;
+
+#[doc(hidden)]
+impl LeaderClient {
+    /// Its connections are encrypted, or log in, as `security` says when they begin.
+    #[must_use]
+    pub fn new(security: impl Fn() -> ClientSecurity + Send + Sync + 'static) -> Self {
+        Self {
+            connection: None,
+            security: Some(Box::new(security)),
+        }
+    }
+
+    /// What the node at `leader` says of the quorum; `None` if it does not respond, or leads no
+    /// more. Each step may take as long as `patience`.
+    pub fn ask(
+        &mut self,
+        leader: &Endpoint,
+        topic: &str,
+        patience: Duration,
+    ) -> Option<DescribeQuorumPartitionResponse> {
+        let kept = self.connection.take();
+        // The other end may have closed it since.
+        if let Some((endpoint, mut client)) = kept.filter(|(endpoint, _)| endpoint == leader)
+            && let Ok(said) = client.ask(topic)
+        {
+            self.connection = Some((endpoint, client));
+            return said;
+        }
+        let security = self
+            .security
+            .as_ref()
+            .map(|security| security())
+            .unwrap_or_default();
+        let mut client = DescribeClient::connect(leader, patience, &security).ok()?;
+        let said = client.ask(topic).ok()?;
+        self.connection = Some((leader.clone(), client));
+        said
     }
 }

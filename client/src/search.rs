@@ -26,7 +26,7 @@ impl Search {
         self.lock().since.map(|since| since.elapsed())
     }
 
-    /// The latest answer or failure of each address, in words that include the address.
+    /// The latest response or failure of each address, in words that include the address.
     #[must_use]
     pub fn answers(&self) -> Vec<String> {
         let state = self.lock();

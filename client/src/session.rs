@@ -43,7 +43,7 @@ impl Session {
         on_ack: &mut impl FnMut(usize, ProduceAck),
     ) -> Result<(), ClientError> {
         let mut sent = 0;
-        // Answers come in order, so the next one is for the first of `open`.
+        // Responses come in order, so the next one is for the first of `open`.
         while let Some(index) = open.front().copied() {
             while sent < open.len().min(in_flight_max) {
                 let request = self.produce_request(&batches[open[sent]]);

@@ -1,8 +1,8 @@
 //! Turns the frames of a client into typed requests, and responses into frames.
 //!
-//! The server's side of one connection, sans-IO. It cuts the stream, keeps answers in the order of
-//! their requests, and says when to stop reading. It decides nothing about a request, and nothing
-//! that a stranger sends can do more than end this connection.
+//! The server's side of one connection, sans-IO. It cuts the stream, keeps responses in the order
+//! of their requests, and says when to stop reading. It decides nothing about a request, and
+//! nothing that a stranger sends can do more than end this connection.
 //! `connection_set.rs` has the sockets. The raft loop of the node takes the requests.
 
 mod login;
@@ -11,7 +11,7 @@ mod too_large;
 
 use bytes::Bytes;
 use login::{may_come_early, not_logged_in};
-use quorate_security::{Login, SecurityError, Speaker};
+use quorate_security::{Access, Login, SecurityError, Speaker};
 use quorate_wire::apis::RequestError;
 use quorate_wire::frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, FrameStart, LENGTH_SIZE, write_frame,
@@ -72,6 +72,7 @@ pub struct Slot {
     correlation_id: i32,
     is_kafka_python: bool,
     is_discarded: bool,
+    pub(crate) access: Access,
 }
 
 impl Slot {
@@ -84,6 +85,7 @@ impl Slot {
             correlation_id: 0,
             is_kafka_python: false,
             is_discarded: false,
+            access: Access::default(),
         }
     }
 
@@ -104,6 +106,13 @@ impl Slot {
     #[must_use]
     pub fn is_kafka_python(&self) -> bool {
         self.is_kafka_python
+    }
+
+    /// The listener and the rights of the connection.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn access(&self) -> Access {
+        self.access
     }
 
     /// Whether the request is a Produce above the limit. Only the header of its batch was kept.
@@ -145,9 +154,9 @@ pub enum ConnectionError {
 }
 
 #[derive(Debug)]
-enum Answer {
+enum Place {
     Pending,
-    /// A framed answer that waits for those before it.
+    /// A framed response that waits for those before it.
     Ready(Vec<u8>),
     /// There will be none.
     Skipped,
@@ -159,18 +168,18 @@ pub struct Connection {
     kind: ListenerKind,
     limits: Limits,
     input: FrameReader,
-    /// Answers of the requests in flight; the first is number `first_sequence`.
-    answers: VecDeque<Answer>,
+    /// Responses of the requests in flight; the first is number `first_sequence`.
+    responses: VecDeque<Place>,
     first_sequence: u64,
-    /// Bytes in `Answer::Ready`.
+    /// Bytes in `Place::Ready`.
     ready_bytes: usize,
     /// Fetches that get no response.
     fetches: usize,
-    /// Framed answers in order, free to leave.
+    /// Framed responses in order, free to leave.
     output: Vec<u8>,
     stream: streaming::Stream,
     buffers: Vec<Vec<u8>>,
-    answer_lost: Option<EncodeError>,
+    unencodable: Option<EncodeError>,
     /// The login that this listener asks for.
     login: Option<Box<Login>>,
     hashes_elsewhere: bool,
@@ -189,14 +198,14 @@ impl Connection {
             kind,
             limits,
             input: FrameReader::new(limits.frame_bytes_max),
-            answers: VecDeque::new(),
+            responses: VecDeque::new(),
             first_sequence: 0,
             ready_bytes: 0,
             fetches: 0,
             output: Vec::new(),
             stream: streaming::Stream::default(),
             buffers: Vec::new(),
-            answer_lost: None,
+            unencodable: None,
             login: None,
             hashes_elsewhere: false,
             login_slot: None,
@@ -230,8 +239,8 @@ impl Connection {
     }
 
     /// Whether [`Self::next_request`] may have anything to do.
-    pub(crate) fn needs_a_look(&self) -> bool {
-        self.buffered() > 0 || self.answer_lost.is_some() || self.too_large.is_some()
+    pub(crate) fn may_have_request(&self) -> bool {
+        self.buffered() > 0 || self.unencodable.is_some() || self.too_large.is_some()
     }
 
     /// Takes in bytes from the socket.
@@ -241,13 +250,13 @@ impl Connection {
 
     /// The next request, if a whole one is there and the limits allow to take it.
     ///
-    /// Call it again after answers have left: requests that had to wait are taken then. An
+    /// Call it again after responses have left: requests that had to wait are taken then. An
     /// ApiVersions of a version that is not served gets a response in here.
     ///
     /// # Errors
-    /// The connection must be closed; answers that are due already may still be sent.
+    /// The connection must be closed; responses that are due already may still be sent.
     pub fn next_request(&mut self) -> Result<Option<Inbound>, ConnectionError> {
-        if let Some(error) = &self.answer_lost {
+        if let Some(error) = &self.unencodable {
             return Err(ConnectionError::AnswerLost(error.clone()));
         }
         self.finish_check()?;
@@ -314,7 +323,7 @@ impl Connection {
                 api: ApiKey::ApiVersions,
                 ..
             }) => {
-                self.answer_unsupported_api_versions(&header);
+                self.refuse_api_versions(&header);
                 return Ok(None);
             }
             Err(error) => return Err(error.into()),
@@ -347,7 +356,7 @@ impl Connection {
     }
 
     /// In version 0, the only one that is certain to be understood (KIP-511).
-    fn answer_unsupported_api_versions(&mut self, header: &RequestHeader) {
+    fn refuse_api_versions(&mut self, header: &RequestHeader) {
         let response = apis::api_versions_unsupported(self.kind);
         let slot = self.open_slot(ApiKey::ApiVersions, 0, header.correlation_id);
         let answered = self.respond(slot, |out| response.encode(0, out));
@@ -355,8 +364,8 @@ impl Connection {
     }
 
     fn open_slot(&mut self, api: ApiKey, version: i16, correlation_id: i32) -> Slot {
-        let sequence = self.first_sequence + self.answers.len() as u64;
-        self.answers.push_back(Answer::Pending);
+        let sequence = self.first_sequence + self.responses.len() as u64;
+        self.responses.push_back(Place::Pending);
         if api == ApiKey::Fetch {
             self.fetches += 1;
         }
@@ -367,6 +376,7 @@ impl Connection {
             correlation_id,
             is_kafka_python: self.is_kafka_python,
             is_discarded: false,
+            access: Access::default(),
         }
     }
 
@@ -402,15 +412,15 @@ impl Connection {
             self.output = buffer;
         } else {
             self.ready_bytes += buffer.len();
-            self.answers[index] = Answer::Ready(buffer);
+            self.responses[index] = Place::Ready(buffer);
         }
         match &written {
             Ok(()) if index == 0 => self.close_first(),
             Ok(()) => {}
             // The slot stays open for good, so that nothing behind it leaves.
             Err(error) => {
-                self.answers[index] = Answer::Pending;
-                self.answer_lost = Some(error.clone());
+                self.responses[index] = Place::Pending;
+                self.unencodable = Some(error.clone());
             }
         }
         written
@@ -422,8 +432,8 @@ impl Connection {
     /// As [`Connection::respond`].
     ///
     /// # Panics
-    /// If the response is one of another API, the slot not one of this connection, or answered
-    /// before.
+    /// If the response is one of another API, the slot not one of this connection, or has a
+    /// response from before.
     pub fn respond_with(&mut self, slot: Slot, response: &ApiResponse) -> Result<(), EncodeError> {
         assert_eq!(response.api(), slot.api, "answer of another API");
         if self.stream(slot, response).is_some() {
@@ -440,7 +450,7 @@ impl Connection {
     pub fn skip(&mut self, slot: Slot) {
         let index = self.index_of(&slot);
         self.fetches -= usize::from(slot.api == ApiKey::Fetch);
-        self.answers[index] = Answer::Skipped;
+        self.responses[index] = Place::Skipped;
         if index == 0 {
             self.close_first();
         }
@@ -450,28 +460,28 @@ impl Connection {
         let index = slot.sequence.checked_sub(self.first_sequence);
         let index = index.and_then(|index| usize::try_from(index).ok());
         let pending =
-            index.filter(|index| matches!(self.answers.get(*index), Some(Answer::Pending)));
+            index.filter(|index| matches!(self.responses.get(*index), Some(Place::Pending)));
         pending.expect("the slot is one of this connection and open")
     }
 
     /// The first response is out; so are those behind it that are ready.
     fn close_first(&mut self) {
-        self.answers.pop_front();
+        self.responses.pop_front();
         self.first_sequence += 1;
-        while let Some(first) = self.answers.front_mut() {
-            match std::mem::replace(first, Answer::Skipped) {
-                Answer::Pending => {
-                    *first = Answer::Pending;
+        while let Some(first) = self.responses.front_mut() {
+            match std::mem::replace(first, Place::Skipped) {
+                Place::Pending => {
+                    *first = Place::Pending;
                     return;
                 }
-                Answer::Ready(response) => {
+                Place::Ready(response) => {
                     self.ready_bytes -= response.len();
                     self.output.extend_from_slice(&response);
                     self.recycle(response);
                 }
-                Answer::Skipped => {}
+                Place::Skipped => {}
             }
-            self.answers.pop_front();
+            self.responses.pop_front();
             self.first_sequence += 1;
         }
     }
@@ -510,7 +520,7 @@ impl Connection {
     #[must_use]
     pub fn wants_input(&self) -> bool {
         let waits = self.has_fetches_enough() && self.buffered() >= WAITING_BYTES_MAX;
-        self.answer_lost.is_none() && self.may_take_request() && !waits
+        self.unencodable.is_none() && self.may_take_request() && !waits
     }
 
     /// Bytes received that no request was made of yet.
@@ -540,7 +550,7 @@ impl Connection {
     /// Requests that wait for their responses.
     #[must_use]
     pub fn requests_in_flight(&self) -> usize {
-        self.answers.len()
+        self.responses.len()
     }
 
     /// Whether the stream ends between two requests: an end here is a clean one.
@@ -554,7 +564,7 @@ impl Connection {
     }
 
     fn may_take_request(&self) -> bool {
-        self.answers.len() < self.limits.requests_in_flight_max
+        self.responses.len() < self.limits.requests_in_flight_max
             && self.unsent() < self.limits.output_bytes_max
             && !self.is_checking_password()
     }

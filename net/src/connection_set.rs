@@ -1,13 +1,13 @@
-//! The accepted connections of one loop: sockets on the ring, frames in, answers out.
+//! The accepted connections of one loop: sockets on the ring, frames in, responses out.
 //!
 //! `connection.rs` makes typed requests of the bytes, and the raft loop takes them. Here are the
 //! limits: connections, bytes of requests and of responses, idle time. A sender above a limit is
-//! not read from until it is below; a stranger's bad frame costs him his connection and nobody else
+//! not read from until it is below; a stranger's bad frame costs its connection and nobody else
 //! anything.
 //!
 //! Memory is bounded twice. Every connection has a small share of its own, so that nobody's
-//! greed keeps another one's short question from being answered; what goes beyond the share comes
-//! out of a common budget. What is kept in memory at most is the budget and the shares:
+//! greed keeps another one's short question from getting its response; what goes beyond the share
+//! comes out of a common budget. What is kept in memory at most is the budget and the shares:
 //! `connections x` [`SHARE_BYTES`], and as much again for one receive each.
 
 mod budget;
@@ -20,15 +20,17 @@ mod origin;
 mod pauses;
 mod pressure;
 mod starved;
-mod told;
 mod waits;
+mod warnings;
 
 pub use budget::{AnswerBudget, AnswerRoom, ConnectionCount, RequestBudget};
+use open::{Editor, Entry, Open};
 pub use origin::{ConnectionId, Origin};
+use quorate_wire::apis::refusals::denied_records;
+use std::borrow::Cow;
 
 use crate::{Connection, ConnectionError, Limits};
 use leaving::Leaving;
-use open::{Entry, Open};
 use pauses::Pauses;
 use quorate_raft::Instant;
 use quorate_ring::{CompletionKind, Ring};
@@ -38,7 +40,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use told::Told;
+use warnings::Warnings;
 
 /// Room for the first receives of a connection: small requests fit, and an idle connection is
 /// cheap.
@@ -109,6 +111,7 @@ pub struct ConnectionSet {
     listeners: Vec<Arc<OwnedFd>>,
     /// What each listener asks for; nothing if there are none.
     pub(crate) gates: Vec<Gate>,
+    pub(crate) editor: Option<Editor>,
     silent_listeners: Vec<(usize, Instant)>,
     slots: Vec<Entry>,
     free: Vec<u32>,
@@ -130,7 +133,7 @@ pub struct ConnectionSet {
     next_sweep: Instant,
     now: Instant,
     stats: SetStats,
-    told: Told,
+    warnings: Warnings,
     waits: waits::Waits,
 }
 
@@ -152,6 +155,7 @@ impl ConnectionSet {
             silent_listeners: (0..listeners.len()).map(|i| (i, Instant(0))).collect(),
             listeners,
             gates,
+            editor: None,
             slots: Vec::new(),
             free: Vec::new(),
             open: 0,
@@ -166,7 +170,7 @@ impl ConnectionSet {
             next_sweep: Instant(0),
             now: Instant(0),
             stats: SetStats::default(),
-            told: Told::default(),
+            warnings: Warnings::default(),
             waits: waits::Waits::default(),
         }
     }
@@ -234,7 +238,7 @@ impl ConnectionSet {
             }
             !due
         });
-        self.look_at_leaving(now);
+        self.check_leaving(now);
         if now >= self.next_sweep {
             self.next_sweep = now.plus_ms(SWEEP_MS);
             self.close_idle(now);
@@ -269,10 +273,10 @@ impl ConnectionSet {
     fn on_accepted(&mut self, now: Instant, listener: usize, socket: OwnedFd) {
         if !self.limits.connections.try_enter() {
             self.stats.refused += 1;
-            self.told.refused(now, &socket, self.open);
+            self.warnings.refused(now, &socket, self.open);
             return;
         }
-        // Answers are small and awaited: never held back for more to come.
+        // Responses are small and awaited: never held back for more to come.
         let _ = rustix::net::sockopt::set_tcp_nodelay(&socket, true);
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push(Entry::default());
@@ -282,7 +286,7 @@ impl ConnectionSet {
         self.open += 1;
         let protocol = Connection::new(self.kind, self.limits.connection).hashing_elsewhere();
         let gate = self.gates.get(listener);
-        let entered = gate.map(|gate| ConnectionSecurity::enter(gate, told::host_of(&socket)));
+        let entered = gate.map(|gate| ConnectionSecurity::enter(gate, warnings::host_of(&socket)));
         let (security, login, fault) = match entered {
             None => (ConnectionSecurity::default(), None, None),
             Some(Ok((security, login))) => (security, login, None),
@@ -367,8 +371,8 @@ impl ConnectionSet {
                     return;
                 }
                 open.security.channel.recycle(buf, &mut open.protocol);
-                // Room for more answers may let more requests in.
-                if open.protocol.needs_a_look() {
+                // Room for more responses may let more requests in.
+                if open.protocol.may_have_request() {
                     self.mark_ready(index);
                 }
                 self.settle(index);
@@ -407,8 +411,10 @@ impl ConnectionSet {
                 Ok(Some(mut inbound)) => {
                     open.frame_ns = 0;
                     let (login, version) = (open.protocol.login(), inbound.header.api_version);
-                    let request = &mut inbound.request;
-                    match open.security.judge(self.now, login, request, version) {
+                    match open
+                        .security
+                        .authorize(self.now, login, &inbound.request, version)
+                    {
                         Verdict::Pass => {}
                         Verdict::Answer(response) => {
                             self.respond_for_guard(index, inbound, *response);
@@ -423,6 +429,9 @@ impl ConnectionSet {
                         }
                     }
                     open.name_sender(&mut inbound);
+                    if let Some((edit, _)) = self.editor {
+                        edit(&open.security, &mut inbound.request, version);
+                    }
                     if let ApiRequest::Produce(_) = inbound.request {
                         self.pauses.on_produce(open.received, inbound.frame_bytes);
                     }
@@ -438,7 +447,7 @@ impl ConnectionSet {
                         frame_bytes: inbound.frame_bytes,
                         received: open.received,
                     };
-                    if open.protocol.needs_a_look() || open.protocol.login().is_some() {
+                    if open.protocol.may_have_request() || open.protocol.login().is_some() {
                         self.mark_ready(index);
                     }
                     self.settle(index);
@@ -451,7 +460,7 @@ impl ConnectionSet {
                 }
                 Err(ConnectionError::Login(error)) => self.refuse_login(index, error),
                 Err(error) => {
-                    self.told.broken(self.now, &*open.socket, &error);
+                    self.warnings.broken(self.now, &*open.socket, &error);
                     self.stats.broken += 1;
                     self.close(index);
                 }
@@ -460,7 +469,7 @@ impl ConnectionSet {
         None
     }
 
-    /// Connections that were closed with requests not answered, since the last time this was asked:
+    /// Connections that were closed with requests that wait, since the last time this was asked:
     /// whoever still works for them may stop.
     pub fn take_abandoned(&mut self) -> Vec<ConnectionId> {
         std::mem::take(&mut self.abandoned)
@@ -487,13 +496,19 @@ impl ConnectionSet {
     /// Responds to a request; nothing happens if its connection is gone.
     ///
     /// A response that its version can't express is a bug of ours, but never a stranger's way to
-    /// stop the node: it costs him his connection.
+    /// stop the node: it costs its connection.
     pub fn respond(&mut self, origin: Origin, response: &ApiResponse) {
-        let index = origin.connection.index;
+        let (index, editor) = (origin.connection.index, self.editor);
         let Some(open) = self.finish(origin) else {
             return;
         };
-        let response = &*open.security.edit(response);
+        let response = &*match (response, editor) {
+            (_, Some((_, edit))) => edit(&open.security, response),
+            (ApiResponse::Fetch(fetch), _) if open.security.has_lost_read() => {
+                Cow::Owned(denied_records(fetch))
+            }
+            _ => Cow::Borrowed(response),
+        };
         match open.protocol.respond_with(origin.slot, response) {
             Ok(()) => {
                 // A request may have waited for this response.
@@ -526,7 +541,7 @@ impl ConnectionSet {
         }
     }
 
-    /// Ends the connection of a request instead of answering it.
+    /// Ends the connection of a request instead of responding to it.
     pub fn hang_up(&mut self, origin: Origin) {
         if self.finish(origin).is_some() {
             self.close(origin.connection.index);

@@ -1,4 +1,4 @@
-//! Connections to other nodes' controller listeners: requests out, answers in.
+//! Connections to other nodes' controller listeners: requests out, responses in.
 //!
 //! One link per peer, made when something is to be sent. A new request makes those in flight
 //! obsolete: their link is dropped, so that a vote never waits behind a parked Fetch. Only the
@@ -10,6 +10,7 @@ mod connect;
 pub mod directory;
 mod discovery;
 mod event;
+mod forward;
 mod link;
 pub(crate) mod reach;
 pub(crate) mod round_trip;
@@ -22,21 +23,19 @@ pub use traffic::{Total, Traffic};
 use crate::raft_wire::{self, Identity};
 use announcement::Announcement;
 use link::{Link, LinkState, understood_by};
-use quorate_client::outbound::Outbound;
 use quorate_problems::Problems;
 use quorate_raft::{
     Endpoint, Instant, Introduction, NodeId, Peer, Request, RequestFailure, RequestId, Stamp,
 };
 use quorate_ring::{CompletionKind, Ring};
-use quorate_security::{ClientLogin, FileSet, Guard};
+use quorate_security::{FileSet, Guard};
 use quorate_wire::api_versions::PeerProcess;
 use quorate_wire::describe_cluster::DescribeClusterRequest;
 use quorate_wire::{ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use reach::Reach;
 use round_trip::RoundTrip;
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 const CONNECT: u64 = 0;
@@ -106,7 +105,7 @@ pub struct Peers {
     pub(crate) guard: Option<Arc<Guard>>,
     /// Peers that had no encryption when they were last tried, while a quorum gets it.
     plain_peers: HashSet<NodeId>,
-    /// Who answers for a peer, as it said lately.
+    /// Who responds for a peer, as it said lately.
     introductions: Vec<(NodeId, Introduction)>,
     /// The stamp for this node's requests, and that of each peer's last response.
     stamp: Option<Stamp>,
@@ -115,6 +114,8 @@ pub struct Peers {
     hints: Vec<(NodeId, Endpoint)>,
     /// The cluster ids of peers, while this node has none.
     clusters: BTreeMap<NodeId, String>,
+    /// The results of requests that were passed on to the leader.
+    forwarded: Vec<(u64, Option<ApiResponse>)>,
 }
 
 impl Peers {
@@ -149,6 +150,7 @@ impl Peers {
             stamps: BTreeMap::new(),
             hints: Vec::new(),
             clusters: BTreeMap::new(),
+            forwarded: Vec::new(),
         }
     }
 
@@ -235,96 +237,21 @@ impl Peers {
             self.reach.on_given_up(now, link);
             self.drop_link(index);
         }
-        self.open(ring, now, to, id, request);
+        let from = to.id;
+        let Some(index) = self.open(now, to, None) else {
+            let failure = RequestFailure::Disconnected;
+            return self.events.push(PeerEvent::Failed { from, id, failure });
+        };
+        let link = self.links[index].as_mut().expect("it was just opened");
+        link.requests.push_back((id, request));
+        self.by_peer.insert(from, index);
+        self.resolve(ring, index);
     }
 
     /// Whether [`Self::take_events`] has something.
     #[must_use]
     pub fn has_events(&self) -> bool {
-        !self.events.is_empty()
-    }
-
-    fn open(&mut self, ring: &mut Ring, now: Instant, to: Peer, id: RequestId, request: Request) {
-        let index = self
-            .links
-            .iter()
-            .position(Option::is_none)
-            .unwrap_or_else(|| {
-                self.links.push(None);
-                self.links.len() - 1
-            });
-        let peer_id = to.id;
-        let endpoint = to.endpoint.clone();
-        let mut security = self
-            .guard
-            .as_ref()
-            .map(|guard| guard.peers())
-            .unwrap_or_default();
-        if let Some(plain) = security
-            .plain()
-            .filter(|_| self.plain_peers.contains(&peer_id))
-        {
-            security = plain;
-        }
-        let channel = match security.channel(&endpoint.host) {
-            Ok(channel) => channel,
-            Err(error) => {
-                self.reach.on_unreachable(now, &to, error.to_string());
-                let failure = RequestFailure::Disconnected;
-                self.events.push(PeerEvent::Failed {
-                    from: peer_id,
-                    id,
-                    failure,
-                });
-                return;
-            }
-        };
-        if let (Some(own), Some(guard)) = (&mut self.own, &self.guard) {
-            own.security_files = guard.reported_files();
-        }
-        let outbound = match &self.own {
-            Some(own) => Outbound::introducing(&self.client_id, own.clone()),
-            None => Outbound::new(&self.client_id),
-        };
-        self.links[index] = Some(Link {
-            peer: to,
-            state: LinkState::Resolving,
-            socket: None,
-            addresses: Vec::new(),
-            failure: None,
-            waiting_since: now,
-            channel,
-            outbound: outbound.with_login(security.login().map(ClientLogin::on_loop)),
-            login_ends: None,
-            requests: VecDeque::from([(id, request)]),
-            on_the_wire: VecDeque::new(),
-            directory_request: None,
-            hints_request: None,
-            directory_asked: None,
-            opened_at: now,
-            next_correlation: 1,
-            records_at: None,
-            has_told_endpoints: false,
-            is_met: false,
-            spare: Some(Vec::with_capacity(RECEIVE_BYTES)),
-            busy: 0,
-            sending: false,
-            receiving: false,
-            sent: 0,
-            closing: false,
-        });
-        self.by_peer.insert(peer_id, index);
-        match endpoint.host.parse::<IpAddr>() {
-            Ok(ip) => {
-                let addresses = vec![SocketAddr::new(ip, endpoint.port)];
-                self.connect(ring, index, addresses);
-            }
-            Err(_) if self.look_ups.contains(&endpoint) => {}
-            Err(_) => {
-                self.look_ups.push(endpoint.clone());
-                self.events.push(PeerEvent::Resolve { endpoint });
-            }
-        }
+        !self.events.is_empty() || !self.forwarded.is_empty()
     }
 
     /// Takes a completion that carries this tag.
@@ -410,7 +337,7 @@ impl Peers {
                     }
                 }
                 Ok(None) => {
-                    if link.outbound.is_receiving() {
+                    if link.outbound.is_receiving() && link.forwards.is_none() {
                         let from = link.peer.id;
                         self.events.push(PeerEvent::Arriving { from, bytes });
                     }
@@ -441,6 +368,12 @@ impl Peers {
         correlation: i32,
         response: ApiResponse,
     ) -> bool {
+        if self.links[index]
+            .as_ref()
+            .is_some_and(|link| link.forwards.is_some())
+        {
+            return self.on_forward_response(index, response);
+        }
         if self.is_hint(index, correlation, &response) {
             return true;
         }
@@ -514,7 +447,10 @@ impl Peers {
     fn fail(&mut self, index: usize, failure: RequestFailure) {
         let link = self.links[index].as_mut().expect("checked by the caller");
         let from = link.peer.id;
-        if link.state == LinkState::Up && !link.outbound.is_ready() {
+        if let Some(forwards) = &mut link.forwards {
+            self.forwarded
+                .extend(forwards.requests.drain(..).map(|(id, ..)| (id, None)));
+        } else if link.state == LinkState::Up && !link.outbound.is_ready() {
             // It does not speak as expected: the other way is tried next.
             if !self.plain_peers.remove(&from) {
                 self.plain_peers.insert(from);
@@ -583,12 +519,13 @@ impl Peers {
         else {
             return;
         };
+        if link.forwards.is_some() {
+            return self.enqueue_forwards(now, index);
+        }
         let is_quorate = link.outbound.peer_has_feature(QUORATE_PEER_FEATURE);
         if !std::mem::replace(&mut link.is_met, true) {
             let id = link.peer.id;
-            // Before it ends, so that the other side never has to end it.
-            let lifetime_ms = link.outbound.login_lifetime_ms();
-            link.login_ends = (lifetime_ms > 0).then(|| now.plus_ms(lifetime_ms * 4 / 5));
+            link.note_login(now);
             let versions = link.outbound.peer_versions();
             if let (Some(guard), Some(peer)) = (&self.guard, versions) {
                 for process in &peer.process {

@@ -69,21 +69,13 @@ pub fn process_to_wire(process: &Introduction) -> PeerProcess {
 #[must_use]
 pub fn process_from_wire(process: &[PeerProcess]) -> Option<Introduction> {
     let process = process.first()?;
-    let client_endpoint = (!process.client_host.is_empty()).then(|| Endpoint {
-        host: process.client_host.as_str().into(),
-        port: process.client_port,
-    });
+    let client_endpoint = (!process.client_host.is_empty())
+        .then(|| Endpoint::new(&process.client_host, process.client_port));
     Some(Introduction {
-        replica: ReplicaKey {
-            id: process.node_id,
-            directory_id: process.directory_id,
-        },
+        replica: ReplicaKey::new(process.node_id, process.directory_id),
         start: process.start_id.cast_unsigned(),
         voters: process.voters.clone(),
-        endpoint: Endpoint {
-            host: process.host.as_str().into(),
-            port: process.port,
-        },
+        endpoint: Endpoint::new(&process.host, process.port),
         client_endpoint,
         kraft_version: process.kraft_version,
         loads_snapshots: process.loads_snapshots,
@@ -131,7 +123,7 @@ impl Identity {
     }
 }
 
-/// Client endpoints out of a peer's DescribeCluster answer.
+/// Client endpoints out of a peer's DescribeCluster response.
 #[must_use]
 pub fn client_endpoints(response: &DescribeClusterResponse) -> Vec<(NodeId, Endpoint)> {
     if !response.error_code.is_none() {
@@ -141,13 +133,7 @@ pub fn client_endpoints(response: &DescribeClusterResponse) -> Vec<(NodeId, Endp
     brokers
         .filter_map(|broker| {
             let port = u16::try_from(broker.port).ok()?;
-            Some((
-                broker.broker_id,
-                Endpoint {
-                    host: broker.host.as_str().into(),
-                    port,
-                },
-            ))
+            Some((broker.broker_id, Endpoint::new(&broker.host, port)))
         })
         .collect()
 }

@@ -41,7 +41,7 @@ mod server {
     use crate::raft_wire::Identity;
     use quorate_problems::Problems;
     use quorate_raft::Introduction;
-    use quorate_security::{Gate, Guard};
+    use quorate_security::{ConnectionSecurity, Gate, Guard};
     use quorate_wire::ListenerKind;
     use std::os::fd::OwnedFd;
     use std::sync::Arc;
@@ -87,6 +87,7 @@ mod server {
         #[must_use]
         pub fn secured(mut self, gates: Vec<Gate>) -> Self {
             self.gates = gates;
+            self.editor = Some((ConnectionSecurity::edit_request, ConnectionSecurity::edit));
             self
         }
     }

@@ -6,13 +6,13 @@
 
 pub(crate) mod data_dir;
 pub(crate) mod file_disk;
+pub(crate) mod replace;
 pub(crate) mod reserve;
 pub mod sim_disk;
 pub(crate) mod trial_dir;
 
-use std::fmt;
-use std::io;
 use std::path::Path;
+use std::{fmt, io};
 
 /// How [`Disk::open`] opens a file.
 ///
@@ -44,7 +44,7 @@ impl OpenMode {
 
 /// A file system, as far as storage uses one. Cloning gives another handle of the same one.
 ///
-/// Every operation blocks; none belongs on a loop that answers peers.
+/// Every operation blocks; none belongs on a loop that responds to peers.
 pub trait Disk: Clone + Send + Sync + 'static {
     /// An open file.
     type File: DiskFile;

@@ -1,7 +1,7 @@
 //! What can go wrong with the log on disk, one enum per caller's task. Peers' mistakes are not here
 //! (they are `format::BatchError`), nor are our own (they are asserts).
 
-use crate::disk::reserve::is_no_room;
+use crate::disk::replace::is_no_room;
 use quorate_raft::{Epoch, NodeId, Offset};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};

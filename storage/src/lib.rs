@@ -27,7 +27,7 @@ pub use disk::data_dir::{
     DataDir, DataDirError, DirLock, FsKind, LockError, check_data_dir, lock_dir, lock_log_dir,
 };
 pub use disk::file_disk::{FileDisk, LogFile};
-pub use disk::reserve::is_no_room;
+pub use disk::replace::{is_no_room, replace_file, write_synced};
 pub use disk::sim_disk;
 pub use disk::trial_dir::{OnlyForTrials, check_trial_dir, switch_copy_on_write_off};
 pub use disk::{Disk, DiskFile, OpenMode};
@@ -37,6 +37,7 @@ pub use log::command::{LogCommand, StampedBatch};
 pub use log::config::LogConfig;
 pub use log::consumer_groups::members::GroupMembers;
 pub use log::consumer_groups::offsets::GroupOffsets;
+pub use log::derived::{DerivedState, StateAt};
 pub use log::dir_watch::{DirGone, DirWatch};
 pub use log::disk_io;
 pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterStats};
@@ -45,8 +46,8 @@ pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
 pub use log::log_writer::{Io, LogWriter};
 pub use log::producers::{
-    BATCHES_KEPT, ProducerBatch, ProducerLimits, ProducerSnapshot, ProducerStates, SequenceCheck,
-    SequenceError, sequence_after,
+    BATCHES_KEPT, ProducerBatch, ProducerLimits, Producers, SequenceCheck, SequenceError,
+    sequence_after,
 };
 pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadState};
 pub use log::segment_index::SegmentIndex;
@@ -70,19 +71,18 @@ pub use snapshot::info::{SnapshotInfo, open_snapshot};
 pub use snapshot::make::{Pace, SnapshotError, SnapshotPlan, snapshot_producers};
 #[cfg(feature = "mutants")]
 pub use snapshot::mutant::SnapshotMutant;
-pub use snapshot::pace::{Appended, SnapshotPace};
 pub use snapshot::read::SnapshotRead;
 pub use snapshot::room::keep_snapshot_room;
 pub use snapshot::times::{TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 pub use snapshot::write::{remove_older_snapshots, remove_snapshot};
 pub use tools::backup::{
     Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, is_left_by_restore,
-    restore_backup, restore_backup_with_gap,
+    restore_backup_with_gap,
 };
 pub use tools::checkpoint::CheckpointWriter;
 pub use tools::dump::{BatchDump, Dump, DumpError, Listed, RecordDump, dump};
 pub use tools::fresh_start::{OFFSET_GAP, after_gap};
-pub use tools::recover::{Survivor, look_at_survivor, make_only_voter};
+pub use tools::recover::Survivor;
 pub use tools::remains::Remains;
 pub use tools::successor::Successor;
 pub use tools::swap::{finish_swap, is_swap_interrupted};

@@ -81,10 +81,10 @@ pub(crate) fn parse_snapshot_id(name: &str) -> Option<OffsetAndEpoch> {
     if end.len() != 20 || epoch.len() != 10 || !is_number(end) || !is_number(epoch) {
         return None;
     }
-    Some(OffsetAndEpoch {
-        offset: Offset(end.parse().ok()?),
-        epoch: Epoch(epoch.parse().ok()?),
-    })
+    Some(OffsetAndEpoch::new(
+        Offset(end.parse().ok()?),
+        Epoch(epoch.parse().ok()?),
+    ))
 }
 
 /// The end offset in a snapshot's name.

@@ -14,7 +14,6 @@ mod key_map;
 mod latest;
 pub(crate) mod make;
 pub(crate) mod mutant;
-pub(crate) mod pace;
 pub(crate) mod read;
 pub(crate) mod room;
 mod scan;

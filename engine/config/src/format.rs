@@ -460,10 +460,7 @@ fn check_first_voters(
 /// The first voters as the log names them; `None` if the configuration does.
 fn logged_voters(config: &ServerConfig, meta: &Meta, first: &FirstVoters) -> Option<LoggedVoters> {
     let own = || Voter {
-        key: ReplicaKey {
-            id: config.node_id,
-            directory_id: DirectoryId(meta.directory_id),
-        },
+        key: ReplicaKey::new(config.node_id, DirectoryId(meta.directory_id)),
         endpoint: config.raft_listener().advertised.clone(),
     };
     let voters = match first {

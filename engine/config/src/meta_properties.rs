@@ -5,6 +5,7 @@
 //! start.
 
 pub use quorate_net::raft_wire::CLUSTER_FROM_QUORUM as FROM_QUORUM;
+use quorate_storage::{FileDisk, replace_file, write_synced};
 use time::UtcDateTime;
 
 use crate::uuid;
@@ -12,7 +13,7 @@ use quorate_properties as properties;
 use quorate_properties::{PropertiesError, text_of};
 use quorate_raft::NodeId;
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
@@ -179,6 +180,13 @@ impl Meta {
         }
     }
 
+    /// The id of the cluster, unless the node is to take it from its quorum.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn known_cluster_id(&self) -> Option<&str> {
+        Some(&*self.cluster_id).filter(|id| *id != FROM_QUORUM)
+    }
+
     /// Writes the file into `dir`. After success it is durable; after a crash it is whole or
     /// absent.
     ///
@@ -189,17 +197,14 @@ impl Meta {
     }
 }
 
-/// Replaces the file `name` in `dir`: temporary name, fsync, rename, fsync of the directory.
+/// Replaces the file `name` in `dir` durably.
 ///
 /// # Errors
 /// What the file system says.
 pub fn write_durably(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
-    let temporary = dir.join(format!("{name}.tmp"));
-    let mut file = File::create(&temporary)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(&temporary, dir.join(name))?;
-    sync_dir(dir)
+    replace_file(&FileDisk, &dir.join(name), |new| {
+        write_synced(&FileDisk, new, content)
+    })
 }
 
 /// Makes what was created or renamed in `dir` durable.

@@ -260,10 +260,7 @@ fn make(
     for id in &plan.ids {
         let directory_id = DirectoryId(random()?);
         voters.push(Voter {
-            key: ReplicaKey {
-                id: *id,
-                directory_id,
-            },
+            key: ReplicaKey::new(*id, directory_id),
             endpoint: plan.peer_endpoint(*id),
         });
     }

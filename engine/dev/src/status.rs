@@ -1,6 +1,6 @@
 //! Asks the voters how the quorum is: DescribeQuorum on their client listeners, over plain sockets.
 //!
-//! A thread of its own, since a voter that is stopped or gone answers late or not at all. It sends
+//! A thread of its own, since a voter that is stopped or gone responds late or not at all. It sends
 //! what it learns to the supervisor and decides nothing.
 
 use quorate_client::describe_client::DescribeClient;

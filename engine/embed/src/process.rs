@@ -6,7 +6,8 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// The owner of signals, limits and log output. A node calls it in the order of the methods.
+/// The owner of signals, limits and log output. A node calls each method once at its start,
+/// except for `log_queue`.
 pub trait Process: Send + 'static {
     /// The node has passed its checks, and takes orders through `controls` from now on.
     ///

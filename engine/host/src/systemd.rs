@@ -12,7 +12,7 @@ use std::time::Duration;
 use std::{env, io, thread};
 
 /// The time between two looks at a loop that has not turned yet.
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Starts the thread, if a service manager waits for messages. `waker` wakes the raft loop.
 ///
@@ -28,7 +28,7 @@ pub fn report(raft: Arc<RaftMetrics>, waker: Waker) -> io::Result<()> {
         let turns = raft.turns.get();
         while raft.turns.get() == turns {
             waker.wake();
-            thread::sleep(LOOK_INTERVAL);
+            thread::sleep(POLL_INTERVAL);
         }
         if let Err(error) = sd_notify::notify(&[state])
             && !has_warned

@@ -1,10 +1,10 @@
-//! The operator's eyes: a small HTTP listener with health, metrics and a page.
+//! The admin listener: a small HTTP listener with health, metrics and a page.
 //!
 //! One thread of its own, on plain sockets, so that whatever a stranger does here meets neither the
 //! raft loop nor the disk. It reads the loops' counters and asks the raft loop for its state; it
 //! changes nothing.
 //!
-//! | path | answer |
+//! | path | response |
 //! |---|---|
 //! | `/` | a page that shows the quorum live |
 //! | `/livez` | 200 while the raft loop turns, else 503 |
@@ -35,7 +35,6 @@ use health::Check;
 use history::History;
 use http::{HTML, JSON, METRICS, Request, Response};
 use inquiry::{Inquirer, NodeStatus, Silence};
-use leader_view::LeaderView;
 use process::{FileCounter, LogFiles};
 use prometheus::Scrape;
 use quorate_net::peers::Traffic;
@@ -44,12 +43,11 @@ use quorate_raft::{Endpoint, NodeId};
 use quorate_replica::Now;
 use quorate_security::Guard;
 use serde::Serialize;
-use std::fmt;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{io, thread};
+use std::{fmt, io, thread};
 
 /// How long a request waits for the raft loop. A turn takes well under a millisecond; more than
 /// this is worth telling, and other requests wait meanwhile.
@@ -150,8 +148,7 @@ pub fn serve(
     log_queue: fn() -> LogQueue,
 ) -> io::Result<()> {
     let connections = Connections::new(sockets)?;
-    let eyes = Eyes {
-        leader_view: LeaderView::start(admin.facts.topic.clone(), admin.shared.guard.clone())?,
+    let listener = Listener {
         files: FileCounter::start(admin.facts.log_dir.clone())?,
         admin,
         traffic,
@@ -160,22 +157,22 @@ pub fn serve(
         asked: None,
     };
     let thread = thread::Builder::new().name("admin".into());
-    thread.spawn(move || eyes.run(connections)).map(drop)
+    thread.spawn(move || listener.run(connections)).map(drop)
 }
 
 /// The thread.
-struct Eyes {
+struct Listener {
     admin: Admin,
     traffic: Arc<Traffic>,
     log_queue: fn() -> LogQueue,
-    leader_view: LeaderView,
+
     files: FileCounter,
     history: History,
     /// When the state was asked for last, and what came of it.
     asked: Option<(quorate_raft::Instant, Option<Silence>)>,
 }
 
-impl Eyes {
+impl Listener {
     #[allow(clippy::disallowed_methods)] // this loop is where its time comes in
     fn run(mut self, mut connections: Connections) {
         // Scrapes can wait; commits cannot.
@@ -189,7 +186,7 @@ impl Eyes {
                 next_sample = begun + history::INTERVAL;
             }
             let turned =
-                connections.turn(next_sample, Instant::now, |request| self.answer(request));
+                connections.turn(next_sample, Instant::now, |request| self.respond(request));
             if let Err(error) = turned {
                 tracing::error!(
                     %error,
@@ -201,7 +198,7 @@ impl Eyes {
         }
     }
 
-    fn answer(&mut self, request: &Request) -> Response {
+    fn respond(&mut self, request: &Request) -> Response {
         if let Some(id) = self.admin.inquirer.cluster_id.get() {
             self.admin.facts.cluster_id.clone_from(id);
         }
@@ -286,16 +283,15 @@ impl Eyes {
     }
 
     fn status(&mut self) -> Response {
+        self.admin.inquirer.want_leader_view();
         let now = self.ask();
         let checks = self.readiness(now);
         let facts = &self.admin.facts;
         let last = self.admin.inquirer.last();
         let mut problems_of_leader = Vec::new();
         let quorum = last.map(|last| {
-            let of_leader = match last.hears_leader {
-                true => self.leader_view.view(last),
-                false => None,
-            };
+            let said = self.admin.inquirer.leader_view();
+            let of_leader = said.and_then(|said| leader_view::view(last, said));
             let (replicas, problems) = of_leader.unzip();
             problems_of_leader = problems.unwrap_or_default();
             status::Quorum::of(facts, last, replicas)

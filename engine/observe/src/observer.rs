@@ -7,7 +7,7 @@ mod damage;
 mod filling_disk;
 
 use crate::admin::FRESH_MS;
-use crate::admin::inquiry::{Change, Details, NodeStatus, Respondent};
+use crate::admin::inquiry::{Change, Details, LeaderView, NodeStatus, Respondent};
 use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
 use damage::Damage;
 use filling_disk::FillingDisk;
@@ -29,7 +29,7 @@ const CONFLICT_LINES: Throttle = Throttle::new(10, 10_000);
 /// Faults of the log told in ten seconds at most: whoever wants the records asks again and again.
 const READ_FAULT_LINES: Throttle = Throttle::new(10, 10_000);
 
-/// The loop's eyes.
+/// Collects what the raft loop reports.
 pub struct Observer {
     metrics: Arc<Metrics>,
     trace: CommitTrace,
@@ -52,6 +52,7 @@ pub struct Observer {
     /// The admin listener may read gauges until then, without asking again.
     read_until: Instant,
     gauges_at: Instant,
+    leader_view: Option<LeaderView>,
 }
 
 /// What was appended in this turn.
@@ -67,7 +68,8 @@ struct TurnAppends {
 }
 
 impl Observer {
-    /// Writes to `metrics`, answers through `respondent`. `commit_slow_ms` as in the configuration.
+    /// Writes to `metrics`, responds through `respondent`. `commit_slow_ms` as in the
+    /// configuration.
     #[must_use]
     #[doc(hidden)]
     pub fn start(
@@ -98,6 +100,7 @@ impl Observer {
             disk_free: None,
             read_until: Instant(0),
             gauges_at: Instant(0),
+            leader_view: None,
             read_fault_lines: READ_FAULT_LINES,
         }
     }
@@ -332,7 +335,24 @@ impl Observer {
         is_due
     }
 
-    /// Describes the node to whoever has asked.
+    /// Whether the page wants to know what the leader says of the quorum.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wants_leader_view(&self) -> bool {
+        self.respondent.wants_leader_view()
+    }
+
+    /// The leader has responded to that.
+    #[doc(hidden)]
+    pub fn on_leader_view(&mut self, now: Instant, response: Option<ApiResponse>) {
+        if let Some(ApiResponse::DescribeQuorum(response)) = response
+            && let Some(view) = response.leaders_view()
+        {
+            self.leader_view = Some((now, Arc::new(view.clone())));
+        }
+    }
+
+    /// Describes the node if the admin listener has asked.
     pub fn maybe_answer(&mut self, now: Now, replica: &Replica, is_stopping: bool) {
         if !self.respondent.is_asked() {
             return;
@@ -375,8 +395,14 @@ impl Observer {
         };
         let failures = replica.snapshot_failures().clone();
         let groups = replica.group_report();
-        self.respondent
-            .answer_with(status, Details { failures, groups });
+        self.respondent.respond_with(
+            status,
+            Details {
+                failures,
+                groups,
+                leader_view: self.leader_view.clone(),
+            },
+        );
     }
 }
 

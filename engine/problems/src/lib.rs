@@ -72,6 +72,20 @@ pub struct Problem {
     pub text: String,
 }
 
+impl Problem {
+    /// A problem with node `id` at `address`.
+    #[doc(hidden)]
+    pub fn new(kind: ProblemKind, id: NodeId, address: impl ToString, text: impl ToString) -> Self {
+        let (address, text) = (address.to_string(), text.to_string());
+        Self {
+            kind,
+            id,
+            address,
+            text,
+        }
+    }
+}
+
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&describe(
@@ -208,12 +222,7 @@ mod tests {
     use super::*;
 
     fn problem(id: NodeId, text: &str) -> Problem {
-        Problem {
-            kind: ProblemKind::Unreachable,
-            id,
-            address: "h:1".to_owned(),
-            text: text.to_owned(),
-        }
+        Problem::new(ProblemKind::Unreachable, id, "h:1", text)
     }
 
     fn s(seconds: u64) -> Instant {

@@ -23,12 +23,12 @@ fn ids(voters: &VoterSet) -> Vec<NodeId> {
 /// The problem that a refused process is. `voters`: this node's.
 #[must_use]
 pub fn problem(refused: &RefusedPeer, voters: &VoterSet) -> Problem {
-    Problem {
-        kind: ProblemKind::Refused,
-        id: refused.replica.id,
-        address: address(refused.endpoint.as_ref()),
-        text: describe(refused, voters),
-    }
+    Problem::new(
+        ProblemKind::Refused,
+        refused.replica.id,
+        address(refused.endpoint.as_ref()),
+        describe(refused, voters),
+    )
 }
 
 /// Why a process is refused, with both processes and what to do.
@@ -89,10 +89,7 @@ mod tests {
     fn text_names_the_id_and_both_processes() {
         let mut refused = RefusedPeer {
             reason: RefusalReason::OtherDirectory,
-            replica: ReplicaKey {
-                id: 2,
-                directory_id: DirectoryId([1; 16]),
-            },
+            replica: ReplicaKey::new(2, DirectoryId([1; 16])),
             start: 7,
             endpoint: Some(endpoint("stray")),
             voters: vec![2],

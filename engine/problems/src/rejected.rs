@@ -37,10 +37,10 @@ pub fn problem(rejected: &Rejected) -> Problem {
              records. Upgrade that node"
         ),
     };
-    Problem {
-        kind: ProblemKind::Refused,
-        id: rejected.id,
-        address: address(rejected.endpoint.as_ref()),
+    Problem::new(
+        ProblemKind::Refused,
+        rejected.id,
+        address(rejected.endpoint.as_ref()),
         text,
-    }
+    )
 }

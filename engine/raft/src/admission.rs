@@ -412,8 +412,8 @@ impl Raft {
             .identities
             .as_ref()
             .filter(|_| self.has_voters_in_log());
-        let answering = identities.and_then(|identities| identities.answering.get(&voter));
-        answering.is_some_and(|(process, _)| {
+        let responding = identities.and_then(|identities| identities.responding.get(&voter));
+        responding.is_some_and(|(process, _)| {
             process.replica.id == voter && !self.voters().contains(process.replica)
         })
     }
@@ -427,26 +427,26 @@ impl Raft {
         out: &mut Outputs,
     ) -> bool {
         let identities = self.identities.as_ref();
-        let answering = identities.and_then(|identities| identities.answering.get(&from));
+        let responding = identities.and_then(|identities| identities.responding.get(&from));
         let is_vote = match response {
             Response::Vote(vote) => vote.granted || vote.error == ErrorCode::INVALID_VOTER_KEY,
             Response::BeginQuorumEpoch(response) => response.error.is_none(),
             _ => false,
         };
         // Only support for a leader, or another list, needs a look at the process.
-        let Some((answering, has_other_voters)) =
-            answering.filter(|(_, has_other_voters)| is_vote || *has_other_voters)
+        let Some((responding, has_other_voters)) =
+            responding.filter(|(_, has_other_voters)| is_vote || *has_other_voters)
         else {
             return true;
         };
-        let (answering, has_other_voters) = (answering.clone(), *has_other_voters);
+        let (responding, has_other_voters) = (responding.clone(), *has_other_voters);
         let reason = if has_other_voters {
             Some(RefusalReason::OtherVoters)
         } else {
-            self.check_voter(now, from, &answering, true)
+            self.check_voter(now, from, &responding, true)
         };
         if let Some(reason) = reason {
-            self.refuse_process(now, reason, answering.replica, Some(&answering), out);
+            self.refuse_process(now, reason, responding.replica, Some(&responding), out);
         }
         reason.is_none()
     }
@@ -457,10 +457,10 @@ impl Raft {
         &mut self,
         now: Instant,
         from: NodeId,
-        answering: &Introduction,
+        responding: &Introduction,
         is_vote: bool,
     ) -> Option<RefusalReason> {
-        let ReplicaKey { id, directory_id } = answering.replica;
+        let ReplicaKey { id, directory_id } = responding.replica;
         // A Vote request names the directory, if the log does: another one refuses it by itself.
         if id != from || self.voters().get(id).is_none() {
             return None;
@@ -468,14 +468,14 @@ impl Raft {
         if self.may_be_emptied(id, is_vote) || is_vote && self.is_vote_of_empty_log_unsafe() {
             return is_vote.then_some(RefusalReason::OtherDirectory);
         }
-        let is_voter = self.voters().contains(answering.replica);
-        let is_emptied = is_voter && self.is_emptied(answering.replica, answering.start);
+        let is_voter = self.voters().contains(responding.replica);
+        let is_emptied = is_voter && self.is_emptied(responding.replica, responding.start);
         if self.has_voters_in_log() && !is_emptied {
             let are_voters = is_voter && self.is_voter();
             if let Some(identities) = self.identities.as_mut().filter(|_| are_voters) {
                 let known = identities.held.get(&id).map(|held| held.holder.start);
-                if id != identities.own.replica.id && known != Some(answering.start) {
-                    identities.change(id, now, directory_id, answering.start);
+                if id != identities.own.replica.id && known != Some(responding.start) {
+                    identities.change(id, now, directory_id, responding.start);
                 }
             }
             return None;
@@ -494,12 +494,12 @@ impl Raft {
                 if !is_lost {
                     return (is_vote && !is_mutant).then_some(RefusalReason::OtherDirectory);
                 }
-                identities.change(id, now, directory_id, answering.start);
+                identities.change(id, now, directory_id, responding.start);
             }
-            Some(held) if held.holder.start == answering.start => {}
-            _ => identities.change(id, now, directory_id, answering.start),
+            Some(held) if held.holder.start == responding.start => {}
+            _ => identities.change(id, now, directory_id, responding.start),
         }
-        identities.on_seen(id, now, Some(&answering.endpoint));
+        identities.on_seen(id, now, Some(&responding.endpoint));
         None
     }
 

@@ -19,7 +19,7 @@ pub struct Config {
     pub voters: VoterSet,
     /// Whom to ask for the leader (negative ids). Empty: the voters other than this replica.
     pub bootstrap: Vec<Peer>,
-    /// Where peers reach this replica; told in BeginQuorumEpoch and in answers that name the
+    /// Where peers reach this replica; told in BeginQuorumEpoch and in responses that name the
     /// leader.
     pub local_endpoint: Endpoint,
     /// `controller.quorum.election.timeout.ms`: an election may take this long and up to as much

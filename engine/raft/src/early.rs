@@ -95,8 +95,8 @@ impl Raft {
         })
     }
 
-    /// Whether a prospective stands in vain: the leader itself answers, or, if it stands early, too
-    /// many of the voters that are there still hear it. A leader whose responses to Fetches are
+    /// Whether a prospective stands in vain: the leader itself responds, or, if it stands early,
+    /// too many of the voters that are there still hear it. A leader whose responses to Fetches are
     /// lost sends it back only once.
     pub(crate) fn must_go_back(&self, now: Instant) -> bool {
         let State::Prospective(state) = &self.state else {
@@ -104,8 +104,8 @@ impl Raft {
         };
         let refuses = |id: NodeId| state.tally.answer(id) == Some(false);
         let is_early = state.way_back.is_some_and(|back| back.is_open(now));
-        let is_answered = !state.leader_resigned && self.leader_id().is_some_and(refuses);
-        (is_answered && (is_early || !self.was_sent_back))
+        let has_response = !state.leader_resigned && self.leader_id().is_some_and(refuses);
+        (has_response && (is_early || !self.was_sent_back))
             || (is_early && state.tally.is_lost_without(&self.gone))
     }
 

@@ -44,7 +44,7 @@ pub(crate) struct Follower {
     /// The snapshot that it loads.
     pub(crate) loading: Option<Loading>,
     /// It wants to load the newest snapshot of the leader beside its log.
-    pub(crate) looks_for_snapshot: bool,
+    pub(crate) wants_snapshot: bool,
     /// Where the log of the leader begins, as that last said.
     pub(crate) leader_log_start: Offset,
     /// What the leader has removed, as it last said.
@@ -64,7 +64,7 @@ impl Follower {
             session: None,
             offered_session: None,
             loading: None,
-            looks_for_snapshot: false,
+            wants_snapshot: false,
             leader_log_start: Offset(0),
             leader_cleanup: None,
         }
@@ -108,15 +108,23 @@ impl Raft {
     /// BeginQuorumEpoch came. A leader that responds with errors serves nobody: an error restarts
     /// no timer.
     pub(crate) fn on_leader_contact(&mut self, now: Instant) {
+        if self.restart_fetch_timer(now) {
+            self.discovery.leader_heard_at = now;
+        }
+    }
+
+    /// Returns whether this replica still waits for its leader.
+    fn restart_fetch_timer(&mut self, now: Instant) -> bool {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         if let State::Follower(follower) = &mut self.state
             && !follower.leader_resigned
         {
-            self.discovery.leader_heard_at = now;
             follower.fetch_deadline = now.plus_ms(fetch_timeout_ms);
             follower.has_put_off = false;
             follower.early = Early::default();
+            return true;
         }
+        false
     }
 
     /// The leader resigns: stand for election after the pause that this replica's place among the
@@ -185,11 +193,11 @@ impl Raft {
             self.on_fetch_refused(now, from, response.error, out);
             return;
         }
-        let heard_at = self.discovery.leader_heard_at;
-        self.on_leader_contact(now);
-        if self.leader_id() != Some(from) {
+        if self.leader_id() == Some(from) {
+            self.on_leader_contact(now);
+        } else {
             // The leader responds only as a bootstrap server, and snapshots need its own address.
-            self.discovery.leader_heard_at = heard_at;
+            self.restart_fetch_timer(now);
         }
         self.on_vouched(now);
         self.on_leader_stamp(response);

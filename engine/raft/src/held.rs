@@ -19,8 +19,8 @@ pub(crate) struct Election {
     is_dirty: bool,
     /// Number of the last write reported.
     durable: ElectionSeq,
-    /// Answers in order, each with the write that it waits for. Bounded by the connections: a peer
-    /// has one request in flight.
+    /// Responses in order, each with the write that it waits for. Bounded by the connections: a
+    /// peer has one request in flight.
     held: VecDeque<(ElectionSeq, RequestToken, Output)>,
 }
 

@@ -125,9 +125,8 @@ impl History {
 }
 
 impl Raft {
-    /// Makes this replica tell histories apart, and take part in the gate for formats. Call it
-    /// once, before [`Raft::start`]. `log_version`: that of the directory. `random`: any number
-    /// that no other start has.
+    /// Makes this replica tell histories apart, and take part in the gate for formats.
+    /// `log_version`: that of the directory. `random`: any number that no other start has.
     #[doc(hidden)]
     pub fn know_history(&mut self, stored: StoredHistory, log_version: u8, random: u64) {
         self.history.fresh_id = random.max(1);

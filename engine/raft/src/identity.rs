@@ -182,8 +182,8 @@ pub(crate) struct Identities {
     /// Counts the changes that have to be stored, and how many of them are.
     pub(crate) version: u64,
     pub(crate) stored: u64,
-    /// Who answers where a peer is configured to be, and whether it has other voters.
-    pub(crate) answering: BTreeMap<NodeId, (Introduction, bool)>,
+    /// Who responds where a peer is configured to be, and whether it has other voters.
+    pub(crate) responding: BTreeMap<NodeId, (Introduction, bool)>,
     /// The start of the process whose request is handled; 0 if it did not say.
     pub(crate) asking: u64,
     /// The start that has this replica's vote.
@@ -318,7 +318,7 @@ impl Raft {
             own,
             version: 1 + u64::from(has_former_voters),
             stored: 1,
-            answering: BTreeMap::new(),
+            responding: BTreeMap::new(),
             asking: 0,
             voted: None,
             vouched_at: None,
@@ -336,9 +336,8 @@ impl Raft {
         self.identities.as_ref().map(|identities| &identities.own)
     }
 
-    /// A request came in from a process that introduced itself as `sender`; otherwise as
-    /// [`Raft::on_request`]. A refused request changes nothing.
-    pub fn on_request_from(
+    /// Serves a request, unless its process is refused. A refused request changes nothing.
+    pub(crate) fn admit_request(
         &mut self,
         now: Instant,
         token: RequestToken,
@@ -359,7 +358,7 @@ impl Raft {
         if let Some(sender) = sender {
             self.note_address(now, sender);
         }
-        self.on_request(now, token, request, out);
+        self.dispatch_request(now, token, request, out);
         if let (Some(sender), Request::Fetch(fetch)) = (sender, request)
             && sender.replica == fetch.replica
             && self.check_fetch(fetch).is_none()
@@ -371,7 +370,7 @@ impl Raft {
         }
     }
 
-    /// The process at the address of `peer` introduced itself. What `peer` answers from now on
+    /// The process at the address of `peer` introduced itself. What `peer` responds from now on
     /// comes from that process.
     pub fn on_introduced(&mut self, now: Instant, peer: NodeId, introduction: &Introduction) {
         let has_other_voters = self.has_other_voters(introduction);
@@ -380,10 +379,10 @@ impl Raft {
         }
         self.on_probe_introduced(peer, introduction);
         if let Some(identities) = &mut self.identities {
-            let known = identities.answering.get(&peer);
+            let known = identities.responding.get(&peer);
             if known.is_none_or(|(known, _)| known != introduction) {
-                let answering = (introduction.clone(), has_other_voters);
-                identities.answering.insert(peer, answering);
+                let responding = (introduction.clone(), has_other_voters);
+                identities.responding.insert(peer, responding);
             }
         }
     }

@@ -314,18 +314,15 @@ impl Raft {
         }
         if self.is_of_ended_session(request) {
             let response = self.fetch_response(ErrorCode::NONE, None, None);
-            self.answer_fetch(token, request, response, out);
+            self.respond_to_fetch(token, request, response, out);
             return;
         }
-        let position = OffsetAndEpoch {
-            offset: request.fetch_offset,
-            epoch: request.last_fetched_epoch,
-        };
+        let position = OffsetAndEpoch::new(request.fetch_offset, request.last_fetched_epoch);
         match self.log.validate(position) {
             FetchPosition::NeedsSnapshot(Some(id)) => {
                 self.end_serving(request.replica);
                 let response = self.snapshot_response(id);
-                self.answer_fetch(token, request, response, out);
+                self.respond_to_fetch(token, request, response, out);
             }
             FetchPosition::NeedsSnapshot(None) => {
                 let error = ErrorCode::OFFSET_OUT_OF_RANGE;
@@ -334,7 +331,7 @@ impl Raft {
             FetchPosition::Diverging(end) => {
                 self.end_serving(request.replica);
                 let response = self.fetch_response(ErrorCode::NONE, Some(end), None);
-                self.answer_fetch(token, request, response, out);
+                self.respond_to_fetch(token, request, response, out);
             }
             FetchPosition::Valid => {
                 self.on_acknowledged(now, request, out);
@@ -379,7 +376,7 @@ impl Raft {
         self.election.answer(token, output, out);
     }
 
-    fn answer_fetch(
+    fn respond_to_fetch(
         &mut self,
         token: RequestToken,
         request: &FetchRequest,
@@ -430,7 +427,8 @@ impl Raft {
     }
 
     /// A valid Fetch acknowledges everything below its offset, endorses the leader, and keeps it in
-    /// office. Only one whose position is in this log counts: nobody can acknowledge another log.
+    /// leadership. Only one whose position is in this log counts: nobody can acknowledge another
+    /// log.
     fn on_acknowledged(&mut self, now: Instant, request: &FetchRequest, out: &mut Outputs) {
         let (log_end, local_id) = (self.log.end(), self.local_id());
         let hears_old_key = self.is_mutant(Mutant::OldKeyHeard);
@@ -583,7 +581,7 @@ impl Raft {
         });
     }
 
-    /// Answers with what there is from where the Fetch, or its session, goes on.
+    /// Responds with what there is from where the Fetch, or its session, goes on.
     fn respond_with_records(
         &mut self,
         now: Instant,
@@ -599,14 +597,14 @@ impl Raft {
         let records_from =
             next_offset.filter(|offset| leader.has_records(log_end, request.replica, *offset));
         if let Some(session) = leader.session_of(request) {
-            session.on_answering(now, token, records_from.is_some());
+            session.on_responding(now, token, records_from.is_some());
         }
         let mut response = self.fetch_response(ErrorCode::NONE, None, records_from);
         response.next_offset = next_offset.filter(|_| request.session.is_some());
         if request.wants_lag {
             response.lag = self.lag_of(now, request.replica);
         }
-        self.answer_fetch(token, request, response, out);
+        self.respond_to_fetch(token, request, response, out);
     }
 
     fn lag_of(&self, now: Instant, observer: ReplicaKey) -> Option<Lag> {

@@ -6,10 +6,10 @@
 //! - The states are `unattached`, `prospective`, `candidate`, `leader`, `follower`, `resigned`;
 //!   `transitions` says which may follow which.
 //! - `turn` is what follows every input; `vote`, `announcement` and `leader` handle requests,
-//!   `answers` responses, `sends` makes the replica's own requests.
+//!   `responses` responses, `sends` makes the replica's own requests.
 //! - `discovery` is how a replica finds the others, `addresses` says where the voters are reached.
 //! - `early` is how followers notice a dead leader before its fetch timeout.
-//! - `handover` is how a leader gives its office to a voter of its choice.
+//! - `handover` is how a leader hands its leadership to a voter of its choice.
 //! - `full_disk` is what a replica without room for its log does differently; `trouble` is how it
 //!   compares itself with others.
 //! - `leap`, `save_time` and `arrival` bound what a wrong epoch, a slow disk and a thin link can
@@ -53,11 +53,13 @@ mod membership;
 mod message;
 mod mutant;
 mod output;
+mod pacer;
 mod pipeline;
 mod progress;
 mod prospective;
 mod quorum;
 mod raft;
+mod released;
 mod requests;
 mod resigned;
 mod responses;
@@ -92,8 +94,10 @@ pub use message::*;
 #[cfg(feature = "mutants")]
 pub use mutant::Mutant;
 pub use output::*;
+pub use pacer::Pacer;
 pub use pipeline::FETCH_PIPELINE_DEPTH_MAX;
 pub use raft::Raft;
+pub use restore::StoredState;
 pub use slow_disk::SlowDisk;
 pub use snapshot::{ANY_EPOCH, StoredSnapshot};
 pub use stamp::{FirstBatch, Landmarks, Mismatch, Rejected, Stamp};

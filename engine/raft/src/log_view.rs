@@ -62,10 +62,7 @@ impl LogView {
 
     /// The log start with the epoch of the record before it.
     pub(crate) fn start_position(&self) -> OffsetAndEpoch {
-        OffsetAndEpoch {
-            offset: self.start,
-            epoch: self.start_epoch,
-        }
+        OffsetAndEpoch::new(self.start, self.start_epoch)
     }
 
     pub(crate) fn set_start_epoch(&mut self, epoch: Epoch) {
@@ -100,10 +97,7 @@ impl LogView {
 
     /// The log end with its epoch.
     pub(crate) fn end_position(&self) -> OffsetAndEpoch {
-        OffsetAndEpoch {
-            offset: self.end,
-            epoch: self.last_epoch(),
-        }
+        OffsetAndEpoch::new(self.end, self.last_epoch())
     }
 
     /// The flushed end with its epoch: what is left of this log after a crash, at the least, and so
@@ -113,10 +107,7 @@ impl LogView {
             .epochs
             .partition_point(|e| e.start_offset < self.flushed);
         let epoch = below.checked_sub(1).map(|index| self.epochs[index].epoch);
-        OffsetAndEpoch {
-            offset: self.flushed,
-            epoch: epoch.unwrap_or(self.start_epoch),
-        }
+        OffsetAndEpoch::new(self.flushed, epoch.unwrap_or(self.start_epoch))
     }
 
     /// What this replica may acknowledge: [`Self::durable_position`], but `None` while a truncation
@@ -172,10 +163,7 @@ impl LogView {
             Epoch(0) => epoch,
             known => known.min(epoch),
         };
-        OffsetAndEpoch {
-            offset: next.start_offset.max(self.start),
-            epoch: floor.unwrap_or(before),
-        }
+        OffsetAndEpoch::new(next.start_offset.max(self.start), floor.unwrap_or(before))
     }
 
     /// Whether a log that ends at `position` is a prefix of this one (KIP-595, Fetch, step 2). An
@@ -336,10 +324,7 @@ mod tests {
     }
 
     fn at(offset: i64, epoch: i32) -> OffsetAndEpoch {
-        OffsetAndEpoch {
-            offset: Offset(offset),
-            epoch: Epoch(epoch),
-        }
+        OffsetAndEpoch::new(Offset(offset), Epoch(epoch))
     }
 
     /// Conformance 286.

@@ -7,7 +7,7 @@
 //!   request (`change_check`).
 //! - No leader removes itself: it hands over first, and its successor removes it.
 //!
-//! An operator can also name the voters that he wants. The leader then takes the steps by itself
+//! An operator can also name the voters that are wanted. The leader then takes the steps by itself
 //! (KIP-595, reassignment), and each new leader goes on with them.
 
 use crate::change_check::Needs;

@@ -90,7 +90,7 @@ pub struct LeaderInfo {
     pub endpoint: Option<Endpoint>,
 }
 
-/// Answer to Vote.
+/// Response to Vote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoteResponse {
     /// NONE, 42, 74, 104 or 125; 35 from a peer that does not know pre-votes.
@@ -131,12 +131,12 @@ pub struct EndQuorumEpochRequest {
     pub has_slow_disk: bool,
 }
 
-/// Answer to BeginQuorumEpoch and EndQuorumEpoch.
+/// Response to BeginQuorumEpoch and EndQuorumEpoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EpochResponse {
     /// NONE, 42, 74, 104 or 125.
     pub error: ErrorCode,
-    /// Epoch and leader of the answering node.
+    /// Epoch and leader of the responding node.
     pub leader: LeaderInfo,
 }
 
@@ -151,7 +151,7 @@ pub struct FetchRequest {
     pub fetch_offset: Offset,
     /// Epoch of the sender's last record; 0 for an empty log.
     pub last_fetched_epoch: Epoch,
-    /// How long the response may be held, in ms. 0: answer at once. Negative: malformed.
+    /// How long the response may be held, in ms. 0: respond at once. Negative: malformed.
     pub max_wait_ms: i32,
     /// Upper bound for the records of the response; one whole batch is always sent.
     pub max_bytes: i32,
@@ -178,8 +178,8 @@ pub struct FetchRequest {
 pub struct FetchSession {
     /// Chosen at random by the replica, not 0.
     pub id: i64,
-    /// Answers that the replica has had in this session. None: this Fetch opens it, and the leader
-    /// sends from its offset on, whatever it sent before.
+    /// Responses that the replica has had in this session. None: this Fetch opens it, and the
+    /// leader sends from its offset on, whatever it sent before.
     pub answers: u64,
 }
 
@@ -201,7 +201,7 @@ pub struct Lag {
     pub caught_up_ms_ago: Option<u64>,
 }
 
-/// Answer to Fetch. The records, if any, travel beside it.
+/// Response to Fetch. The records, if any, travel beside it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchResponse {
     /// NONE, 6, 8, 42, 74, 75 or 104.
@@ -291,7 +291,7 @@ pub struct FetchSnapshotRequest {
     pub connection: u64,
 }
 
-/// Answer to FetchSnapshot. The bytes travel beside it.
+/// Response to FetchSnapshot. The bytes travel beside it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchSnapshotResponse {
     /// NONE, 6, 74, 75, 98, 99 or 104.

@@ -34,7 +34,7 @@ pub enum Mutant {
     PreVoteRaisesEpoch,
     /// A Fetch of an older epoch is refused, and counts.
     DeposedFetchCounts,
-    /// A leader needs no majority to stay in office.
+    /// A leader needs no majority to keep leading.
     NoCheckQuorum,
     /// A leader is sure to lead although another may have been elected.
     LeaseIgnored,
@@ -102,7 +102,7 @@ pub enum Mutant {
     OldKeyHeard,
     /// A replica that hears its leader gives its vote to a stranger.
     StrangerDeposesLeader,
-    /// A removed voter that hears the leader keeps it in office.
+    /// A removed voter that hears the leader keeps it the leader.
     LeaseCountsRemoved,
     /// A reassignment adds voters before it removes the dead.
     DeadRemovedLast,

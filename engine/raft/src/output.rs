@@ -66,15 +66,15 @@ pub enum Output {
         /// What.
         request: Request,
     },
-    /// Answer a request that came in (not a Fetch with records).
+    /// Respond to a request that came in (not a Fetch with records).
     Respond {
         /// Which.
         token: RequestToken,
         /// The response.
         response: Response,
     },
-    /// Answer a Fetch; attach records from `response.records_from` if set, at most `max_bytes` of
-    /// them but at least one whole batch.
+    /// Respond to a Fetch; attach records from `response.records_from` if set, at most `max_bytes`
+    /// of them but at least one whole batch.
     RespondFetch {
         /// Which.
         token: RequestToken,
@@ -123,8 +123,8 @@ pub enum Output {
         /// The generation that begins.
         generation: Generation,
     },
-    /// Answer a request for a piece of a snapshot: attach its bytes from `response.position` on, at
-    /// most `max_bytes` of them but at least one.
+    /// Respond to a request for a piece of a snapshot: attach its bytes from `response.position`
+    /// on, at most `max_bytes` of them but at least one.
     RespondSnapshot {
         /// Which.
         token: RequestToken,

@@ -52,7 +52,7 @@ impl Following {
         }
     }
 
-    /// What the window holds: Fetches without a response, and answers that are not flushed.
+    /// What the window holds: Fetches without a response, and responses that are not flushed.
     /// Bounding both bounds what a follower with a slow disk keeps in memory.
     fn in_window(&self) -> usize {
         self.in_flight.len() + self.unflushed.len()
@@ -114,9 +114,9 @@ fn place_of(number: u64) -> usize {
 
 /// When the responses of a session leave.
 ///
-/// Were each answered as soon as there is a record, all Fetches would be used up within a moment,
-/// and what comes next would wait for the first of them to come round again. So the second half of
-/// them is spread over that time.
+/// If each got its response as soon as there is a record, all Fetches would be used up within a
+/// moment, and what comes next would wait for the first of them to come round again. So the second
+/// half of them is spread over that time.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pace {
     /// Fetches without a response, and the most that there have been: the replica's window.
@@ -199,7 +199,7 @@ impl Serving {
     }
 
     /// It gets a response, `has_records`: with some.
-    pub(crate) fn on_answering(&mut self, now: Instant, token: RequestToken, has_records: bool) {
+    pub(crate) fn on_responding(&mut self, now: Instant, token: RequestToken, has_records: bool) {
         self.pace.waiting = self.pace.waiting.saturating_sub(1);
         if has_records {
             self.next = Next::After(token);
@@ -207,7 +207,7 @@ impl Serving {
         }
     }
 
-    /// The response with records ended at `end`. Another answer's end, of a session before, says
+    /// The response with records ended at `end`. Another response's end, of a session before, says
     /// nothing.
     fn on_sent(&mut self, token: RequestToken, end: Offset) {
         if self.next == Next::After(token) {
@@ -252,7 +252,7 @@ impl Raft {
     }
 
     /// The records of a Fetch response end at `end` (exclusive), whoever attached them says. Only
-    /// answers that have a [`next_offset`](FetchResponse::next_offset) need it.
+    /// responses that have a [`next_offset`](FetchResponse::next_offset) need it.
     pub fn on_records_sent(&mut self, replica: ReplicaKey, token: RequestToken, end: Offset) {
         if let State::Leader(leader) = &mut self.state
             && let Some(progress) = leader.progress_of(replica)

@@ -121,7 +121,7 @@ impl Raft {
     }
 
     /// Whether the election may be won by votes that nobody could promise. `is_late`: no more
-    /// answers are waited for.
+    /// responses are waited for.
     pub(crate) fn may_win_without_pre_votes(&self, is_late: bool) -> bool {
         let State::Prospective(state) = &self.state else {
             return false;

@@ -55,7 +55,7 @@ impl Tally {
         }
     }
 
-    /// What `voter` answered last.
+    /// The last response of `voter`.
     pub(crate) fn answer(&self, voter: NodeId) -> Option<bool> {
         let entry = self.votes.iter().find(|(id, _)| *id == voter);
         entry.and_then(|(_, vote)| *vote)

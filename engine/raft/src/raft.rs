@@ -6,7 +6,7 @@ use crate::addresses::Addresses;
 use crate::arrival::Arrival;
 use crate::candidate::Candidate;
 use crate::config::{
-    Appended, Config, EpochStart, Following, LogState, NotLeader, QuorumDescription, RequestFailure,
+    Appended, Config, EpochStart, Following, NotLeader, QuorumDescription, RequestFailure,
 };
 use crate::discovery::Discovery;
 use crate::follower::Follower;
@@ -16,12 +16,9 @@ use crate::history::History;
 use crate::identity::Identities;
 use crate::leader::Leader;
 use crate::log_view::LogView;
-use crate::message::{BatchMeta, LeaderInfo, Request, Response};
-use crate::mutant::Mutant;
-use crate::mutant::Mutation;
-use crate::output::{
-    ElectionSeq, ElectionState, Generation, Outputs, RequestId, RequestToken, Role,
-};
+use crate::message::{LeaderInfo, Request};
+use crate::mutant::{Mutant, Mutation};
+use crate::output::{ElectionSeq, Generation, Outputs, RequestId, RequestToken, Role};
 use crate::prospective::Prospective;
 use crate::requests::RequestManager;
 use crate::resigned::Resigned;
@@ -142,44 +139,7 @@ pub struct Raft {
 }
 
 impl Raft {
-    /// The replica as its disk describes it. A leader of the stored epoch starts resigned; a
-    /// candidate stands again in a newer epoch; an only voter leads a new epoch as soon as that is
-    /// durable. The election is written again in any case.
-    ///
-    /// # Panics
-    /// If the log or the election contradict themselves; recovery has checked both.
-    pub fn new(
-        config: Config,
-        election: ElectionState,
-        log: LogState,
-        now: Instant,
-        out: &mut Outputs,
-    ) -> Self {
-        Self::with_voters(config, election, log, Vec::new(), now, out)
-    }
-
-    /// The same for a log that has records which name the voters: all of them that a truncation can
-    /// bring back, ascending.
-    ///
-    /// # Panics
-    /// As [`Raft::new`], or if the records are out of order.
-    pub fn with_voters(
-        config: Config,
-        election: ElectionState,
-        log: LogState,
-        voters: Vec<VotersRecord>,
-        now: Instant,
-        out: &mut Outputs,
-    ) -> Self {
-        let mut raft = Self::restored(config, election, log, voters, now);
-        raft.start(now, out);
-        raft
-    }
-
-    /// A request came in; it gets a response under `token`, at once or later.
-    ///
-    /// Its cluster id, topic and partition have been checked; everything else is checked here.
-    pub fn on_request(
+    pub(crate) fn dispatch_request(
         &mut self,
         now: Instant,
         token: RequestToken,
@@ -204,39 +164,6 @@ impl Raft {
         {
             self.on_voter_left(voter);
         }
-    }
-
-    /// A response came. Dropped unless `id` is outstanding to `from`.
-    ///
-    /// `batches` are the whole, CRC-checked batches that came with a Fetch response, in order.
-    pub fn on_response(
-        &mut self,
-        now: Instant,
-        from: NodeId,
-        id: RequestId,
-        response: &Response,
-        batches: &[BatchMeta],
-        out: &mut Outputs,
-    ) {
-        self.dispatch_response(now, from, id, response, batches, out);
-        self.settle(now, out);
-    }
-
-    /// The same for a response whose batches hold `voters`: records that name the voters,
-    /// ascending.
-    pub fn on_response_with_voters(
-        &mut self,
-        now: Instant,
-        from: NodeId,
-        id: RequestId,
-        response: &Response,
-        batches: &[BatchMeta],
-        voters: Vec<VotersRecord>,
-        out: &mut Outputs,
-    ) {
-        self.fetched_voters = voters;
-        self.on_response(now, from, id, response, batches, out);
-        self.fetched_voters.clear();
     }
 
     /// No response will come to this request. Dropped unless `id` is outstanding to `from`.
@@ -311,7 +238,7 @@ impl Raft {
         self.append_records(record_count)
     }
 
-    /// Once per turn, after all its inputs: answers parked Fetches for which there is news, and
+    /// Once per turn, after all its inputs: responds to parked Fetches for which there is news, and
     /// sends the requests of new rounds.
     pub fn finish_turn(&mut self, now: Instant, out: &mut Outputs) {
         self.respond_to_parked_with_news(now, out);

@@ -1,4 +1,4 @@
-//! Answers to this replica's own requests, and requests that got none.
+//! Responses to this replica's own requests, and requests that got none.
 //!
 //! Every response, errors included, carries the epoch and leader that its sender knows; that is
 //! taken note of first (Kafka `KafkaRaftClient.maybeHandleCommonResponse`), and only a response of

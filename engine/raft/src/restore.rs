@@ -7,7 +7,8 @@ use crate::discovery::Discovery;
 use crate::follower::Follower;
 use crate::formats::Formats;
 use crate::held::Election;
-use crate::history::History;
+use crate::history::{History, HistoryWrite, StoredHistory};
+use crate::identity::{Holder, Introduction};
 use crate::log_view::LogView;
 use crate::mutant::Mutation;
 use crate::output::{ElectionState, Outputs};
@@ -20,11 +21,91 @@ use crate::unattached::Unattached;
 use crate::voters::{Voters, VotersRecord};
 use alloc::vec::Vec;
 
-impl Raft {
-    /// The first half of [`Raft::with_voters`]. [`Raft::know_history`] comes between the two.
-    #[doc(hidden)]
+/// What a replica finds at its start.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct StoredState {
+    pub election: ElectionState,
+    pub log: LogState,
+    /// The epoch of the record before the start of the log, if a snapshot says it.
+    pub start_epoch: Option<Epoch>,
+    /// The records that name the voters: all that a truncation can bring back, ascending.
+    pub voters: Vec<VotersRecord>,
+    /// The history, the log version of the directory, and a number that no other start has.
+    /// Without them, the replica does not tell histories apart.
+    pub history: Option<(StoredHistory, u8, u64)>,
+    /// The epoch and the checksum of the batch at offset 0.
+    pub first_batch: Option<(Epoch, u32)>,
+    /// What this process says of itself, and the stored holders of the voter ids. Without them
+    /// only ids count, as in Kafka.
+    pub process: Option<(Introduction, Vec<Holder>)>,
+    /// The node can serve clients as a leader.
+    pub may_lead: bool,
+    /// The simulator has the replica act as the release that reads this log version.
+    #[cfg(feature = "mutants")]
+    pub older_release: Option<u8>,
+}
+
+impl StoredState {
+    /// For a log with fixed voters, whose replicas know only each other's ids.
     #[must_use]
-    pub fn restored(
+    pub fn plain(election: ElectionState, log: LogState) -> Self {
+        Self {
+            election,
+            log,
+            start_epoch: None,
+            voters: Vec::new(),
+            history: None,
+            first_batch: None,
+            process: None,
+            may_lead: true,
+            #[cfg(feature = "mutants")]
+            older_release: None,
+        }
+    }
+}
+
+impl Raft {
+    /// The replica as its disk describes it. A leader of the stored epoch starts resigned. A
+    /// candidate stands again in a newer epoch. An only voter leads a new epoch as soon as that is
+    /// durable. The election is written again in any case.
+    ///
+    /// `store_history` writes the id of a new history, and says whether that has succeeded.
+    ///
+    /// # Panics
+    /// If the log or the election contradict themselves; recovery has checked both.
+    #[doc(hidden)]
+    pub fn open(
+        config: Config,
+        stored: StoredState,
+        store_history: impl FnOnce(&HistoryWrite) -> bool,
+        now: Instant,
+        out: &mut Outputs,
+    ) -> Self {
+        let mut raft = Self::restored(config, stored.election, stored.log, stored.voters, now);
+        raft.may_lead = stored.may_lead;
+        if let Some(epoch) = stored.start_epoch {
+            raft.know_start_epoch(epoch);
+        }
+        if let Some((history, log_version, random)) = stored.history {
+            raft.know_history(history, log_version, random);
+        }
+        if let Some((epoch, crc)) = stored.first_batch {
+            raft.know_first_batch(epoch, crc);
+        }
+        #[cfg(feature = "mutants")]
+        if let Some(version) = stored.older_release {
+            raft.act_as_older_release(version);
+        }
+        raft.store_first_history(now, store_history);
+        raft.start(now, out);
+        if let Some((own, holders)) = stored.process {
+            raft.identify(now, own, &holders);
+        }
+        raft
+    }
+
+    fn restored(
         config: Config,
         election: ElectionState,
         log: LogState,
@@ -88,9 +169,7 @@ impl Raft {
         raft
     }
 
-    /// The second half of [`Raft::with_voters`].
-    #[doc(hidden)]
-    pub fn start(&mut self, now: Instant, out: &mut Outputs) {
+    fn start(&mut self, now: Instant, out: &mut Outputs) {
         self.election.touch();
         self.push_become("started", out);
         if self.is_only_voter() && self.may_stand() {

@@ -7,8 +7,7 @@ use crate::message::{
     BeginQuorumEpochRequest, EndQuorumEpochRequest, FetchRequest, FetchSession, Request,
     VoteRequest,
 };
-use crate::output::RequestId;
-use crate::output::{Output, Outputs};
+use crate::output::{Output, Outputs, RequestId};
 use crate::progress::Progress;
 use crate::raft::{Raft, State};
 use crate::requests::RequestKind;

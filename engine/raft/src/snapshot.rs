@@ -118,7 +118,7 @@ impl Raft {
     /// own log stays.
     pub fn look_for_snapshot(&mut self) {
         if let State::Follower(follower) = &mut self.state {
-            follower.looks_for_snapshot = true;
+            follower.wants_snapshot = true;
         }
         // The question cannot be asked within a session.
         if self.question_for_snapshot().is_some() {
@@ -137,10 +137,7 @@ impl Raft {
     /// stays, so the follower forgets nothing that it has acknowledged.
     #[doc(hidden)]
     pub fn replace_snapshot(&mut self, now: Instant, out: &mut Outputs) {
-        let any = OffsetAndEpoch {
-            offset: self.log.start(),
-            epoch: ANY_EPOCH,
-        };
+        let any = OffsetAndEpoch::new(self.log.start(), ANY_EPOCH);
         if let State::Follower(follower) = &mut self.state
             && follower.loading.is_none()
         {
@@ -320,7 +317,7 @@ impl Raft {
         // One that ends before the log would leave a gap, or replace committed records.
         let is_needless = has_it && !is_damaged || id.offset < start;
         if let State::Follower(follower) = &mut self.state {
-            follower.looks_for_snapshot = false;
+            follower.wants_snapshot = false;
             follower.loading = (!is_needless).then(|| Loading::new(id, is_beside));
         }
         !is_needless
@@ -375,7 +372,7 @@ impl Raft {
         let State::Follower(follower) = &self.state else {
             return None;
         };
-        let wants = follower.looks_for_snapshot && follower.loading.is_none();
+        let wants = follower.wants_snapshot && follower.loading.is_none();
         (wants && follower.leader_log_start > Offset(0)).then(OffsetAndEpoch::default)
     }
 

@@ -192,7 +192,10 @@ impl Raft {
         })
     }
 
-    /// As [`Raft::on_request_from`], for a request that came with `stamp`.
+    /// A request came in with `stamp`, from a process that may have introduced itself as `sender`.
+    /// It gets a response under `token`, at once or later.
+    ///
+    /// Its cluster id, topic and partition have been checked; everything else is checked here.
     #[doc(hidden)]
     pub fn on_stamped_request(
         &mut self,
@@ -225,11 +228,14 @@ impl Raft {
         }
         self.accept(id, endpoint);
         self.history.incoming = stamp;
-        self.on_request_from(now, token, sender, request, out);
+        self.admit_request(now, token, sender, request, out);
         self.history.incoming = None;
     }
 
-    /// As [`Raft::on_response_with_voters`], for a response that came with `stamp`.
+    /// A response came with `stamp`. It is dropped unless `id` is outstanding to `from`.
+    ///
+    /// `batches` are the whole, CRC-checked batches of a Fetch response, in order. `voters` are the
+    /// records in them that name the voters.
     #[doc(hidden)]
     pub fn on_stamped_response(
         &mut self,
@@ -254,8 +260,23 @@ impl Raft {
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
         self.history.incoming = stamp;
-        self.on_response_with_voters(now, from, id, response, batches, voters, out);
+        self.take_response(now, (from, id), response, batches, voters, out);
         self.history.incoming = None;
+    }
+
+    pub(crate) fn take_response(
+        &mut self,
+        now: Instant,
+        (from, id): (NodeId, RequestId),
+        response: &Response,
+        batches: &[BatchMeta],
+        voters: Vec<VotersRecord>,
+        out: &mut Outputs,
+    ) {
+        self.fetched_voters = voters;
+        self.dispatch_response(now, from, id, response, batches, out);
+        self.settle(now, out);
+        self.fetched_voters.clear();
     }
 
     /// Processes that this replica does not hear, the latest last.
@@ -304,7 +325,7 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let identities = self.identities.as_ref();
-        let (id, endpoint) = match identities.and_then(|known| known.answering.get(&peer)) {
+        let (id, endpoint) = match identities.and_then(|known| known.responding.get(&peer)) {
             Some((process, _)) => (process.replica.id, Some(process.endpoint.clone())),
             None => (peer, None),
         };

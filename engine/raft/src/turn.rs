@@ -1,6 +1,6 @@
 //! What follows every input, and the changes of state.
 //!
-//! One turn: timers that are due, the write of a changed election, answers that have become
+//! One turn: timers that are due, the write of a changed election, responses that have become
 //! durable, the requests that may leave. Whoever changes the state goes through `enter`.
 
 use crate::error_code::ErrorCode;
@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 
 impl Raft {
     /// What follows every input: what has become durable, timers, and the requests that may leave.
-    /// Answers that waited for the disk leave before a timer can give others.
+    /// Responses that waited for the disk leave before a timer can give others.
     pub(crate) fn settle(&mut self, now: Instant, out: &mut Outputs) {
         self.election.release(out);
         self.requests.expire(now, &mut self.rng);
@@ -170,7 +170,7 @@ impl Raft {
         }
     }
 
-    /// A voter answered, so it is there.
+    /// A voter responded, so it is there.
     pub(crate) fn on_voter_there(&mut self, id: NodeId) {
         self.gone.retain(|gone| *gone != id);
     }

@@ -29,6 +29,14 @@ pub struct OffsetAndEpoch {
     pub epoch: Epoch,
 }
 
+impl OffsetAndEpoch {
+    /// The position `offset` in `epoch`.
+    #[must_use]
+    pub fn new(offset: Offset, epoch: Epoch) -> Self {
+        Self { offset, epoch }
+    }
+}
+
 /// Identity of a data directory (`directory.id` in meta.properties). All zero: undefined.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DirectoryId(pub [u8; 16]);
@@ -121,6 +129,15 @@ impl DirectoryId {
 }
 
 impl Endpoint {
+    /// The address `host:port`.
+    #[must_use]
+    pub fn new(host: &str, port: u16) -> Self {
+        Self {
+            host: host.into(),
+            port,
+        }
+    }
+
     /// The address of a voter that the configuration names by its id alone.
     #[doc(hidden)]
     #[must_use]
@@ -140,6 +157,12 @@ impl Endpoint {
 }
 
 impl ReplicaKey {
+    /// The replica with this id and this data directory.
+    #[must_use]
+    pub fn new(id: NodeId, directory_id: DirectoryId) -> Self {
+        Self { id, directory_id }
+    }
+
     /// A replica whose directory is not known.
     #[must_use]
     pub fn of(id: NodeId) -> Self {

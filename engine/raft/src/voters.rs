@@ -27,7 +27,7 @@ pub struct VotersRecord {
 /// A change of the voters that takes several steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reassignment {
-    /// The voters that the operator wants, in his order.
+    /// The voters that the operator wants, in the given order.
     pub target: Vec<ReplicaKey>,
     /// The voters before the first step. A cancel leads back to them.
     pub original: Vec<ReplicaKey>,

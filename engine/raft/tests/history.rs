@@ -551,13 +551,17 @@ fn only_voter_of_a_past_before_it_joined_does_not_lead() {
                 ..ElectionState::default()
             };
             let (log, records) = (log_state(&[(1, 0)], 3), vec![record_of(&[1])]);
-            *raft = Raft::restored(config(1, &[]), election, log, records, now);
+
             let stored = StoredHistory {
                 joined_epoch: Epoch(joined),
                 ..StoredHistory::default()
             };
-            raft.know_history(stored, 1, DRAWN);
-            raft.start(now, out);
+            let stored = StoredState {
+                voters: records,
+                history: Some((stored, 1, DRAWN)),
+                ..StoredState::plain(election, log)
+            };
+            *raft = Raft::open(config(1, &[]), stored, |_| false, now, out);
         });
         for _ in 0..20 {
             replica.elapse(1_000);

@@ -4,10 +4,14 @@
 //! Runs on the raft loop, beside the replica. An append gets a response after its commit and never
 //! before; a reader sees committed records and nothing else, whatever replica id it claims.
 
+mod appends;
+mod broker;
 mod changes;
 mod checks;
 mod configs;
 mod confirmations;
+mod context;
+mod coordinator;
 mod describe;
 mod epoch_ends;
 mod final_errors;
@@ -15,7 +19,6 @@ mod forwards;
 mod groups;
 mod held;
 mod known_errors;
-mod leader_says;
 mod list_offsets;
 mod produce;
 mod producer_ids;
@@ -24,143 +27,36 @@ mod reader;
 mod reads;
 mod reassignments;
 mod refusals;
-mod repair_reads;
 mod unsupported;
 mod voters;
+mod waiting;
 
 use crate::now::Now;
 #[doc(hidden)]
-pub use crate::released::random_u64;
+pub use crate::released::{LeaderQuestion, random_u64};
 use crate::replica::{ReadId, Replica};
-pub use crate::work::answer::{Answer, Lane, Reply};
 pub use crate::work::batch_check::{BatchCheck, BatchChecked, BatchRules};
-pub use crate::work::for_leader::{Forward, LeaderQuestion};
-use checks::Checks;
-pub use configs::NodeDescription;
-use held::Held;
-use produce::Append;
+pub use crate::work::forward::Forward;
+pub use crate::work::response::{Answer, Lane, Reply};
+use broker::Broker;
+pub use broker::{NodeDescription, ServiceOptions};
+use bytes::Bytes;
+use context::{Context, Requester, Waits};
 pub use producer_ids::ProducerIds;
 use quorate_net::connection_set::{AnswerRoom, ConnectionId, Origin};
 use quorate_net::peers::directory::Directory;
-use quorate_net::raft_wire::{Identity, process_to_wire};
-use quorate_problems::Problems;
-use quorate_problems::throttle::Throttle;
-use quorate_raft::{ErrorCode, Instant, LeaderInfo, NodeId, Offset, Role};
+use quorate_net::raft_wire::Identity;
+use quorate_raft::{ErrorCode, Instant, Offset, Role};
 use quorate_security::answer_without_security;
-use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, FinalizedFeature};
-use quorate_wire::apis::api_versions_response;
-use quorate_wire::apis::refusals::with_error;
-use quorate_wire::{
-    ApiRequest, ApiResponse, BrokerEndpoint, KRAFT_VERSION_FEATURE, LeaderIdAndEpoch, ListenerKind,
-    Uuid,
-};
-use reader::Reader;
-use std::collections::{HashMap, VecDeque};
+use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
-
-/// The client's addresses are those of another cluster or node (Kafka's REBOOTSTRAP_REQUIRED).
-const REBOOTSTRAP_REQUIRED: ErrorCode = ErrorCode(129);
-
-/// How often the log names a client that wants to join a consumer group.
-const REFUSED_MEMBERS_INTERVAL_MS: u64 = 60_000;
-
-/// Who asked.
-#[derive(Clone, Copy, Debug)]
-struct Requester {
-    lane: Lane,
-    origin: Origin,
-}
-
-/// A connection in its lane.
-type LineId = (Lane, ConnectionId);
-
-impl Requester {
-    fn line(self) -> LineId {
-        (self.lane, self.origin.connection)
-    }
-
-    fn answer(self, response: ApiResponse) -> Answer {
-        self.reply(Reply::Response(response))
-    }
-
-    /// The response that refuses all of `request`, which is no Produce.
-    fn refusal(self, request: &ApiRequest, error: ErrorCode, text: &str) -> ApiResponse {
-        with_error(request, self.origin.version, error, text)
-            .expect("only a Produce can lack a response")
-    }
-
-    fn reply(self, reply: Reply) -> Answer {
-        Answer {
-            lane: self.lane,
-            origin: self.origin,
-            reply,
-        }
-    }
-}
-
-/// The settings of a [`ClientService`].
-#[doc(hidden)]
-pub struct ServiceOptions {
-    /// Which batches it takes.
-    pub rules: BatchRules,
-    /// What DescribeConfigs and DescribeLogDirs report about this node.
-    pub node: NodeDescription,
-    /// How long an observer may lack committed records and still serve reads.
-    pub observer_lag_max_ms: Option<u64>,
-    /// The list that DescribeQuorum reports.
-    pub problems: Problems,
-}
-
-impl ServiceOptions {
-    /// For a member without a node around it.
-    #[must_use]
-    pub fn with_rules(rules: BatchRules) -> Self {
-        Self {
-            rules,
-            node: NodeDescription::default(),
-            observer_lag_max_ms: None,
-            problems: Problems::default(),
-        }
-    }
-}
+use waiting::Waiting;
 
 /// Serves clients.
 pub struct ClientService {
-    identity: Arc<Identity>,
-    directory: Directory,
+    pub(crate) broker: Broker,
     producer_ids: ProducerIds,
-    checks: Checks,
-    describing: leader_says::Waiting,
-    changes: changes::Changes,
-    confirmations: confirmations::Confirmations,
-    forwards: forwards::Forwards,
-    appends: VecDeque<Append>,
-    refused: final_errors::RefusedBatches,
-    open: final_errors::OpenBatches,
-    held: Held,
-    groups: groups::Groups,
-    searches: list_offsets::Searches,
-    pub(crate) node: NodeDescription,
-    parked: Vec<Reader>,
-    /// No parked reader is due before then.
-    parked_until: Option<Instant>,
-    ahead: read_ahead::ReadAhead,
-    reading: HashMap<ReadId, Reader>,
-    /// Readers whose records are on the disk, and who wait for their turn to be read for.
-    busy: VecDeque<Reader>,
-    busy_retry: Instant,
-    /// What readers may be given until the loop says anew.
-    room: AnswerRoom,
-    /// If this node leads: its lease runs, as the loop said last.
-    has_lease: bool,
-    refuses_appends: bool,
-    /// How long an observer may lack committed records and still serve reads.
-    pub(crate) observer_lag_max_ms: Option<u64>,
-    /// This node is an observer that lacks them for longer.
-    lags: bool,
-    refused_members: Throttle,
-    next_sweep: Instant,
-    pub(crate) problems: Problems,
+    waiting: Waiting,
 }
 
 impl ClientService {
@@ -174,104 +70,81 @@ impl ClientService {
         options: ServiceOptions,
     ) -> Self {
         Self {
-            identity,
-            directory,
+            broker: Broker::new(identity, directory, options),
             producer_ids,
-            checks: Checks::new(options.rules),
-            describing: leader_says::Waiting::default(),
-            changes: changes::Changes::default(),
-            confirmations: confirmations::Confirmations::default(),
-            forwards: forwards::Forwards::default(),
-            appends: VecDeque::new(),
-            refused: final_errors::RefusedBatches::default(),
-            open: final_errors::OpenBatches::default(),
-            held: Held::default(),
-            groups: groups::Groups::default(),
-            searches: list_offsets::Searches::default(),
-            node: options.node,
-            parked: Vec::new(),
-            parked_until: None,
-            ahead: read_ahead::ReadAhead::default(),
-            reading: HashMap::new(),
-            busy: VecDeque::new(),
-            busy_retry: Instant(0),
-            room: AnswerRoom {
-                plenty: usize::MAX,
-                last: usize::MAX,
-            },
-            has_lease: true,
-            refuses_appends: false,
-            observer_lag_max_ms: options.observer_lag_max_ms,
-            lags: false,
-            refused_members: Throttle::new(1, REFUSED_MEMBERS_INTERVAL_MS),
-            next_sweep: Instant(0),
-            problems: options.problems,
+            waiting: Waiting::default(),
         }
     }
 
-    /// Says how much memory there is for responses with records. Without a word there is no bound.
+    /// Says how much memory there is for responses with records. Until then there is no bound.
     pub fn set_room(&mut self, room: AnswerRoom) {
-        self.room = room;
+        self.waiting.readers.set_room(room);
     }
 
-    /// Looks whether a leader is still one for sure. To be called before readers get their
-    /// responses: until then it counts what was found last.
+    /// Checks the lease of a leader. Call it before readers get their responses.
     pub fn look_who_leads(&mut self, now: Now, replica: &Replica) {
-        let raft = replica.raft();
-        self.has_lease = raft.leads_for_sure(now.instant);
-        self.lags = self.observer_lag_max_ms.is_some_and(|max_ms| {
-            let behind_ms = raft.behind_ms(now.instant);
-            !raft.is_voter() && behind_ms.is_none_or(|ms| ms > max_ms)
-        });
+        self.broker.check_lease(now, replica);
     }
 
     /// Where clients find the nodes.
     pub fn directory_mut(&mut self) -> &mut Directory {
-        &mut self.directory
+        &mut self.broker.directory
     }
 
-    /// From now on appends get their responses NOT_LEADER_OR_FOLLOWER: this node is about to leave.
+    /// This node has taken the cluster id of its quorum.
+    #[doc(hidden)]
+    pub fn set_identity(&mut self, identity: Arc<Identity>) {
+        self.broker.identity = identity;
+    }
+
+    /// From now on appends get NOT_LEADER_OR_FOLLOWER: this node is about to leave.
     pub fn refuse_appends(&mut self) {
-        self.refuses_appends = true;
+        self.broker.refuses_appends = true;
     }
 
     /// Whether appends wait for their commit.
     #[must_use]
     pub fn has_uncommitted(&self) -> bool {
-        !self.appends.is_empty()
+        self.waiting.appends.has_uncommitted()
     }
 
     /// Appends that wait for their commit, or for a leader.
     #[must_use]
     pub fn waiting_appends(&self) -> usize {
-        self.appends.len() + self.held.len()
+        self.waiting.appends.len()
     }
 
     /// Fetches that wait for records or for the disk.
     #[must_use]
     pub fn waiting_fetches(&self) -> usize {
-        self.parked.len() + self.reading.len() + self.busy.len()
+        self.waiting.readers.len()
     }
 
     /// When [`Self::on_tick`] has something to do next.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        let sweep = (!self.appends.is_empty()).then_some(self.next_sweep);
-        let busy = (!self.busy.is_empty()).then_some(self.busy_retry);
-        let held = self.held.deadline();
-        Instant::earliest([
-            self.parked_until,
-            self.ahead.deadline(),
-            sweep,
-            busy,
-            held,
-            self.changes.deadline(),
-            self.confirmations.deadline(),
-            self.groups.deadline(),
-        ])
+        self.waiting.deadline()
     }
 
-    /// A request came in. Its response goes into `answers`, now or later.
+    fn parts<'a>(
+        &'a mut self,
+        now: Now,
+        replica: &'a mut Replica,
+        responses: &'a mut Vec<Answer>,
+    ) -> (Context<'a>, &'a mut Waiting) {
+        let broker = &self.broker;
+        (
+            Context {
+                now,
+                broker,
+                replica,
+                responses,
+            },
+            &mut self.waiting,
+        )
+    }
+
+    /// A request came in. Its response goes into `responses`, now or later.
     pub fn on_request(
         &mut self,
         now: Now,
@@ -282,132 +155,23 @@ impl ClientService {
         responses: &mut Vec<Answer>,
     ) {
         let requester = Requester { lane, origin };
-        let response = match request {
-            ApiRequest::Produce(request) => {
-                return self.take_produce(now, replica, requester, request, responses);
+        if let ApiRequest::InitProducerId(request) = &request {
+            let response = self.producer_ids.hand_out(replica, request);
+            return responses.push(requester.answer(response.into()));
+        }
+        let (cx, waiting) = &mut self.parts(now, replica, responses);
+        match request {
+            ApiRequest::Produce(request) => waiting.appends.take(cx, requester, request),
+            request if confirmations::is_needed(cx, &request) => {
+                waiting.confirmations.take(cx, requester, request);
+                // An only voter is its own majority.
+                serve_confirmed(cx, waiting);
             }
-            request if self.needs_confirmation(replica, &request) => {
-                return self.confirm(now, replica, requester, request, responses);
+            request if waiting.forwards.wants(cx, lane, &request) => {
+                waiting.forwards.take(cx, requester, request)
             }
-            ApiRequest::Fetch(request) => {
-                return self.fetch(now, replica, requester, &request, responses);
-            }
-            ApiRequest::ApiVersions(request) => {
-                let kind = match lane {
-                    Lane::Controllers => ListenerKind::Controller,
-                    Lane::Clients | Lane::Loop(_) => ListenerKind::Client,
-                };
-                let mut response = self.api_versions(replica, kind, origin.version, &request);
-                // Only a node says who it is, and only nodes need to know who responds.
-                if lane == Lane::Controllers && !request.process.is_empty() {
-                    let own = replica.raft().introduction().map(process_to_wire);
-                    response.process = own.into_iter().collect();
-                }
-                ApiResponse::ApiVersions(response)
-            }
-            ApiRequest::Metadata(request) => {
-                ApiResponse::Metadata(self.metadata(now, replica, origin.version, &request))
-            }
-            ApiRequest::ListOffsets(request) => {
-                return self.list_offsets(replica, requester, &request, responses);
-            }
-            ApiRequest::FindCoordinator(request) => ApiResponse::FindCoordinator(
-                self.find_coordinator(replica, origin.version, request),
-            ),
-            ApiRequest::JoinGroup(_)
-            | ApiRequest::SyncGroup(_)
-            | ApiRequest::Heartbeat(_)
-            | ApiRequest::LeaveGroup(_)
-            | ApiRequest::OffsetCommit(_)
-            | ApiRequest::OffsetFetch(_)
-            | ApiRequest::OffsetDelete(_)
-            | ApiRequest::DescribeGroups(_)
-            | ApiRequest::ListGroups(_)
-            | ApiRequest::DeleteGroups(_) => {
-                return self.serve_group(now, replica, requester, request, responses);
-            }
-            ApiRequest::CreateTopics(_)
-            | ApiRequest::DeleteTopics(_)
-            | ApiRequest::DeleteRecords(_)
-            | ApiRequest::CreatePartitions(_)
-            | ApiRequest::AlterConfigs(_)
-            | ApiRequest::ElectLeaders(_) => self.refuse_unsupported(requester, request),
-            ApiRequest::DescribeTopicPartitions(request) => {
-                self.describe_topic_partitions(now, replica, request).into()
-            }
-            ApiRequest::InitProducerId(request) => {
-                ApiResponse::InitProducerId(self.init_producer_id(replica, &request))
-            }
-            ApiRequest::OffsetForLeaderEpoch(request) => {
-                ApiResponse::OffsetForLeaderEpoch(self.offset_for_leader_epoch(replica, &request))
-            }
-            // A controller listener is asked by those who look for the leader themselves.
-            ApiRequest::DescribeQuorum(request)
-                if lane != Lane::Controllers && self.must_ask_leader(replica) =>
-            {
-                return self.wait_for_leader(requester, request);
-            }
-            ApiRequest::DescribeQuorum(request) => {
-                let describe = || self.describe_partition(now, replica);
-                ApiResponse::DescribeQuorum(self.describe_quorum(replica, &request, describe))
-            }
-            ApiRequest::DescribeCluster(request) => {
-                ApiResponse::DescribeCluster(self.describe_cluster(now, replica, lane, &request))
-            }
-            ApiRequest::AddRaftVoter(_) | ApiRequest::RemoveRaftVoter(_)
-                if lane != Lane::Controllers && self.can_forward(replica) =>
-            {
-                return self.forward(replica, requester, request);
-            }
-            ApiRequest::AddRaftVoter(request) => {
-                return self.add_voter(now, replica, requester, &request, responses);
-            }
-            ApiRequest::RemoveRaftVoter(request) => {
-                return self.remove_voter(now, replica, requester, &request, responses);
-            }
-            ApiRequest::UpdateFeatures(request) => {
-                return self.update_features(now, replica, requester, &request, responses);
-            }
-            ApiRequest::AlterPartitionReassignments(request) => {
-                return self.alter_reassignment(now, replica, requester, request, responses);
-            }
-            ApiRequest::ListPartitionReassignments(request) => {
-                self.list_reassignments(now, replica, &request).into()
-            }
-            ApiRequest::IncrementalAlterConfigs(ref altered)
-                if lane != Lane::Controllers
-                    && self.changes_policy(altered)
-                    && self.can_forward(replica) =>
-            {
-                return self.forward(replica, requester, request);
-            }
-            ApiRequest::IncrementalAlterConfigs(request) => {
-                return self.alter_configs(now, replica, requester, &request, responses);
-            }
-            ApiRequest::DescribeConfigs(request) => self.describe_configs(replica, &request).into(),
-            ApiRequest::DescribeLogDirs(request) => {
-                self.describe_log_dirs(replica, &request).into()
-            }
-            ApiRequest::UpdateRaftVoter(request) => {
-                ApiResponse::UpdateRaftVoter(self.update_raft_voter(now, replica, &request))
-            }
-            // A node that has users or rules answers before this.
-            ApiRequest::DescribeAcls(_)
-            | ApiRequest::CreateAcls(_)
-            | ApiRequest::DeleteAcls(_)
-            | ApiRequest::DescribeUserScramCredentials(_)
-            | ApiRequest::AlterUserScramCredentials(_) => answer_without_security(&request),
-            ApiRequest::SaslHandshake(_) | ApiRequest::SaslAuthenticate(_) => {
-                unreachable!("connections answer these themselves")
-            }
-            ApiRequest::Vote(_)
-            | ApiRequest::BeginQuorumEpoch(_)
-            | ApiRequest::EndQuorumEpoch(_)
-            | ApiRequest::FetchSnapshot(_) => {
-                unreachable!("raft requests are offered on controller listeners only")
-            }
-        };
-        responses.push(requester.answer(response));
+            request => serve(cx, waiting, requester, request),
+        }
     }
 
     /// The high watermark rose to here: appends below it get their responses, readers get what is
@@ -422,172 +186,166 @@ impl ClientService {
         high_watermark: Offset,
         responses: &mut Vec<Answer>,
     ) {
-        self.respond_to_committed(high_watermark, responses);
-        self.groups.release(replica, high_watermark, responses);
-        self.wake_readers(now, replica, responses);
-        self.retry_changes(now, replica, responses);
+        let (cx, waiting) = &mut self.parts(now, replica, responses);
+        waiting.appends.on_commit(high_watermark, cx.responses);
+        waiting.groups.on_commit(cx, high_watermark);
+        waiting.readers.on_commit(cx);
+        waiting.changes.retry(cx);
     }
 
-    /// This node does not lead any more: whoever waits is told to look for the leader.
+    /// A read of the disk is done.
+    pub fn on_read(
+        &mut self,
+        now: Now,
+        replica: &mut Replica,
+        id: ReadId,
+        records: Result<Bytes, ErrorCode>,
+        responses: &mut Vec<Answer>,
+    ) {
+        let (cx, waiting) = &mut self.parts(now, replica, responses);
+        waiting.readers.on_read(cx, id, records);
+    }
+
+    /// The next check for the thread that does them, while it has not too many.
+    pub fn next_check(&mut self) -> Option<BatchCheck> {
+        self.waiting.appends.next_check()
+    }
+
+    /// A check is done: its request is served, and those in line behind it.
+    pub fn on_checked(
+        &mut self,
+        now: Now,
+        replica: &mut Replica,
+        checked: BatchChecked,
+        responses: &mut Vec<Answer>,
+    ) {
+        let (cx, waiting) = &mut self.parts(now, replica, responses);
+        waiting.appends.on_checked(cx, checked);
+    }
+
+    /// The next request for the leader.
+    pub fn next_forward(&mut self) -> Option<Forward> {
+        self.waiting.forwards.next()
+    }
+
+    /// The leader has responded, or not.
+    pub fn on_forwarded(
+        &mut self,
+        id: u64,
+        response: Option<ApiResponse>,
+        responses: &mut Vec<Answer>,
+    ) {
+        responses.extend(self.waiting.forwards.on_response(id, response));
+    }
+
+    /// This node does not lead any more: waiting clients are told to look for the leader.
     pub fn on_leadership_lost(&mut self, replica: &mut Replica, responses: &mut Vec<Answer>) {
-        self.fail_appends(replica, responses);
-        self.fail_readers(replica, responses);
-        self.fail_changes(responses);
-        self.confirmations.close(responses);
-        self.groups.close(responses);
+        self.waiting
+            .on_leadership_lost(&self.broker, replica, responses);
     }
 
-    /// Connections of this lane are gone: nothing that waits for them is done or answered any more.
-    /// What is appended stays appended.
+    /// Connections of this lane are gone, so their requests are dropped. What is appended stays
+    /// appended.
     pub fn forget(&mut self, lane: Lane, gone: &[ConnectionId]) {
-        if gone.is_empty() {
-            return;
+        if !gone.is_empty() {
+            self.waiting
+                .forget(&|one| one.lane == lane && gone.contains(&one.origin.connection));
         }
-        let is_gone = |requester: Requester| {
-            requester.lane == lane && gone.contains(&requester.origin.connection)
-        };
-        self.appends.retain(|append| !is_gone(append.requester()));
-        self.held.forget(&is_gone);
-        self.forget_readers(&is_gone);
-        self.checks.forget(&is_gone);
-        self.describing.forget(&is_gone);
-        self.changes.forget(&is_gone);
-        self.confirmations.forget(&is_gone);
-        self.forwards.forget(&is_gone);
-        self.groups.forget(&is_gone);
-        self.searches.forget(&is_gone);
     }
 
-    /// Answers what has waited long enough.
+    /// Responds to the requests that have waited long enough.
     pub fn on_tick(&mut self, now: Now, replica: &mut Replica, responses: &mut Vec<Answer>) {
-        self.serve_held(now, replica, responses);
+        let (cx, waiting) = &mut self.parts(now, replica, responses);
+        waiting.appends.serve_held(cx);
         // What was committed in this turn is not late.
-        if let Some(high_watermark) = replica.raft().high_watermark()
-            && replica.raft().role() == Role::Leader
+        if let Some(high_watermark) = cx.replica.raft().high_watermark()
+            && cx.replica.raft().role() == Role::Leader
         {
-            self.respond_to_committed(high_watermark, responses);
+            waiting.appends.on_commit(high_watermark, cx.responses);
         }
-        self.serve_confirmed(now, replica, responses);
-        self.sweep_readers(now, replica, responses);
-        self.ahead.on_tick(now.instant, replica);
-        self.sweep_appends(now, replica, responses);
-        self.groups
-            .on_tick(now, replica, &self.identity.topic_name, responses);
-        self.searches.advance(replica, responses);
-        if self.are_changes_due(now) {
-            self.retry_changes(now, replica, responses);
-        }
-    }
-
-    /// 129 if the client looks for another cluster or node: it has old addresses (KIP-1242).
-    fn api_versions(
-        &self,
-        replica: &Replica,
-        kind: ListenerKind,
-        version: i16,
-        request: &ApiVersionsRequest,
-    ) -> ApiVersionsResponse {
-        let mut response = api_versions_response(kind, version, request);
-        if let Some(record) = replica.raft().voters_record() {
-            // Kafka's tools show nothing while the epoch is -1.
-            response.finalized_features_epoch = record.offset.0.max(0);
-            response.finalized_features = vec![FinalizedFeature {
-                name: KRAFT_VERSION_FEATURE.to_owned(),
-                max_version_level: 1,
-                min_version_level: 1,
-            }];
-        }
-        let expected = request.cluster_id.as_ref();
-        let is_other = expected.is_some_and(|id| {
-            self.identity.is_other_cluster(id) || request.node_id != self.identity.node_id
-        });
-        if is_other && response.error_code.is_none() {
-            response = ApiVersionsResponse {
-                error_code: REBOOTSTRAP_REQUIRED,
-                ..Default::default()
-            };
-        }
-        response
-    }
-
-    /// This node has taken the cluster id of its quorum.
-    #[doc(hidden)]
-    pub fn set_identity(&mut self, identity: Arc<Identity>) {
-        self.identity = identity;
-    }
-
-    /// The id of the cluster as far as it is known.
-    fn cluster_id(&self, replica: &Replica) -> String {
-        let known = self.identity.known_cluster_id();
-        known
-            .or(replica.cluster_id())
-            .unwrap_or_default()
-            .to_owned()
-    }
-
-    // ---- what answers share --------------------------------------------------------------------
-
-    /// Whether a partition of a request is not the one log that is here. From version 13 on Fetch
-    /// and Produce name a topic by id only.
-    fn topic_fault(
-        &self,
-        requester: Requester,
-        name: &str,
-        topic_id: Uuid,
-        partition: i32,
-    ) -> Option<ErrorCode> {
-        let by_id = requester.origin.version >= 13;
-        if by_id && topic_id != Uuid(self.identity.topic_id) {
-            return Some(ErrorCode::UNKNOWN_TOPIC_ID);
-        }
-        if (!by_id && name != self.identity.topic_name) || partition != 0 {
-            return Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-        }
-        None
-    }
-
-    /// Where clients are sent, if they can be told.
-    fn host(&self, leader: &LeaderInfo) -> Option<NodeId> {
-        leader.leader_id.and_then(|id| self.directory.host_of(id))
-    }
-
-    /// Whether this node is where clients read: it leads within its lease, or it follows a
-    /// leader that serves none.
-    /// Appends it takes only if it leads.
-    fn serves_reads(&self, replica: &Replica) -> bool {
-        let raft = replica.raft();
-        match raft.role() {
-            // Who knows nothing to be committed has nothing to be wrong about: its readers wait.
-            Role::Leader => self.has_lease || raft.high_watermark().is_none(),
-            Role::Follower => {
-                !self.lags && self.host(&raft.leader_info()) == Some(self.identity.node_id)
-            }
-            _ => false,
-        }
-    }
-
-    fn leader_id_and_epoch(&self, leader: &LeaderInfo) -> LeaderIdAndEpoch {
-        LeaderIdAndEpoch {
-            leader_id: self.host(leader).unwrap_or(-1),
-            leader_epoch: leader.epoch,
-        }
-    }
-
-    fn broker_endpoint(&self, leader: &LeaderInfo) -> Vec<BrokerEndpoint> {
-        let host = self.host(leader);
-        let endpoint = host.and_then(|id| self.directory.get(id).map(|endpoint| (id, endpoint)));
-        endpoint
-            .map(|(node_id, endpoint)| BrokerEndpoint {
-                node_id,
-                host: endpoint.host.to_string(),
-                port: i32::from(endpoint.port),
-                rack: None,
-            })
-            .into_iter()
-            .collect()
+        serve_confirmed(cx, waiting);
+        waiting.readers.on_tick(cx);
+        waiting.appends.on_tick(cx);
+        waiting.groups.on_tick(cx);
+        waiting.searches.advance(cx);
+        waiting.changes.on_tick(cx);
+        waiting.forwards.on_tick(cx);
     }
 }
 
-fn positive_ms(ms: i32) -> u64 {
-    u64::try_from(ms).unwrap_or(0)
+fn serve_confirmed(cx: &mut Context, waiting: &mut Waiting) {
+    while let Some((requester, request)) = waiting.confirmations.next_confirmed(cx) {
+        serve(cx, waiting, requester, request);
+    }
+}
+
+/// Responds to a request at once, or passes it to the part in which it waits.
+fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request: ApiRequest) {
+    let (now, broker, origin) = (cx.now, cx.broker, requester.origin);
+    let (replica, changes) = (&*cx.replica, &mut waiting.changes);
+    let response: ApiResponse = match request {
+        ApiRequest::Fetch(request) => return waiting.readers.fetch(cx, requester, &request),
+        ApiRequest::ListOffsets(request) => {
+            return waiting.searches.list_offsets(cx, requester, &request);
+        }
+        ApiRequest::JoinGroup(_)
+        | ApiRequest::SyncGroup(_)
+        | ApiRequest::Heartbeat(_)
+        | ApiRequest::LeaveGroup(_)
+        | ApiRequest::OffsetCommit(_)
+        | ApiRequest::OffsetFetch(_)
+        | ApiRequest::OffsetDelete(_)
+        | ApiRequest::DescribeGroups(_)
+        | ApiRequest::ListGroups(_)
+        | ApiRequest::DeleteGroups(_) => return waiting.groups.serve(cx, requester, request),
+        ApiRequest::AddRaftVoter(one) => return changes.add_voter(cx, requester, &one),
+        ApiRequest::RemoveRaftVoter(one) => return changes.remove_voter(cx, requester, &one),
+        ApiRequest::UpdateFeatures(one) => return changes.update_features(cx, requester, &one),
+        ApiRequest::AlterPartitionReassignments(one) => {
+            return changes.alter_reassignment(cx, requester, one);
+        }
+        ApiRequest::IncrementalAlterConfigs(one) => {
+            return changes.alter_configs(cx, requester, &one);
+        }
+        ApiRequest::ApiVersions(one) => broker.api_versions(replica, requester, &one).into(),
+        ApiRequest::Metadata(one) => broker.metadata(now, replica, origin, &one).into(),
+        ApiRequest::FindCoordinator(one) => broker.find_coordinator(replica, origin, one).into(),
+        ApiRequest::DescribeTopicPartitions(one) => {
+            broker.describe_topic_partitions(now, replica, one).into()
+        }
+        ApiRequest::OffsetForLeaderEpoch(one) => {
+            broker.offset_for_leader_epoch(replica, &one).into()
+        }
+        ApiRequest::DescribeQuorum(one) => broker.describe_quorum(now, replica, &one).into(),
+        ApiRequest::DescribeCluster(one) => broker
+            .describe_cluster(now, replica, requester, &one)
+            .into(),
+        ApiRequest::ListPartitionReassignments(one) => {
+            broker.list_reassignments(now, replica, &one).into()
+        }
+        ApiRequest::DescribeConfigs(one) => broker.describe_configs(replica, &one).into(),
+        ApiRequest::DescribeLogDirs(one) => broker.describe_log_dirs(replica, &one).into(),
+        ApiRequest::UpdateRaftVoter(one) => broker.update_raft_voter(now, cx.replica, &one).into(),
+        ApiRequest::CreateTopics(_)
+        | ApiRequest::DeleteTopics(_)
+        | ApiRequest::DeleteRecords(_)
+        | ApiRequest::CreatePartitions(_)
+        | ApiRequest::AlterConfigs(_)
+        | ApiRequest::ElectLeaders(_) => broker.refuse_unsupported(requester, request),
+        // On a node with users or rules, the guard has responded before.
+        ApiRequest::DescribeAcls(_)
+        | ApiRequest::CreateAcls(_)
+        | ApiRequest::DeleteAcls(_)
+        | ApiRequest::DescribeUserScramCredentials(_)
+        | ApiRequest::AlterUserScramCredentials(_) => answer_without_security(&request),
+        ApiRequest::Produce(_)
+        | ApiRequest::InitProducerId(_)
+        | ApiRequest::SaslHandshake(_)
+        | ApiRequest::SaslAuthenticate(_)
+        | ApiRequest::Vote(_)
+        | ApiRequest::BeginQuorumEpoch(_)
+        | ApiRequest::EndQuorumEpoch(_)
+        | ApiRequest::FetchSnapshot(_) => unreachable!("{} is served earlier", request.api()),
+    };
+    cx.respond(requester, response);
 }

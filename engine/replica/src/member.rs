@@ -15,7 +15,6 @@ use crate::work::{Emitted, Work};
 use quorate_net::connection_set::Origin;
 use quorate_raft::{ElectionSeq, Instant, Role};
 use quorate_storage::{LogCommand, LogEvent, is_no_room};
-use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::VecDeque;
 use std::io;
@@ -62,8 +61,8 @@ pub struct Member {
     /// The disk was full: not before then.
     store_holders_at: Option<Instant>,
     emitted: VecDeque<Emitted>,
-    /// What the service has just answered, and what is handed out of it.
-    answers: Vec<Answer>,
+    /// The newest responses of the service, and those that are being handed out.
+    responses: Vec<Answer>,
     leaving: VecDeque<Answer>,
     tasks: VecDeque<Work>,
     /// The next step of a shutdown may be due.
@@ -91,7 +90,7 @@ impl Member {
             stage_ends: None,
             store_holders_at: None,
             emitted: VecDeque::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             leaving: VecDeque::new(),
             tasks: VecDeque::new(),
             is_turn_over: false,
@@ -128,7 +127,7 @@ impl Member {
             } else if let Some(task) = self.tasks.pop_front() {
                 return Some(task);
             // After the reports of commits: metrics and checkers know them before clients do.
-            } else if let Some(response) = next(&mut self.leaving, &mut self.answers) {
+            } else if let Some(response) = next(&mut self.leaving, &mut self.responses) {
                 return Some(Work::Answer(response));
             } else if std::mem::take(&mut self.is_turn_over) {
                 self.advance_stage(now);
@@ -142,27 +141,20 @@ impl Member {
     pub fn on_client_request(&mut self, now: Now, lane: Lane, origin: Origin, request: ApiRequest) {
         // After a pause or a partition another leader may exist, and reads would be stale.
         self.service.look_who_leads(now, &self.replica);
-        let (replica, responses) = (&mut self.replica, &mut self.answers);
+        let (replica, responses) = (&mut self.replica, &mut self.responses);
         self.service
             .on_request(now, replica, lane, origin, request, responses);
     }
 
     /// The batches of a request are checked.
     pub fn on_checked(&mut self, now: Now, checked: BatchChecked) {
-        let (replica, responses) = (&mut self.replica, &mut self.answers);
+        let (replica, responses) = (&mut self.replica, &mut self.responses);
         self.service.on_checked(now, replica, checked, responses);
-    }
-
-    /// The leader has described the quorum, or has not responded.
-    pub fn on_leader_said(&mut self, now: Now, said: Option<&DescribeQuorumPartitionResponse>) {
-        let responses = &mut self.answers;
-        self.service
-            .on_leader_said(now, &self.replica, said, responses);
     }
 
     /// The leader has responded to a request that was passed on, or not.
     pub fn on_forwarded(&mut self, id: u64, response: Option<ApiResponse>) {
-        self.service.on_forwarded(id, response, &mut self.answers);
+        self.service.on_forwarded(id, response, &mut self.responses);
     }
 
     /// The log writer reports.
@@ -280,11 +272,7 @@ impl Member {
     /// is that of the next step of a shutdown, if that is due.
     pub fn finish_turn(&mut self, now: Now) {
         self.service.look_who_leads(now, &self.replica);
-        let (replica, responses) = (&mut self.replica, &mut self.answers);
-        let question = self.service.next_question(now, replica, responses);
-        if let Some(question) = question {
-            self.tasks.push_back(Work::AskLeader(question));
-        }
+        let (replica, responses) = (&mut self.replica, &mut self.responses);
         while let Some(forward) = self.service.next_forward() {
             self.tasks.push_back(Work::Forward(forward));
         }
@@ -303,7 +291,7 @@ impl Member {
     /// Tells the service what concerns it, and passes the work on.
     fn on_emitted(&mut self, now: Now, emitted: Emitted) -> Option<Work> {
         let (service, replica, responses) =
-            (&mut self.service, &mut self.replica, &mut self.answers);
+            (&mut self.service, &mut self.replica, &mut self.responses);
         let work = match emitted {
             Emitted::Work(work) => work,
             Emitted::ConsumerRead(id, records) => {
@@ -366,7 +354,7 @@ impl Member {
                 self.enter(Stage::Lingering, Some(now.instant));
             }
             Stage::Lingering if is_late => {
-                let producers = self.replica.producer_snapshot();
+                let producers = self.replica.state_at_end();
                 let close = Work::Log(LogCommand::Close(producers));
                 self.tasks.push_back(close);
                 self.enter(Stage::Closing, None);

@@ -3,32 +3,38 @@
 #![allow(missing_docs)] // hidden where they are exported
 
 use crate::client_service::{
-    Answer, BatchCheck, BatchRules, ClientService, Forward, LeaderQuestion, NodeDescription,
-    ProducerIds, ServiceOptions,
+    Answer, BatchCheck, BatchRules, ClientService, Forward, NodeDescription, ProducerIds,
+    ServiceOptions,
 };
 use crate::member::Member;
 use crate::now::Now;
-use crate::replica::{ReadId, Replica, ReplicaOptions, SnapshotTask, StoredLog, WholeSnapshot};
+use crate::replica::{
+    CommittedRead, ProduceError, Produced, ReadId, Replica, ReplicaOptions, SnapshotTask,
+    StoredLog, WholeSnapshot,
+};
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
 use quorate_client::ClientSecurity;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_client::describe_client::LeaderClient;
+use quorate_format::BatchInfo;
 use quorate_net::raft_wire::Identity;
 use quorate_problems::Problems;
 use quorate_raft::{
     DirectoryId, ElectionSeq, ElectionState, Endpoint, Epoch, ErrorCode, Generation, Holder,
-    NodeId, Offset, OffsetAndEpoch, Outputs, Peer, Raft, Request, RequestId, RequestToken,
-    Response, Role,
+    Introduction, NodeId, Offset, OffsetAndEpoch, Outputs, Peer, Raft, Request, RequestId,
+    RequestToken, Response, Role,
 };
 use quorate_storage::{
-    LogCommand, LoggedSet, ProducerLimits, ProducerSnapshot, ProducerStates, ReadError, ReadPlan,
-    SegmentIndex, SegmentRepair, SnapshotRead, StampedBatch,
+    DerivedState, LogCommand, LoggedSet, ProducerBatch, ProducerLimits, ReadError, ReadPlan,
+    SegmentIndex, SegmentRepair, SnapshotRead, StampedBatch, StateAt, sequence_after,
 };
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use {quorate_net::peers::directory, quorate_storage::tail};
 
@@ -87,7 +93,7 @@ pub enum Effect {
         repair: SegmentRepair,
         others: Vec<Endpoint>,
     },
-    Prove(ProducerSnapshot),
+    Prove(StateAt),
     Trim {
         start: OffsetAndEpoch,
     },
@@ -117,6 +123,8 @@ pub enum Effect {
 
 #[doc(hidden)]
 impl Member {
+    pub fn on_leader_said(&mut self, _: Now, _: Option<&DescribeQuorumPartitionResponse>) {}
+
     pub fn next_action(&mut self, now: Now) -> Option<Action> {
         Some(match self.next_work(now)? {
             Work::Send(a, b, c) => Action::Send(a, b, c),
@@ -130,7 +138,7 @@ impl Member {
             Work::Snapshot(a) => Action::Snapshot(a),
             Work::Repair(a, b) => Action::Repair(a, b),
             Work::Check(a) => Action::Check(a),
-            Work::AskLeader(a) => Action::AskLeader(a),
+
             Work::Forward(a) => Action::Forward(a),
             Work::Committed(a) => Action::Committed(a),
             Work::Became(a, b, c, d) => Action::Became(a, b, c, d),
@@ -190,7 +198,6 @@ fn effect_of(emitted: Emitted) -> Effect {
         | Work::Answer(_)
         | Work::StoreHolders(..)
         | Work::Check(_)
-        | Work::AskLeader(_)
         | Work::Forward(_) => unreachable!("only a member asks for this"),
     }
 }
@@ -202,7 +209,7 @@ impl Replica {
         raft: Raft,
         outputs: Outputs,
         index: SegmentIndex,
-        producers: ProducerStates,
+        producers: DerivedState,
         tail_bytes_max: usize,
         now: Now,
     ) -> Self {
@@ -219,25 +226,92 @@ impl Replica {
         )
     }
 
+    pub fn on_request(&mut self, now: Now, token: RequestToken, request: &Request) {
+        self.on_request_from(now, token, None, request);
+    }
+
+    pub fn on_request_from(
+        &mut self,
+        now: Now,
+        token: RequestToken,
+        sender: Option<&Introduction>,
+        request: &Request,
+    ) {
+        self.on_stamped_request(now, token, sender, None, request);
+    }
+
+    pub fn on_response(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        id: RequestId,
+        response: &Response,
+        records: &Bytes,
+    ) {
+        self.on_stamped_response(now, (from, id), None, response, records);
+    }
+
+    #[must_use]
+    pub fn producers(&self) -> Option<&DerivedState> {
+        self.derived_state()
+    }
+
+    #[must_use]
+    pub fn producer_snapshot(&self) -> Option<StateAt> {
+        self.state_at_end()
+    }
+
+    pub fn read_committed(&mut self, from: Offset, bytes_max: usize) -> CommittedRead {
+        self.read_below(from, bytes_max, self.raft().high_watermark())
+    }
+    pub fn produce(
+        &mut self,
+        now: Now,
+        batch: &[u8],
+        info: &BatchInfo,
+    ) -> Result<Produced, ProduceError> {
+        if self.raft().role() != Role::Leader {
+            return Err(ProduceError::NotLeader(self.raft().leader_info()));
+        }
+        if info.producer_id >= 0 {
+            let numbers = ProducerBatch {
+                producer_id: info.producer_id,
+                producer_epoch: info.producer_epoch,
+                first_sequence: info.base_sequence,
+                last_sequence: sequence_after(info.base_sequence, info.count - 1),
+            };
+            if let Some(found) = self.find_produced(now, &numbers)? {
+                return Ok(found);
+            }
+        }
+        self.append_produced(now, batch, info)
+    }
     pub fn take_effects(&mut self, into: &mut Vec<Effect>) {
         into.clear();
         into.extend(self.emitted.drain(..).map(effect_of));
     }
 
     pub fn know_voters(&mut self, listener: &str, sets: &[LoggedSet]) {
-        self.take_voters(listener, sets);
+        listener.clone_into(&mut self.derived.voters.listener);
+        sets.iter().for_each(|set| self.derived.note_set(set));
     }
 
     pub fn propose_cluster_id(&mut self, id: &str) {
-        self.take_cluster_id(id);
+        self.derived
+            .voters
+            .cluster_id
+            .get_or_insert_with(|| id.to_owned());
     }
 
-    pub fn know_earlier_producers(&mut self, now: Now, earlier: (Offset, ProducerStates)) {
-        self.take_earlier_producers(now, earlier);
+    pub fn know_earlier_producers(&mut self, now: Now, earlier: (Offset, DerivedState)) {
+        self.derived.replay.take_earlier(now, earlier);
     }
 
     pub fn know_snapshot(&mut self, snapshot: Option<WholeSnapshot>, limits: ProducerLimits) {
-        self.take_snapshot(snapshot, limits);
+        self.snapshots.limits = limits;
+        if let Some(snapshot) = snapshot {
+            self.start_with_snapshot(snapshot);
+        }
     }
 
     pub fn set_snapshot_interval(&mut self, bytes: u64) {
@@ -249,7 +323,7 @@ impl Replica {
     }
 
     pub fn set_catch_up_rate(&mut self, bytes_per_s: u64) {
-        self.catch_up.bytes_per_s = bytes_per_s.max(1);
+        self.catch_up.set_rate(bytes_per_s);
     }
 }
 
@@ -271,15 +345,33 @@ impl ClientService {
     }
 
     pub fn set_problems(&mut self, problems: Problems) {
-        self.problems = problems;
+        self.broker.options.problems = problems;
     }
 
     pub fn set_observer_lag_max(&mut self, ms: Option<u64>) {
-        self.observer_lag_max_ms = ms;
+        self.broker.options.observer_lag_max_ms = ms;
     }
 
     pub fn set_node_description(&mut self, node: NodeDescription) {
-        self.node = node;
+        self.broker.options.node = node;
+    }
+
+    pub fn next_question(
+        &mut self,
+        _: Now,
+        _: &Replica,
+        _: &mut Vec<Answer>,
+    ) -> Option<LeaderQuestion> {
+        None
+    }
+
+    pub fn on_leader_said(
+        &mut self,
+        _: Now,
+        _: &Replica,
+        _: Option<&DescribeQuorumPartitionResponse>,
+        _: &mut Vec<Answer>,
+    ) {
     }
 }
 
@@ -292,18 +384,22 @@ impl Forward {
 
     #[must_use]
     pub fn send_secured(&self, security: &ClientSecurity) -> Option<ApiResponse> {
-        let Endpoint { host, port } = &self.endpoint;
-        let leader =
-            BlockingClient::connect(host, *port, "quorate-forward", Self::PATIENCE, security);
+        let Endpoint { host, port } = &self.leader.endpoint;
+        let timeout = Duration::from_millis(self.timeout_ms());
+        let leader = BlockingClient::connect(host, *port, "quorate-forward", timeout, security);
         leader.ok()?.ask(&self.request).ok()
     }
 }
 
+/// None is made: DescribeQuorum reaches the leader as a [`Forward`].
+#[derive(Debug)]
+pub struct LeaderQuestion(Infallible);
+
 #[doc(hidden)]
 impl LeaderQuestion {
     #[must_use]
-    pub fn ask(&self, client: &mut LeaderClient) -> Option<DescribeQuorumPartitionResponse> {
-        client.ask(&self.endpoint, &self.topic, Self::PATIENCE)
+    pub fn ask(&self, _: &mut LeaderClient) -> Option<DescribeQuorumPartitionResponse> {
+        match self.0 {}
     }
 }
 

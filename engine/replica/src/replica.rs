@@ -9,6 +9,7 @@ mod cleanup;
 mod cleanup_mutant;
 mod clock_check;
 mod committed;
+mod derived;
 mod fetches;
 mod full_disk;
 mod group_records;
@@ -18,6 +19,7 @@ mod options;
 mod producers;
 mod quota;
 mod read_results;
+mod reads;
 mod repair;
 mod snapshot_repair;
 mod snapshots;
@@ -38,43 +40,40 @@ use cleanup::Cleaner;
 #[cfg(feature = "mutants")]
 pub use cleanup_mutant::CleanupMutant;
 pub use committed::CommittedRead;
+use derived::{Derived, STEP_BYTES};
 pub use full_disk::FULL_DISK_RETRY_MS;
 use full_disk::LastElection;
 pub use group_records::GroupReport;
+use loading::Loading;
 pub use options::{ReplicaOptions, StoredLog};
-use producers::Producers;
 pub use producers::{ProduceError, Produced};
 use quorate_format::{
-    BatchHeader, LeaderChange, batches, leader_change_batch, leader_change_keeping_members,
+    BatchHeader, CleanupPolicy, LeaderChange, batches, leader_change_batch,
+    leader_change_keeping_members,
 };
 use quorate_raft::{
-    BatchMeta, ElectionSeq, Epoch, ErrorCode, FetchResponse, FetchSnapshotResponse, Generation,
-    Instant, Introduction, NodeId, Offset, OffsetRange, Output, Outputs, Raft, ReplicaKey, Request,
-    RequestFailure, RequestId, RequestToken, Response, Round, Stamp,
+    BatchMeta, ElectionSeq, Epoch, ErrorCode, FetchResponse, Instant, Introduction, NodeId, Offset,
+    OffsetRange, Output, Outputs, Raft, RequestFailure, RequestId, RequestToken, Response, Round,
+    Stamp,
 };
-use quorate_storage::LogCommand;
 use quorate_storage::tail::Tail;
-use quorate_storage::{LogEvent, ReadError, ReadPlan, SegmentIndex, StampedBatch, voters_in};
+use quorate_storage::{
+    DerivedState, LogCommand, LogEvent, ReadError, ReadPlan, SegmentIndex, StampedBatch, StateAt,
+    voters_in,
+};
 pub use quota::{LogSize, QuotaLevel, segment_bytes_within};
+use reads::{PendingRead, Reads};
 use repair::Damage;
 pub use repair::RepairState;
 use snapshot_repair::SnapshotCheck;
 pub use snapshots::LogKeeping;
 use snapshots::Snapshots;
 pub use space::SnapshotFailures;
-use std::collections::HashMap;
-use voters::VoterDetails;
 pub use voters::voters_record;
 
-/// Reads of the disk under way at once, for replicas and consumers together.
-const READS_MAX: usize = 64;
-
-/// How many of them consumers may have: a replica that catches up always finds room.
-const CONSUMER_READS_MAX: usize = 48;
-
-/// What whoever asked for records is told when they cannot be read. Kafka's replicas ask again
+/// The error for a reader whose records cannot be read. Kafka's replicas ask again
 /// after any of these; a consumer's application may see an exception for the first.
-fn told_of(error: &ReadError) -> ErrorCode {
+fn error_code_of(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::Corrupt { .. } => ErrorCode::CORRUPT_MESSAGE,
         ReadError::Storage(_) | ReadError::Gone { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
@@ -93,32 +92,6 @@ pub(crate) fn end_of_batches(mut bytes: &[u8]) -> Option<Offset> {
     end
 }
 
-enum PendingRead {
-    Replica {
-        token: RequestToken,
-        response: FetchResponse,
-        tell_end: Option<ReplicaKey>,
-    },
-    Consumer,
-    /// Records before the log, out of the snapshot.
-    Compacted {
-        /// Where the log began.
-        below: Offset,
-        bytes_max: usize,
-    },
-    /// A piece of a snapshot.
-    Piece {
-        token: RequestToken,
-        response: FetchSnapshotResponse,
-    },
-    /// To see that the log can be read.
-    Scrub,
-    /// To see that the snapshot can be read.
-    SnapshotCheck,
-    /// To make the producer states anew.
-    Producers,
-}
-
 /// The replica of one log.
 pub struct Replica {
     raft: Raft,
@@ -126,15 +99,14 @@ pub struct Replica {
     pub(crate) emitted: Vec<Emitted>,
     tail: Tail,
     index: SegmentIndex,
-    reads: HashMap<ReadId, (Generation, PendingRead)>,
-    next_read: u64,
+    reads: Reads,
     fetched: Vec<(BatchMeta, Bytes)>,
     metas: Vec<BatchMeta>,
-    producers: Producers,
+    pub(crate) derived: Derived,
     pub(crate) log_bytes_max: Option<u64>,
     last_election: LastElection,
     pub(crate) catch_up: CatchUp,
-    voter_details: VoterDetails,
+    loading: Loading,
     pub(crate) snapshots: Snapshots,
     cleaner: Cleaner,
     damage: Damage,
@@ -142,8 +114,6 @@ pub struct Replica {
     space: space::Space,
     group_records_end: Offset,
     times: times::Times,
-    /// Of a snapshot: what the response that is handled brings.
-    piece: Bytes,
     /// Records that a read has just failed to give; the core is told at the end of the turn.
     unreadable: Option<OffsetRange>,
 }
@@ -169,6 +139,7 @@ impl Replica {
         let tail_bytes_max = options.tail_bytes_max;
         let end = raft.log_end_offset();
         let tail = Tail::new(end, tail_bytes_max);
+        let derived = Derived::new(now, producers, end, tail_bytes_max);
         let mut replica = Self {
             raft,
             outputs,
@@ -176,35 +147,47 @@ impl Replica {
             tail,
             cleaner: Cleaner::new(now, index.take_ages()),
             index,
-            reads: HashMap::new(),
-            next_read: 0,
+            reads: Reads::default(),
             fetched: Vec::new(),
             metas: Vec::new(),
-            producers: Producers::new(now, producers, end, tail_bytes_max),
+            derived,
             log_bytes_max: options.log_bytes_max,
             last_election: LastElection::default(),
             catch_up: CatchUp::new(options.catch_up_bytes_per_s),
-            voter_details: VoterDetails::default(),
-            snapshots: Snapshots::default(),
+            loading: Loading::default(),
+            snapshots: Snapshots::new(options.producer_limits, options.snapshot_interval_bytes),
             damage: Damage::default(),
             snapshot_check: SnapshotCheck::default(),
             space: space::Space::default(),
             group_records_end: Offset(0),
             times: times::Times::default(),
-            piece: Bytes::new(),
+
             unreadable: None,
         };
         replica.carry_out(now);
-        replica.take_voters(&options.listener, &voters);
-        if let Some(id) = &options.cluster_id {
-            replica.take_cluster_id(id);
-        }
+        let derived = &mut replica.derived;
+        derived.voters.listener = options.listener;
+        derived.voters.cluster_id = derived.voters.cluster_id.take().or(options.cluster_id);
+        voters.iter().for_each(|set| derived.note_set(set));
         if let Some(earlier) = earlier_producers {
-            replica.take_earlier_producers(now, earlier);
+            derived.replay.take_earlier(now, earlier);
         }
-        replica.take_snapshot(snapshot, options.producer_limits);
-        replica.snapshots.interval_bytes = options.snapshot_interval_bytes;
+        if let Some(snapshot) = snapshot {
+            replica.start_with_snapshot(snapshot);
+        }
         replica
+    }
+
+    /// What the log says up to its end; `None` while that is being made anew after a truncation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn derived_state(&self) -> Option<&DerivedState> {
+        self.derived.replay.current()
+    }
+
+    /// The same for a clean stop.
+    pub(crate) fn state_at_end(&self) -> Option<StateAt> {
+        Some(self.derived_state()?.snapshot(self.raft.log_end_offset()))
     }
 
     /// The core, for questions.
@@ -225,7 +208,7 @@ impl Replica {
         Instant::earliest([
             self.raft.next_deadline(),
             self.raft.history_deadline(),
-            self.producers.next_deadline(),
+            self.derived.replay.next_deadline(),
             self.election_deadline(),
             self.catch_up.next_deadline(),
             self.snapshots_deadline(),
@@ -243,24 +226,6 @@ impl Replica {
     /// See [`Raft::on_round_trip`].
     pub fn on_round_trip(&mut self, round_trip_us: u64) {
         self.raft.on_round_trip(round_trip_us);
-    }
-
-    /// A peer's request came in.
-    pub fn on_request(&mut self, now: Now, token: RequestToken, request: &Request) {
-        self.raft
-            .on_request(now.instant, token, request, &mut self.outputs);
-        self.carry_out(now);
-    }
-
-    /// A peer's request came in from a process that introduced itself.
-    pub fn on_request_from(
-        &mut self,
-        now: Now,
-        token: RequestToken,
-        sender: Option<&Introduction>,
-        request: &Request,
-    ) {
-        self.on_stamped_request(now, token, sender, None, request);
     }
 
     /// The process that responds for `peer` introduced itself.
@@ -281,35 +246,14 @@ impl Replica {
     /// The connection of a parked request is gone.
     pub fn forget_request(&mut self, token: RequestToken) {
         self.raft.forget_request(token);
-        self.reads.retain(|_, (_, read)| match read {
-            PendingRead::Replica { token: waiting, .. }
-            | PendingRead::Piece { token: waiting, .. } => *waiting != token,
-            PendingRead::Consumer
-            | PendingRead::Compacted { .. }
-            | PendingRead::Scrub
-            | PendingRead::SnapshotCheck
-            | PendingRead::Producers => true,
-        });
-        let reads = &self.reads;
-        self.catch_up.retain(|(id, _)| reads.contains_key(id));
+        self.reads.forget(token);
+        self.catch_up.retain(|(id, _)| self.reads.is_pending(*id));
     }
 
-    /// A peer answered; `records` are those behind a Fetch response.
+    /// A peer has responded, with `stamp`. `records` are those behind a Fetch response.
     ///
     /// The first broken batch and all after it are ignored, as if they had not arrived, and that is
     /// reported. If the first batch of all is broken, the response counts as an error.
-    pub fn on_response(
-        &mut self,
-        now: Now,
-        from: NodeId,
-        id: RequestId,
-        response: &Response,
-        records: &Bytes,
-    ) {
-        self.on_stamped_response(now, (from, id), None, response, records);
-    }
-
-    /// The same for a response that came with `stamp`.
     #[doc(hidden)]
     pub fn on_stamped_response(
         &mut self,
@@ -320,7 +264,7 @@ impl Replica {
         records: &Bytes,
     ) {
         if let Response::FetchSnapshot(_) = response {
-            self.piece = records.clone();
+            self.loading.on_piece(records.clone());
             let out = &mut self.outputs;
             self.raft.on_stamped_response(
                 now.instant,
@@ -345,7 +289,7 @@ impl Replica {
             if header.is_control()
                 && let Some(set) = voters_in(&records[range.clone()])
             {
-                let Some(record) = voters_record(self.voters_listener(), &set) else {
+                let Some(record) = voters_record(&self.derived.voters.listener, &set) else {
                     is_damaged = true;
                     break;
                 };
@@ -444,7 +388,7 @@ impl Replica {
         self.carry_out(now);
     }
 
-    /// Ends a turn: answers parked Fetches that have news, and goes on with what was begun.
+    /// Ends a turn: responds to parked Fetches that have news, and goes on with what was begun.
     pub fn finish_turn(&mut self, now: Now) {
         if let Some(range) = self.unreadable.take() {
             self.note_damage(now, range);
@@ -496,33 +440,46 @@ impl Replica {
     }
 
     fn note_read(&mut self, read: PendingRead) -> ReadId {
-        let id = ReadId(self.next_read);
-        self.next_read += 1;
-        self.reads.insert(id, (self.raft.generation(), read));
-        id
+        self.reads.begin(self.raft.generation(), read)
+    }
+
+    /// Lets the derived state follow the log, a step at a time.
+    fn follow_log(&mut self, now: Now) {
+        let (start, end) = (self.raft.log_start_offset(), self.raft.log_end_offset());
+        if let Some(next) = self.derived.replay.step(now, &self.tail, start, end)
+            && self.may_read_disk()
+            && let Some(plan) = self.index.plan(next, STEP_BYTES, end)
+        {
+            let id = self.start_read(plan, PendingRead::Replay);
+            self.derived.replay.on_reading(id);
+        }
     }
 
     fn append(&mut self, now: Now, batch: StampedBatch) {
-        if batch.base_offset == Offset(0)
-            && let Ok(header) = BatchHeader::parse(&batch.bytes)
-        {
+        let header = BatchHeader::parse(&batch.bytes).expect("the log takes whole batches only");
+        if batch.base_offset == Offset(0) {
             self.raft.know_first_batch(header.epoch, header.crc);
         }
-        self.producers.on_append(now, &batch.bytes);
+        self.derived.on_append(now, &header, &batch.bytes);
         self.tail.push(batch.clone());
         self.emit(Work::Log(LogCommand::Append(batch)));
     }
 
     /// Turns the core's outputs into work, in order.
     fn carry_out(&mut self, now: Now) {
+        self.carry_out_with(now, None);
+    }
+
+    /// The same. A new record of the voters gets `policy`, if there is one.
+    fn carry_out_with(&mut self, now: Now, policy: Option<CleanupPolicy>) {
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
-            self.carry_out_one(now, output);
+            self.carry_out_one(now, output, policy);
         }
         self.outputs = outputs;
     }
 
-    fn carry_out_one(&mut self, now: Now, output: Output) {
+    fn carry_out_one(&mut self, now: Now, output: Output, policy: Option<CleanupPolicy>) {
         match output {
             Output::Send { to, id, request } => self.send(now, to, id, request),
             Output::Respond { token, response } => {
@@ -550,7 +507,7 @@ impl Replica {
                 base_offset,
                 epoch,
                 record,
-            } => self.append_voters(now, base_offset, epoch, &record),
+            } => self.append_voters(now, base_offset, epoch, &record, policy),
             Output::AppendFetched { count } => {
                 assert!(
                     count <= self.fetched.len(),
@@ -558,10 +515,6 @@ impl Replica {
                 );
                 let fetched = std::mem::take(&mut self.fetched);
                 for (meta, bytes) in fetched.iter().take(count) {
-                    // Only now: a response that the core drops may come from a replaced leader.
-                    if let Some(set) = voters_in(bytes) {
-                        self.note_set(&set);
-                    }
                     let batch = StampedBatch {
                         bytes: bytes.clone(),
                         base_offset: meta.base_offset,
@@ -577,9 +530,8 @@ impl Replica {
                 generation,
             } => {
                 self.tail.truncate(end_offset);
-                self.snapshots.on_truncate(end_offset);
-                let log_start = self.raft.log_start_offset();
-                self.producers.on_truncate(log_start, end_offset);
+                self.derived
+                    .on_truncate(self.raft.log_start_offset(), end_offset);
                 self.emit(Work::Log(LogCommand::Truncate {
                     end_offset,
                     generation,
@@ -602,7 +554,7 @@ impl Replica {
                 self.persist_election(seq, election);
             }
             Output::Commit { high_watermark } => {
-                self.producers.on_commit(high_watermark);
+                self.derived.replay.on_commit(high_watermark);
                 self.emit(Work::Committed(high_watermark));
             }
             Output::Become {
@@ -632,8 +584,8 @@ impl Replica {
             granting_voters: granting,
         };
         let has_no_members = self
-            .producers()
-            .is_some_and(|known| known.members().bytes() == 0);
+            .derived_state()
+            .is_some_and(|known| known.group_members.bytes() == 0);
         let build = match has_no_members {
             true => leader_change_batch,
             false => leader_change_keeping_members,

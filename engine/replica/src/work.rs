@@ -1,21 +1,21 @@
 //! What a member of the quorum asks of its driver: the raft loop, the simulator or the fuzzer.
 
-pub(crate) mod answer;
 pub(crate) mod batch_check;
-pub(crate) mod for_leader;
+pub(crate) mod forward;
 pub(crate) mod read_id;
+pub(crate) mod response;
 pub(crate) mod snapshot_tasks;
 
-use answer::Answer;
 use batch_check::BatchCheck;
 use bytes::Bytes;
-use for_leader::{Forward, LeaderQuestion};
+use forward::Forward;
 use quorate_raft::{
     DirectoryId, ElectionSeq, ElectionState, Endpoint, Epoch, ErrorCode, Holder, NodeId, Offset,
     Peer, Request, RequestId, RequestToken, Response, Role,
 };
 use quorate_storage::{LogCommand, ReadError, ReadPlan, SegmentRepair, SnapshotRead};
 use read_id::ReadId;
+use response::Answer;
 use snapshot_tasks::SnapshotTask;
 
 /// One thing that the driver must do, in the order given.
@@ -46,8 +46,6 @@ pub enum Work {
     Repair(SegmentRepair, Vec<Endpoint>),
     /// Check compressed batches, then call `Member::on_checked`.
     Check(BatchCheck),
-    /// Ask the leader how the quorum is, then call `Member::on_leader_said`.
-    AskLeader(LeaderQuestion),
     /// Pass a request on to the leader, then call `Member::on_forwarded`.
     Forward(Forward),
     /// Report that the high watermark rose to here.

@@ -7,12 +7,11 @@ use crate::buffer::AlignedBuf;
 use crate::completion::CompletionKind;
 use crate::waker::WakeState;
 use io_uring::{opcode, squeue, types};
-use std::io;
 use std::mem::size_of;
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
-use std::ptr;
 use std::sync::Arc;
+use std::{io, ptr};
 
 /// Bytes of one send. The kernel copies them, and on loopback hands them over as well, while the
 /// caller of the ring waits: a mebibyte would hold up everything else for half a millisecond.

@@ -249,40 +249,19 @@ fn check_opcodes(uring: &IoUring) -> Result<(), RingError> {
         .register_probe(&mut probe)
         .map_err(|error| explain("io_uring_register", error))?;
     let needed = [
+        (opcode::Accept::CODE, "IORING_OP_ACCEPT (Linux 5.5)"),
+        (opcode::Connect::CODE, "IORING_OP_CONNECT (Linux 5.5)"),
         (
-            probe.is_supported(opcode::Accept::CODE),
-            "IORING_OP_ACCEPT (Linux 5.5)",
-        ),
-        (
-            probe.is_supported(opcode::Connect::CODE),
-            "IORING_OP_CONNECT (Linux 5.5)",
-        ),
-        (
-            probe.is_supported(opcode::AsyncCancel::CODE),
+            opcode::AsyncCancel::CODE,
             "IORING_OP_ASYNC_CANCEL (Linux 5.5)",
         ),
-        (
-            probe.is_supported(opcode::Fsync::CODE),
-            "IORING_OP_FSYNC (Linux 5.1)",
-        ),
-        (
-            probe.is_supported(opcode::Read::CODE),
-            "IORING_OP_READ (Linux 5.6)",
-        ),
-        (
-            probe.is_supported(opcode::Write::CODE),
-            "IORING_OP_WRITE (Linux 5.6)",
-        ),
-        (
-            probe.is_supported(opcode::Recv::CODE),
-            "IORING_OP_RECV (Linux 5.6)",
-        ),
-        (
-            probe.is_supported(opcode::Send::CODE),
-            "IORING_OP_SEND (Linux 5.6)",
-        ),
+        (opcode::Fsync::CODE, "IORING_OP_FSYNC (Linux 5.1)"),
+        (opcode::Read::CODE, "IORING_OP_READ (Linux 5.6)"),
+        (opcode::Write::CODE, "IORING_OP_WRITE (Linux 5.6)"),
+        (opcode::Recv::CODE, "IORING_OP_RECV (Linux 5.6)"),
+        (opcode::Send::CODE, "IORING_OP_SEND (Linux 5.6)"),
     ];
-    first_missing(&needed)
+    first_missing(&needed.map(|(code, name)| (probe.is_supported(code), name)))
 }
 
 fn first_missing(needed: &[(bool, &'static str)]) -> Result<(), RingError> {

@@ -8,18 +8,16 @@
 pub(crate) mod disk;
 mod sockets;
 
-use crate::completion::Completion;
-use crate::completion::{Counters, Wait};
+use crate::completion::{Completion, Counters, Wait};
 use crate::op::Op;
 use crate::slots::{Key, Slots};
 use crate::waker::{WakeState, Waker};
 use disk::{Disk, Step};
 use sockets::Sockets;
 use std::collections::VecDeque;
-use std::hint;
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use std::{hint, io};
 
 /// An operation that was pushed and not begun.
 struct Pending {

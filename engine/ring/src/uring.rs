@@ -16,8 +16,7 @@
 //!   next turn submits them.
 
 use crate::buffer::AlignedBuf;
-use crate::completion::Completion;
-use crate::completion::Counters;
+use crate::completion::{Completion, Counters};
 use crate::op::Op;
 use crate::setup::{self, Facility, RingConfig, RingError};
 use crate::slots::{Key, Slots};

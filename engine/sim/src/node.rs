@@ -16,15 +16,15 @@ use bytes::Bytes;
 use quorate_raft::{
     DirectoryId, ElectionSeq, ElectionState, Endpoint, HistoryWrite, Holder, Instant, Introduction,
     LogState, NodeId, Offset, Outputs, Raft, Request, RequestFailure, RequestId, Stamp,
-    VotersRecord, start_id,
+    StoredState, VotersRecord, start_id,
 };
 use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
 use quorate_replica::member::{Member, Stage};
 use quorate_replica::replica::{
-    ReadId, Replica, SnapshotDone, SnapshotTask, WholeSnapshot, voters_record,
+    ReadId, Replica, ReplicaOptions, SnapshotDone, SnapshotTask, StoredLog, WholeSnapshot,
+    voters_record,
 };
-use quorate_replica::replica::{ReplicaOptions, StoredLog};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
     GroupIo, Job, JobDone, LogWriter, OpenedLog, ReadError, ReadPlan, RecoveryError, Repaired,
@@ -433,8 +433,7 @@ impl Node {
         if !records.is_empty() {
             claim.voters.clear();
         }
-        let mut raft = Raft::restored(config, known, log_state, records, now.instant);
-        raft.know_start_epoch(start_epoch);
+
         let limits = log_config(scenario).producers;
         let whole = |info| {
             let producers = snapshot_producers(&self.disk, &log_dir(), &info, limits);
@@ -458,27 +457,28 @@ impl Node {
             Err(error) => return Err(self.refused(&error)),
         };
         let mut process = claim.introduction(start_id(disk_id, seed));
+        let mut state = StoredState {
+            start_epoch: Some(start_epoch),
+            voters: records,
+            older_release: self.older_release,
+            ..StoredState::plain(known, log_state)
+        };
         match self.older_release {
             None => {
-                raft.know_history(history, log_version, seed);
-                if let Some(first) = quorate_storage::read_first_batch(&self.disk, &index) {
-                    raft.know_first_batch(first.epoch, first.crc);
-                }
-                let store = |write: &_| write_history(&self.disk, &log_dir(), write).is_ok();
-                raft.store_first_history(now.instant, store);
+                state.history = Some((history, log_version, seed));
+                let first = quorate_storage::read_first_batch(&self.disk, &index);
+                state.first_batch = first.map(|first| (first.epoch, first.crc));
             }
             Some(version) => {
-                raft.act_as_older_release(version);
                 // One id in 65,536 names a disk by chance: docs/operations.md has that limit.
                 process = claim.introduction(seed | 1 << 63);
                 (process.kraft_version, process.loads_snapshots) = (version.into(), version > 0);
             }
         }
-        raft.start(now.instant, &mut outputs);
         self.process = Arc::new(process.clone());
-        if !scenario.has_nameless_processes() {
-            raft.identify(now.instant, process, &holders);
-        }
+        state.process = (!scenario.has_nameless_processes()).then_some((process, holders));
+        let store = |write: &_| write_history(&self.disk, &log_dir(), write).is_ok();
+        let mut raft = Raft::open(config, state, store, now.instant, &mut outputs);
         if is_mistaken {
             raft.stand_again(now.instant, &mut outputs);
         }

@@ -12,7 +12,7 @@ use crate::trace::Who;
 use crate::workload::Idempotent;
 use crate::world::{Event, World};
 use quorate_raft::{Epoch, Role};
-use quorate_storage::ProducerStates;
+use quorate_storage::DerivedState;
 
 /// How often the quorum is looked at after the last fault.
 const WATCH_INTERVAL: Nanos = 20 * MS;
@@ -268,7 +268,7 @@ impl World {
                 let running = node.running.as_ref();
                 running.is_some_and(|running| {
                     let raft = running.member.replica.raft();
-                    running.member.replica.producers().is_some()
+                    running.member.replica.derived_state().is_some()
                         && raft.log_end_offset() == end
                         && raft.flushed_offset() == end
                         && raft.high_watermark() == Some(end)
@@ -280,7 +280,8 @@ impl World {
     pub(crate) fn check_final_logs(&mut self) -> Result<(), Violation> {
         for node in 0..self.scenario.nodes() {
             let running = self.nodes[node].running.as_ref();
-            let producers = running.and_then(|running| running.member.replica.producers().cloned());
+            let producers =
+                running.and_then(|running| running.member.replica.derived_state().cloned());
             self.stop(node);
             cut_power(&self.nodes[node].disk, &mut self.rng);
             let nothing = LogCopy::default();
@@ -302,19 +303,15 @@ impl World {
 
     /// What a replica learned batch by batch, what it read again after a truncation and what
     /// recovery finds must be the same.
-    fn check_producers(
-        &self,
-        node: usize,
-        known: Option<&ProducerStates>,
-    ) -> Result<(), Violation> {
+    fn check_producers(&self, node: usize, known: Option<&DerivedState>) -> Result<(), Violation> {
         let running = self.nodes[node].running.as_ref();
-        let found = running.and_then(|running| running.member.replica.producers());
+        let found = running.and_then(|running| running.member.replica.derived_state());
         let groups = self
             .checkers
             .states
             .groups_of(self.checkers.committed.log());
         match (known, found) {
-            (Some(known), Some(found)) if known.is_same(found) && *known.groups() == groups => {
+            (Some(known), Some(found)) if known.is_same(found) && known.group_offsets == groups => {
                 Ok(())
             }
             _ => Err(Violation::ProducersDiffer { node: id_of(node) }),

@@ -351,7 +351,7 @@ impl World {
             Work::Repair(repair, _) => {
                 running.background.tasks.push_back(Task::Repair(repair));
             }
-            Work::Check(_) | Work::AskLeader(_) | Work::Forward(_) => {
+            Work::Check(_) | Work::Forward(_) => {
                 unreachable!("no client needs it")
             }
             Work::ReadFault(error) => {

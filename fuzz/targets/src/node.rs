@@ -17,13 +17,12 @@ use quorate_raft::{
     DirectoryId, ElectionState, Endpoint, Epoch, ErrorCode, Instant, LogState, Outputs, Peer, Raft,
     ReplicaKey, Request, RequestFailure, RequestId, RequestToken, Role, Voter, VoterSet,
 };
-use quorate_replica::Now;
-use quorate_replica::Work;
-use quorate_replica::client_service::ServiceOptions;
-use quorate_replica::client_service::{BatchRules, ClientService, Lane, ProducerIds, Reply};
+use quorate_replica::client_service::{
+    BatchRules, ClientService, Lane, ProducerIds, Reply, ServiceOptions,
+};
 use quorate_replica::member::Member;
-use quorate_replica::replica::Replica;
-use quorate_replica::replica::{ReplicaOptions, StoredLog};
+use quorate_replica::replica::{Replica, ReplicaOptions, StoredLog};
+use quorate_replica::{Now, Work};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, Io, LogEvent, LogWriter, open_log};
 use quorate_wire::{
@@ -426,7 +425,7 @@ impl Node {
                 let checked = check.run(&mut Decompressor::new());
                 self.member.on_checked(self.now, checked);
             }
-            Work::AskLeader(_) => self.member.on_leader_said(self.now, None),
+
             Work::Forward(forward) => self.member.on_forwarded(forward.id, None),
             Work::ReadFault(error) => panic!("{error}"),
             Work::Repair(..) => unreachable!("nothing is damaged"),

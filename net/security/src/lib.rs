@@ -7,6 +7,7 @@
 //! Nothing here knows a socket.
 #![forbid(unsafe_code)]
 
+mod access;
 mod client;
 mod error;
 mod files;
@@ -18,6 +19,7 @@ mod released;
 mod settings;
 mod tls;
 
+pub use access::Access;
 pub use client::ClientSecurity;
 pub use error::SecurityError;
 pub use files::Files;

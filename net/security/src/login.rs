@@ -11,9 +11,8 @@ use crate::login::scram::{Hash, ServerExchange};
 use crate::login::users::Users;
 use quorate_raft::ErrorCode;
 use std::fmt;
-use std::sync::Arc;
-use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, TryRecvError};
+use std::sync::{Arc, Mutex};
 
 /// A way to log in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

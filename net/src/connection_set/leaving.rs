@@ -6,21 +6,21 @@ use quorate_raft::Instant;
 use quorate_ring::delivered;
 
 /// Between two looks at a connection that has a large response on its way.
-const LOOK_MS: u64 = 100;
+const POLL_MS: u64 = 100;
 
 /// Connections with large responses on their way.
 #[derive(Default)]
 pub(super) struct Leaving {
     /// Each with the bytes that had reached its other end at the last look.
     connections: Vec<(ConnectionId, u64)>,
-    next_look: Instant,
+    next_poll: Instant,
     /// What has reached the other end since it was taken.
     progress: Vec<(ConnectionId, usize)>,
 }
 
 impl Leaving {
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        (!self.connections.is_empty()).then_some(self.next_look)
+        (!self.connections.is_empty()).then_some(self.next_poll)
     }
 }
 
@@ -40,19 +40,19 @@ impl ConnectionSet {
         let socket = entry.open.as_ref().map(|open| &open.socket);
         if !is_watched && let Some(Ok(before)) = socket.map(delivered) {
             if self.leaving.connections.is_empty() {
-                self.leaving.next_look = self.now.plus_ms(LOOK_MS);
+                self.leaving.next_poll = self.now.plus_ms(POLL_MS);
             }
             self.leaving.connections.push((id, before.bytes));
         }
     }
 
     /// Looks how far the large responses are, if it is time.
-    pub(super) fn look_at_leaving(&mut self, now: Instant) {
+    pub(super) fn check_leaving(&mut self, now: Instant) {
         if self.leaving.next_deadline().is_none_or(|due| due > now) {
             return;
         }
         let Self { slots, leaving, .. } = self;
-        leaving.next_look = now.plus_ms(LOOK_MS);
+        leaving.next_poll = now.plus_ms(POLL_MS);
         leaving.connections.retain_mut(|(id, before)| {
             let entry = &slots[id.index as usize];
             let is_same = entry.generation == id.generation;

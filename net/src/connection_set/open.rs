@@ -1,13 +1,22 @@
 //! One accepted connection of a set, and what it takes of the set's memory.
 
-use super::told::host_of;
+use super::warnings::host_of;
 use super::{RECEIVE_BYTES_MIN, SHARE_BYTES};
 use crate::{Connection, Inbound};
 use quorate_raft::Instant;
 use quorate_security::ConnectionSecurity;
-use quorate_wire::ApiRequest;
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::borrow::Cow;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+
+/// Edits requests and responses for a program whose service does not know [`Slot::access`].
+///
+/// [`Slot::access`]: crate::Slot::access
+pub(crate) type Editor = (
+    fn(&ConnectionSecurity, &mut ApiRequest, i16),
+    for<'a> fn(&ConnectionSecurity, &'a ApiResponse) -> Cow<'a, ApiResponse>,
+);
 
 #[derive(Default)]
 pub(super) struct Entry {
@@ -17,7 +26,7 @@ pub(super) struct Entry {
 
 pub(super) struct Open {
     pub(super) socket: Arc<OwnedFd>,
-    /// Who is at the other end, and how his bytes come.
+    /// The principal, and the encryption.
     pub(super) security: ConnectionSecurity,
     pub(super) protocol: Connection,
     /// For the next receive; none while one is under way.
@@ -107,11 +116,25 @@ impl Open {
         }
     }
 
-    /// Adds the name and the address of a member, which the description of its group shows.
+    /// Passes on what the connection has proved about the sender, in place of the sender's claims.
     pub(super) fn name_sender(&self, inbound: &mut Inbound) {
-        if let ApiRequest::JoinGroup(request) = &mut inbound.request {
-            request.client_id = inbound.header.client_id.take().unwrap_or_default().into();
-            request.client_host = format!("/{}", host_of(&self.socket));
+        inbound.slot.access = self.security.access();
+        match &mut inbound.request {
+            // The description of a group shows them.
+            ApiRequest::JoinGroup(request) => {
+                request.client_id = inbound.header.client_id.take().unwrap_or_default().into();
+                request.client_host = format!("/{}", host_of(&self.socket));
+            }
+            ApiRequest::ApiVersions(request) if !self.security.speaks_for_node() => {
+                request.process.clear()
+            }
+            request => {
+                if let Some(place) = request.sender_mut()
+                    && let Some(sender) = self.security.sender()
+                {
+                    *place = vec![sender];
+                }
+            }
         }
     }
 
@@ -120,7 +143,7 @@ impl Open {
         self.protocol.buffered() >= SHARE_BYTES
     }
 
-    /// Whether somebody has still to prove who he is.
+    /// Whether the client has still to prove who it is.
     pub(super) fn is_entering(&self) -> bool {
         !self.security.channel.is_open() || self.protocol.waits_for_login()
     }

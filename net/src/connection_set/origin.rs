@@ -44,7 +44,7 @@ pub struct Origin {
 }
 
 /// A byte of a question costs the raft loop as much as so many of a Produce: it is decoded and
-/// answered field by field.
+/// encoded field by field.
 const QUESTION_WEIGHT: usize = 8;
 
 /// What each request costs besides, as bytes of Produce.

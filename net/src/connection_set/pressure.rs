@@ -7,7 +7,7 @@ use super::{ConnectionSet, Open};
 use quorate_raft::Instant;
 use quorate_security::SecurityError;
 
-/// When memory is short: how long answers may lie unread, and a large frame may not go on.
+/// When memory is short: how long responses may lie unread, and a large frame may not go on.
 const STALLED_MS: u64 = 5_000;
 
 /// When memory is short: how long a large frame may take to arrive.
@@ -34,7 +34,7 @@ impl ConnectionSet {
                 && open.protocol.is_request_arriving()
                 && open.frame_ms(now) > least_ms + earned_ms
         };
-        // Who has not proved who he is has less time, and costs little meanwhile.
+        // A client that has not logged in has less time, and costs little meanwhile.
         let lingers = |open: &Open| open.is_entering() && now.ms_since(open.since) > ENTRY_MS;
         for index in 0..self.slots.len() {
             let open = self.slots[index].open.as_ref();
@@ -47,7 +47,7 @@ impl ConnectionSet {
         let closed = self.close_where(is_late);
         if closed > 0 {
             self.stats.late_closed += closed;
-            self.told.late(now, closed);
+            self.warnings.late(now, closed);
         }
     }
 

@@ -85,7 +85,7 @@ impl ConnectionSet {
             return;
         };
         self.stats.broken += 1;
-        self.told.refused_entry(self.now, &*open.socket, error);
+        self.warnings.refused_entry(self.now, &*open.socket, error);
         if let Some(last) = open.security.channel.take_output(&mut open.protocol) {
             // It is short, and the kernel has room for it: nothing large was sent before.
             let flags = rustix::net::SendFlags::DONTWAIT | rustix::net::SendFlags::NOSIGNAL;

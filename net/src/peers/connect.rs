@@ -1,14 +1,109 @@
-//! Connects a link: takes the addresses of its host name, and tries one after the other.
+//! Makes a link and connects it: takes the addresses of its host name, and tries one after the
+//! other.
 
-use super::link::{Link, LinkState, new_socket};
-use super::{CONNECT, OP_SHIFT, Peers};
-use quorate_raft::{Endpoint, RequestFailure};
+use super::link::{Forwards, Link, LinkState, new_socket};
+use super::{CONNECT, OP_SHIFT, PeerEvent, Peers, RECEIVE_BYTES};
+use quorate_client::outbound::Outbound;
+use quorate_raft::{Endpoint, Instant, Peer, RequestFailure};
 use quorate_ring::Ring;
+use quorate_security::ClientLogin;
+use std::collections::VecDeque;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 impl Peers {
+    /// Makes a link that is not connected yet: for raft, or else for forwarded requests.
+    pub(super) fn open(
+        &mut self,
+        now: Instant,
+        to: Peer,
+        forwards: Option<Forwards>,
+    ) -> Option<usize> {
+        let index = self
+            .links
+            .iter()
+            .position(Option::is_none)
+            .unwrap_or_else(|| {
+                self.links.push(None);
+                self.links.len() - 1
+            });
+        let peer_id = to.id;
+
+        let mut security = self
+            .guard
+            .as_ref()
+            .map(|guard| guard.peers())
+            .unwrap_or_default();
+        if let Some(plain) = security
+            .plain()
+            .filter(|_| self.plain_peers.contains(&peer_id))
+        {
+            security = plain;
+        }
+        let channel = match security.channel(&to.endpoint.host) {
+            Ok(channel) => channel,
+            Err(error) => {
+                self.reach.on_unreachable(now, &to, error.to_string());
+                return None;
+            }
+        };
+        if let (Some(own), Some(guard)) = (&mut self.own, &self.guard) {
+            own.security_files = guard.reported_files();
+        }
+        // The leader takes the end of an introduced link for the end of a process.
+        let outbound = match self.own.as_ref().filter(|_| forwards.is_none()) {
+            Some(own) => Outbound::introducing(&self.client_id, own.clone()),
+            None => Outbound::new(&self.client_id),
+        };
+        self.links[index] = Some(Link {
+            peer: to,
+            state: LinkState::Resolving,
+            socket: None,
+            addresses: Vec::new(),
+            failure: None,
+            waiting_since: now,
+            channel,
+            outbound: outbound.with_login(security.login().map(ClientLogin::on_loop)),
+            login_ends: None,
+            requests: VecDeque::new(),
+            forwards,
+            on_the_wire: VecDeque::new(),
+            directory_request: None,
+            hints_request: None,
+            directory_asked: None,
+            opened_at: now,
+            next_correlation: 1,
+            records_at: None,
+            has_told_endpoints: false,
+            is_met: false,
+            spare: Some(Vec::with_capacity(RECEIVE_BYTES)),
+            busy: 0,
+            sending: false,
+            receiving: false,
+            sent: 0,
+            closing: false,
+        });
+        Some(index)
+    }
+
+    /// Connects a new link, after the look-up of its name if it has one.
+    pub(super) fn resolve(&mut self, ring: &mut Ring, index: usize) {
+        let link = self.links[index].as_ref().expect("it was just opened");
+        let endpoint = link.peer.endpoint.clone();
+        match endpoint.host.parse::<IpAddr>() {
+            Ok(ip) => {
+                let addresses = vec![SocketAddr::new(ip, endpoint.port)];
+                self.connect(ring, index, addresses);
+            }
+            Err(_) if self.look_ups.contains(&endpoint) => {}
+            Err(_) => {
+                self.look_ups.push(endpoint.clone());
+                self.events.push(PeerEvent::Resolve { endpoint });
+            }
+        }
+    }
+
     /// A name look-up ended. Links that were opened meanwhile and wait for the same name take it.
     pub fn on_resolved(
         &mut self,

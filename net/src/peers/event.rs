@@ -6,7 +6,7 @@ use quorate_raft::{Endpoint, NodeId, RequestFailure, RequestId, Response};
 /// What came of a request, or was learnt on the way.
 #[derive(Debug)]
 pub enum PeerEvent {
-    /// The peer answered.
+    /// The peer responded.
     Response {
         /// The id the request was sent to.
         from: NodeId,
@@ -47,7 +47,7 @@ pub enum PeerEvent {
         /// By node.
         endpoints: Vec<(NodeId, Endpoint)>,
     },
-    /// The name of an endpoint has to be looked up; answer with
+    /// The name of an endpoint has to be looked up; respond with
     /// [`Peers::on_resolved`](super::Peers::on_resolved).
     Resolve {
         /// The endpoint.

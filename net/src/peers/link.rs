@@ -3,7 +3,7 @@
 use quorate_client::outbound::Outbound;
 use quorate_raft::{DiskTrouble, Instant, Peer, Request, RequestFailure, RequestId};
 use quorate_security::Channel;
-use quorate_wire::QUORATE_PEER_FEATURE;
+use quorate_wire::{ApiRequest, QUORATE_PEER_FEATURE};
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
@@ -28,6 +28,8 @@ pub(super) struct Link {
     pub(super) requests: VecDeque<(RequestId, Request)>,
     /// Sent, with the correlation id and the time.
     pub(super) on_the_wire: VecDeque<(i32, RequestId, Instant)>,
+    /// `Some`: the link carries only requests that are passed on to the leader.
+    pub(super) forwards: Option<Forwards>,
     pub(super) directory_request: Option<i32>,
     /// The question where the voters are, ahead of a probe.
     pub(super) hints_request: Option<i32>,
@@ -48,6 +50,15 @@ pub(super) struct Link {
     pub(super) closing: bool,
 }
 
+/// The forwarded requests of a link, in their order.
+#[derive(Default)]
+pub(super) struct Forwards {
+    /// The id of each, when it times out, and the request until it is sent.
+    pub(super) requests: VecDeque<(u64, Instant, Option<ApiRequest>)>,
+    /// The leader may hold the last one, and with it all that would follow.
+    pub(super) is_held: bool,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum LinkState {
     Resolving,
@@ -56,6 +67,12 @@ pub(super) enum LinkState {
 }
 
 impl Link {
+    /// Notes when its login ends: a little early, so that the other side never has to end it.
+    pub(super) fn note_login(&mut self, now: Instant) {
+        let lifetime_ms = self.outbound.login_lifetime_ms();
+        self.login_ends = (lifetime_ms > 0).then(|| now.plus_ms(lifetime_ms * 4 / 5));
+    }
+
     /// Whether its login ends, so that another link is needed.
     pub(super) fn has_ended(&self, now: Instant) -> bool {
         self.login_ends.is_some_and(|end| now >= end)

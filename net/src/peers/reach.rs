@@ -55,12 +55,7 @@ impl Reach {
                         ssl.client.auth=required for its controller listener";
             self.problems.report(
                 now,
-                Problem {
-                    kind: ProblemKind::DifferentRights,
-                    id: peer.id,
-                    address: peer.endpoint.to_string(),
-                    text: text.to_owned(),
-                },
+                Problem::new(ProblemKind::DifferentRights, peer.id, &peer.endpoint, text),
             );
             if !self.denying.contains(&peer.id) {
                 self.denying.push(peer.id);
@@ -87,15 +82,15 @@ impl Reach {
             0.. => "the address of this voter",
             _ => "controller.quorum.bootstrap.servers",
         };
-        let problem = Problem {
-            kind: ProblemKind::Unreachable,
-            id: peer.id,
-            address: peer.endpoint.to_string(),
-            text: format!(
+        let problem = Problem::new(
+            ProblemKind::Unreachable,
+            peer.id,
+            &peer.endpoint,
+            format!(
                 "this is a client listener, which serves no replicas. Put the port of the \
                  controller listener into {key}"
             ),
-        };
+        );
         self.problems.report(now, problem);
         if !self.misdirected.contains(&peer.id) {
             self.misdirected.push(peer.id);
@@ -119,12 +114,7 @@ impl Reach {
         if now.ms_since(since) >= GRACE_MS {
             self.problems.report(
                 now,
-                Problem {
-                    kind: ProblemKind::Unreachable,
-                    id: peer.id,
-                    address: peer.endpoint.to_string(),
-                    text: why,
-                },
+                Problem::new(ProblemKind::Unreachable, peer.id, &peer.endpoint, why),
             );
         }
     }

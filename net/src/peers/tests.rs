@@ -1,9 +1,11 @@
-//! Names that are late, change or have several addresses: which link gets which answer.
+//! Names that are late, change or have several addresses: which link gets which response.
+
+mod forward;
 
 use super::*;
 use quorate_raft::{DirectoryId, EndQuorumEpochRequest, Epoch, VoterSet};
 use quorate_ring::{Completion, Engine, RingConfig, Wait};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
@@ -133,7 +135,7 @@ fn deaf() -> (OwnedFd, SocketAddr, Vec<TcpStream>) {
 #[test]
 fn a_name_is_not_looked_up_again_while_its_look_up_hangs() {
     // A resolver that hangs for half a minute must not be asked anew with each retry: the look-ups
-    // would pile up without bound, and the good answer would come after all of them.
+    // would pile up without bound, and the good response would come after all of them.
     let mut bench = Bench::new();
     for ms in (0..40_000).step_by(1_500) {
         bench.send("peer.example", 9093, ms);

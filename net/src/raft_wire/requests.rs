@@ -86,14 +86,8 @@ fn vote_request(identity: &Identity, request: &vote::VoteRequest) -> Result<Requ
     Ok(Request::Vote(VoteRequest {
         voter: voter_key(request.voter_id, partition.voter_directory_id),
         epoch: partition.replica_epoch,
-        replica: ReplicaKey {
-            id: partition.replica_id,
-            directory_id: partition.replica_directory_id,
-        },
-        last: OffsetAndEpoch {
-            offset: partition.last_offset,
-            epoch: partition.last_offset_epoch,
-        },
+        replica: ReplicaKey::new(partition.replica_id, partition.replica_directory_id),
+        last: OffsetAndEpoch::new(partition.last_offset, partition.last_offset_epoch),
         pre_vote: partition.pre_vote,
     }))
 }
@@ -130,10 +124,7 @@ fn end_request(
     let candidates = partition
         .preferred_candidates
         .iter()
-        .map(|candidate| ReplicaKey {
-            id: candidate.candidate_id,
-            directory_id: candidate.candidate_directory_id,
-        });
+        .map(|candidate| ReplicaKey::new(candidate.candidate_id, candidate.candidate_directory_id));
     let successors = partition
         .preferred_successors
         .iter()
@@ -195,10 +186,7 @@ fn fetch_request(identity: &Identity, request: &fetch::FetchRequest) -> Result<R
     let high_watermark =
         (partition.high_watermark != Offset(i64::MAX)).then_some(partition.high_watermark);
     Ok(Request::Fetch(FetchRequest {
-        replica: ReplicaKey {
-            id,
-            directory_id: partition.replica_directory_id,
-        },
+        replica: ReplicaKey::new(id, partition.replica_directory_id),
         current_leader_epoch: partition.current_leader_epoch,
         fetch_offset: partition.fetch_offset,
         last_fetched_epoch: partition.last_fetched_epoch,
@@ -257,15 +245,12 @@ fn snapshot_request(
         return Err(response.into());
     }
     Ok(Request::FetchSnapshot(FetchSnapshotRequest {
-        replica: ReplicaKey {
-            id: request.replica_id,
-            directory_id: partition.replica_directory_id,
-        },
+        replica: ReplicaKey::new(request.replica_id, partition.replica_directory_id),
         current_leader_epoch: partition.current_leader_epoch,
-        id: OffsetAndEpoch {
-            offset: partition.snapshot_id.end_offset,
-            epoch: partition.snapshot_id.epoch,
-        },
+        id: OffsetAndEpoch::new(
+            partition.snapshot_id.end_offset,
+            partition.snapshot_id.epoch,
+        ),
         position: partition.position,
         max_bytes: request.max_bytes.clamp(1, SNAPSHOT_BYTES_MAX),
         connection: 0,
@@ -305,10 +290,7 @@ fn leader_endpoint(identity: &Identity, endpoints: &[LeaderEndpoint]) -> Option<
         .iter()
         .find(|endpoint| endpoint.name.eq_ignore_ascii_case(&identity.listener_name));
     let endpoint = named.or(endpoints.first())?;
-    Some(Endpoint {
-        host: endpoint.host.as_str().into(),
-        port: endpoint.port,
-    })
+    Some(Endpoint::new(&endpoint.host, endpoint.port))
 }
 
 /// The wire's form of a request to `peer`.

@@ -87,10 +87,7 @@ fn leader_info(leader_id: NodeId, epoch: Epoch, endpoints: &[NodeEndpoint]) -> L
     LeaderInfo {
         epoch,
         leader_id: (leader_id >= 0).then_some(leader_id),
-        endpoint: endpoint.map(|endpoint| Endpoint {
-            host: endpoint.host.as_str().into(),
-            port: endpoint.port,
-        }),
+        endpoint: endpoint.map(|endpoint| Endpoint::new(&endpoint.host, endpoint.port)),
     }
 }
 
@@ -120,10 +117,7 @@ fn fetch_response(mut response: fetch::FetchResponse) -> Option<(Response, Bytes
         .find(|endpoint| endpoint.node_id == leader.leader_id)
         .and_then(|endpoint| {
             let port = u16::try_from(endpoint.port).ok()?;
-            Some(Endpoint {
-                host: endpoint.host.as_str().into(),
-                port,
-            })
+            Some(Endpoint::new(&endpoint.host, port))
         });
     let diverging = &partition.diverging_epoch;
     let named = &partition.snapshot_id;
@@ -136,10 +130,8 @@ fn fetch_response(mut response: fetch::FetchResponse) -> Option<(Response, Bytes
         },
         high_watermark: (partition.high_watermark.0 >= 0).then_some(partition.high_watermark),
         log_start_offset: partition.log_start_offset,
-        diverging: (diverging.epoch.0 >= 0).then_some(OffsetAndEpoch {
-            offset: diverging.end_offset,
-            epoch: diverging.epoch,
-        }),
+        diverging: (diverging.epoch.0 >= 0)
+            .then_some(OffsetAndEpoch::new(diverging.end_offset, diverging.epoch)),
         records_from: None,
         cleanup: (partition.earliest.0 >= 0).then(|| {
             CleanupProgress::new(
@@ -154,10 +146,8 @@ fn fetch_response(mut response: fetch::FetchResponse) -> Option<(Response, Bytes
         }),
         next_offset: (partition.next_offset.0 >= 0).then_some(partition.next_offset),
         // With half an id it is an impossible one, and no response without a snapshot.
-        snapshot: (named.end_offset.0 >= 0 || named.epoch.0 >= 0).then_some(OffsetAndEpoch {
-            offset: named.end_offset,
-            epoch: named.epoch,
-        }),
+        snapshot: (named.end_offset.0 >= 0 || named.epoch.0 >= 0)
+            .then_some(OffsetAndEpoch::new(named.end_offset, named.epoch)),
     };
     let records = whole(std::mem::take(&mut partition.records));
     Some((Response::Fetch(message), records))
@@ -196,10 +186,10 @@ fn snapshot_response(mut response: snapshot::FetchSnapshotResponse) -> Option<(R
             leader.leader_epoch,
             &response.node_endpoints,
         ),
-        id: OffsetAndEpoch {
-            offset: partition.snapshot_id.end_offset,
-            epoch: partition.snapshot_id.epoch,
-        },
+        id: OffsetAndEpoch::new(
+            partition.snapshot_id.end_offset,
+            partition.snapshot_id.epoch,
+        ),
         size: u64::try_from(partition.size).unwrap_or(0),
         position: partition.position,
         bytes: bytes.len() as u64,
@@ -209,8 +199,8 @@ fn snapshot_response(mut response: snapshot::FetchSnapshotResponse) -> Option<(R
 
 /// The wire's form of a response, with `records` behind a Fetch.
 ///
-/// `version` is the request's: the leader's endpoint goes into Fetch answers from 17 on, as Kafka's
-/// raft nodes do it.
+/// `version` is the request's: the leader's endpoint goes into Fetch responses from 17 on, as
+/// Kafka's raft nodes do it.
 #[must_use]
 pub fn response_to_wire(
     identity: &Identity,

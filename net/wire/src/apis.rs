@@ -5,6 +5,7 @@
 //! ApiVersions.
 
 pub mod refusals;
+mod senders;
 
 use crate::api_versions::{ApiVersion, SupportedFeature};
 use crate::codec::message::whole_message;

@@ -415,7 +415,7 @@ pub fn stamp(batch: &mut [u8], base_offset: Offset, epoch: Epoch) {
 
 /// Walks over the whole batches of a run of bytes, each checked by its CRC.
 ///
-/// A last batch that is cut off is not there at all, as in Kafka's Fetch answers. After an error
+/// A last batch that is cut off is not there at all, as in Kafka's Fetch responses. After an error
 /// nothing more comes.
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { bytes, at: 0 }

@@ -94,10 +94,7 @@ pub fn decode_quorum_state(bytes: &[u8]) -> Result<ElectionState, FileFormatErro
     Ok(ElectionState {
         epoch: Epoch(json.leader_epoch),
         leader_id: (json.leader_id >= 0).then_some(json.leader_id),
-        voted: (json.voted_id >= 0).then_some(ReplicaKey {
-            id: json.voted_id,
-            directory_id,
-        }),
+        voted: (json.voted_id >= 0).then_some(ReplicaKey::new(json.voted_id, directory_id)),
     })
 }
 
@@ -144,10 +141,7 @@ mod tests {
         let election = ElectionState {
             epoch: Epoch(9),
             leader_id: None,
-            voted: Some(ReplicaKey {
-                id: 3,
-                directory_id: DirectoryId([5; 16]),
-            }),
+            voted: Some(ReplicaKey::new(3, DirectoryId([5; 16]))),
         };
         let bytes = encode_quorum_state_v1(&election);
         assert_eq!(decode_quorum_state(&bytes), Ok(election));

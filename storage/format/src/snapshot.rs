@@ -284,10 +284,10 @@ impl SnapshotHeader {
 }
 
 fn take_place(mut field: &[u8]) -> Option<SnapshotPlace> {
-    let id = OffsetAndEpoch {
-        offset: Offset(field.try_get_i64().ok()?),
-        epoch: Epoch(field.try_get_i32().ok()?),
-    };
+    let id = OffsetAndEpoch::new(
+        Offset(field.try_get_i64().ok()?),
+        Epoch(field.try_get_i32().ok()?),
+    );
     Some(SnapshotPlace {
         id,
         readable_from: Offset(field.try_get_i64().ok()?),
@@ -333,10 +333,7 @@ mod tests {
         SnapshotHeader {
             last_timestamp: 77,
             place: Some(SnapshotPlace {
-                id: OffsetAndEpoch {
-                    offset: Offset(243),
-                    epoch: Epoch(4),
-                },
+                id: OffsetAndEpoch::new(Offset(243), Epoch(4)),
                 readable_from: Offset(9),
             }),
             cluster_id: Some("a cluster".into()),

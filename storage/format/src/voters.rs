@@ -234,10 +234,10 @@ fn take_keys(value: &mut &[u8]) -> Option<Vec<ReplicaKey>> {
 }
 
 fn take_key(value: &mut &[u8]) -> Option<ReplicaKey> {
-    Some(ReplicaKey {
-        id: NodeId::from_be_bytes(take_array(value)?),
-        directory_id: DirectoryId(take_array(value)?),
-    })
+    Some(ReplicaKey::new(
+        NodeId::from_be_bytes(take_array(value)?),
+        DirectoryId(take_array(value)?),
+    ))
 }
 
 fn take_count(value: &mut &[u8]) -> Option<u64> {

@@ -2,17 +2,16 @@
 //! files only; the simulator has no say here.
 
 use crate::disk::found;
-use crate::disk::reserve::is_no_room;
+use crate::disk::replace::is_no_room;
 use crate::segment::BLOCK_BYTES;
 use quorate_ring::AlignedBuf;
 use rustix::fs::{AtFlags, FlockOperation, IFlags, StatxFlags};
 use rustix::io::{Errno, retry_on_intr};
-use std::fmt;
 use std::fs::{File, OpenOptions};
-use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 const PROBE_NAME: &str = ".quorate_probe";
 const LOCK_NAME: &str = ".lock";

@@ -6,8 +6,9 @@
 //! on a full disk until somebody takes that room away in between, and then as soon as there is room
 //! again. If the reserve is gone, a small file takes the room of the next snapshot.
 
+use crate::disk::replace::{is_no_room, replace_file, write_synced};
 use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
-use crate::segment::{BLOCK_BYTES, TEMPORARY_SUFFIX};
+use crate::segment::BLOCK_BYTES;
 use std::io;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -31,46 +32,34 @@ pub(crate) fn lock() -> MutexGuard<'static, ()> {
     ROOM.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Whether a call failed because there is no room: on the file system, for this user, or for this
-/// process (RLIMIT_FSIZE).
-#[must_use]
-pub fn is_no_room(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge
-    )
-}
-
-/// Replaces the file `name` in `dir` by `content`, so that after a crash the old or the new content
-/// is there and never a mixture: temporary name, fsync, rename, fsync of the directory. On a full
-/// disk it takes the room that was kept back for that.
+/// Replaces the file `name` in `dir` by `content`. On a full disk it takes the room that was kept
+/// back for that.
 ///
 /// # Errors
-/// What the file system says. The old file is untouched unless the rename was done; it was not done
-/// if there is no room.
+/// As [`replace_file`]. The old file is untouched if there is no room.
 pub(crate) fn write_file_atomically<D: Disk>(
     disk: &D,
     dir: &Path,
     name: &str,
     content: &[u8],
 ) -> io::Result<()> {
-    let mut written = write_temporary(disk, dir, name, content);
-    let lacks_room = written.as_ref().is_err_and(is_no_room);
-    let _alone = lacks_room.then(lock);
-    if lacks_room {
-        // Whoever took the room may have given it back.
-        written = write_temporary(disk, dir, name, content);
-    }
-    for kept in [RESERVE_NAME, SNAPSHOT_ROOM_NAME] {
-        let is_needed = written.as_ref().is_err_and(is_no_room);
-        if is_needed && found(disk.remove(&dir.join(kept)))?.is_some() {
-            written = write_temporary(disk, dir, name, content);
+    let mut alone = None;
+    replace_file(disk, &dir.join(name), |temporary| {
+        let mut written = write_synced(disk, temporary, content);
+        if written.as_ref().is_err_and(is_no_room) {
+            alone = Some(lock());
+            // The thread that took the room may have given it back.
+            written = write_synced(disk, temporary, content);
         }
-    }
-    written?;
-    disk.rename(&dir.join(temporary(name)), &dir.join(name))?;
-    disk.sync_dir(dir)?;
-    if lacks_room {
+        for kept in [RESERVE_NAME, SNAPSHOT_ROOM_NAME] {
+            let is_needed = written.as_ref().is_err_and(is_no_room);
+            if is_needed && found(disk.remove(&dir.join(kept)))?.is_some() {
+                written = write_synced(disk, temporary, content);
+            }
+        }
+        written
+    })?;
+    if alone.is_some() {
         // Without it the next file may find no room, which is told then.
         let _ = make(disk, dir);
     }
@@ -92,25 +81,6 @@ pub(crate) fn overwrite_file<D: Disk>(
         None => write_file_atomically(disk, dir, name, content)?,
     }
     Ok(file)
-}
-
-fn temporary(name: &str) -> String {
-    format!("{name}{TEMPORARY_SUFFIX}")
-}
-
-fn write_temporary<D: Disk>(disk: &D, dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
-    let path = dir.join(temporary(name));
-    let write = || {
-        let file = disk.open(&path, OpenMode::Create)?;
-        write_all(&file, content, 0)?;
-        file.sync_all()
-    };
-    let written = write();
-    if written.as_ref().is_err_and(is_no_room) {
-        // Half a file only takes room.
-        let _ = disk.remove(&path);
-    }
-    written
 }
 
 /// Makes the reserve, if it is not there as a whole.

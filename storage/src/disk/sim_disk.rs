@@ -32,10 +32,9 @@ use image::Image;
 use state::{
     ChangeKind, DirChange, Inode, State, crashed, failed_flush, not_found, split, unreadable,
 };
-use std::fmt;
-use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{fmt, io};
 
 /// What a crash leaves open of one change that was not flushed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

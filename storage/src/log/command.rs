@@ -1,6 +1,6 @@
 //! What the log writer is told to do.
 
-use crate::log::producers::ProducerSnapshot;
+use crate::log::derived::StateAt;
 use bytes::Bytes;
 use quorate_raft::{Epoch, Generation, Offset, OffsetAndEpoch};
 
@@ -17,7 +17,7 @@ pub enum LogCommand {
         generation: Generation,
     },
     /// Note durably that a start after a kill need not read what is before the end of this.
-    Prove(ProducerSnapshot),
+    Prove(StateAt),
     /// Remove the segments before `start`, which is a segment's base or the end of the log. A
     /// snapshot holds what they have.
     Trim {
@@ -34,7 +34,7 @@ pub enum LogCommand {
         names_voters: bool,
     },
     /// Flush everything, seal, mark the clean stop; with what is known of producers, if it is.
-    Close(Option<ProducerSnapshot>),
+    Close(Option<StateAt>),
 }
 
 /// A batch whose bytes have their base offset and epoch.

@@ -1,14 +1,14 @@
 //! The log writer's slow work: everything on disk that is not a group. A job owns all it needs and
 //! runs on a background thread; its result goes back to `LogWriter::on_job_done`. It blocks, and it
-//! is never carried out on a loop that answers peers.
+//! is never carried out on a loop that responds to peers.
 
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::clean_shutdown::{CleanShutdown, manifest, write_clean_shutdown};
+use crate::log::derived::StateAt;
 use crate::log::index_file::{IndexBuilder, IndexFiles};
 use crate::log::known_end::KnownEnd;
-use crate::log::producers::ProducerSnapshot;
 use crate::log::recovery_point::{RecoveryPointPlan, segment_lengths};
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::seal::{
@@ -89,7 +89,7 @@ pub(crate) struct Close<D: Disk> {
     /// The checkpoint on disk says something else.
     pub is_checkpoint_stale: bool,
     /// Taken at `end_offset`; `None` if the next start has to find the states itself.
-    pub producers: Option<ProducerSnapshot>,
+    pub producers: Option<StateAt>,
     /// The newest batches that name the voters, for the next start.
     pub voters: Vec<u8>,
     /// To be made ready, so that the next start need not make one.

@@ -43,10 +43,10 @@ impl LogStart {
     fn decode(content: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(content).ok()?;
         let mut words = text.split(' ').skip(1);
-        let at = OffsetAndEpoch {
-            offset: Offset(words.next()?.parse().ok()?),
-            epoch: Epoch(words.next()?.parse().ok()?),
-        };
+        let at = OffsetAndEpoch::new(
+            Offset(words.next()?.parse().ok()?),
+            Epoch(words.next()?.parse().ok()?),
+        );
         let is_replacing = words.next()? == "replacing";
         let start = Self { at, is_replacing };
         (start.encode() == text && at.offset >= Offset(0)).then_some(start)
@@ -94,10 +94,7 @@ mod tests {
         let (disk, dir) = (SimDisk::new(), Path::new("/log"));
         disk.create_dir_all(dir).unwrap();
         assert_eq!(LogStart::read(&disk, dir).unwrap(), None);
-        let at = OffsetAndEpoch {
-            offset: Offset(77),
-            epoch: Epoch(3),
-        };
+        let at = OffsetAndEpoch::new(Offset(77), Epoch(3));
         for is_replacing in [true, false] {
             let start = LogStart { at, is_replacing };
             start.write(&disk, dir).unwrap();

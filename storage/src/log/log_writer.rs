@@ -6,29 +6,33 @@
 //! one fills: group commit without a timer. Never reads a clock, never blocks, never tries a flush
 //! again.
 
+mod epochs;
 mod grouping;
 mod jobs;
+mod queue;
 mod schedule;
 mod shortened;
+mod upkeep;
 
 use crate::disk::Disk;
 use crate::error::{Operation, StorageError};
 use crate::log::command::{LogCommand, StampedBatch};
 use crate::log::config::LogConfig;
+use crate::log::derived::StateAt;
 use crate::log::events::{Flushed, LogEvent, WriterStats};
 use crate::log::job::Job;
-use crate::log::producers::ProducerSnapshot;
 use crate::log::seal::{Spare, SpareInProgress, Unfinished};
 use crate::log::voter_sets::VoterSets;
 use crate::log::write_group::GroupIo;
 use crate::segment::{Layout, SegmentFile, segment_path};
-use bytes::Bytes;
+use epochs::Epochs;
 use grouping::{Active, Filling, GroupBuffers};
+use queue::{Entry, Queue, Waiting};
 use quorate_format::{BATCH_BYTES_LIMIT, BATCH_HEADER_BYTES, BatchHeader, LogIdentity};
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetAndEpoch};
 use quorate_ring::AlignedBuf;
-use std::collections::VecDeque;
 use std::{io, mem};
+use upkeep::{Chore, Upkeep};
 
 /// The next I/O to start.
 #[derive(Debug)]
@@ -37,38 +41,6 @@ pub enum Io<D: Disk> {
     Group(GroupIo<D>),
     /// To be run on a background thread.
     Job(Job<D>),
-}
-
-/// A batch in the queue.
-#[derive(Debug)]
-struct Waiting {
-    bytes: Bytes,
-    header: BatchHeader,
-    end_offset: Offset,
-    epoch: Epoch,
-    names_voters: bool,
-}
-
-#[derive(Debug)]
-enum Entry {
-    Batch(Waiting),
-    Truncate {
-        end_offset: Offset,
-        generation: Generation,
-    },
-    /// A snapshot replaces all before.
-    Replace {
-        at: OffsetAndEpoch,
-        generation: Generation,
-        names_voters: bool,
-    },
-}
-
-/// An offset and the epoch of the batch before it.
-#[derive(Clone, Copy, Debug)]
-struct End {
-    offset: Offset,
-    epoch: Epoch,
 }
 
 #[derive(Debug)]
@@ -138,7 +110,7 @@ pub(crate) struct WriterStart<D: Disk> {
     pub names_voters: bool,
 }
 
-/// The writing end of the log. See the module.
+/// The writing end of the log.
 #[derive(Debug)]
 pub struct LogWriter<D: Disk> {
     disk: D,
@@ -151,55 +123,38 @@ pub struct LogWriter<D: Disk> {
     spare: SpareState<D>,
     /// The segment before the active one, until it is finished.
     unfinished: Option<Unfinished<D::File>>,
-    is_finishing: bool,
+
     /// The active segment follows a full one, and its name is not durable yet: what is flushed in
     /// it does not count before.
     is_naming: bool,
     /// Such a group.
     unnamed: Option<GroupIo<D>>,
-    /// Where each epoch begins, of all that the checkpoint knows of.
-    epochs: Vec<EpochStart>,
-    /// The checkpoint on disk has epochs that were cut off. It is to be written before any batch:
-    /// after a crash one at an offset where another epoch began would look corrupt.
-    is_checkpoint_stale: bool,
+    epochs: Epochs,
     /// Of all that is appended.
     voter_sets: VoterSets,
     /// The identity on disk says that the log names the voters. It must before a batch does.
     names_voters: bool,
-    queue: VecDeque<Entry>,
-    queued_bytes: usize,
+    queue: Queue,
     in_flight: InFlight,
     no_room: Option<NoRoom>,
-    flushed: End,
+    flushed: OffsetAndEpoch,
     /// Where the last group that was formed ends.
-    grouped: End,
-    appended: End,
+    grouped: OffsetAndEpoch,
+    appended: OffsetAndEpoch,
     generation: Generation,
     state: State,
     filling: Filling,
     buffers: GroupBuffers,
     /// To be stored when the log is closed.
-    producers: Option<ProducerSnapshot>,
+    producers: Option<StateAt>,
     stats: WriterStats,
-    /// The end that the note on disk names.
-    noted_end: Offset,
-    /// It is to be noted how far the log is by now.
-    wants_note: bool,
-    /// To be noted for the next start.
-    wanted_recovery_point: Option<ProducerSnapshot>,
-    is_noting: bool,
-    /// Where the log is to begin.
-    wanted_start: Option<OffsetAndEpoch>,
-    is_trimming: bool,
+    upkeep: Upkeep,
 }
 
 impl<D: Disk> LogWriter<D> {
     pub(crate) fn new(start: WriterStart<D>) -> Self {
         let base = *start.segments.last().expect("a log has an active segment");
-        let end = End {
-            offset: base,
-            epoch: start.end_epoch,
-        };
+        let end = OffsetAndEpoch::new(base, start.end_epoch);
         let layout = Layout::for_data(start.config.segment_bytes);
         let buffers = GroupBuffers::new(start.config.group_bytes_max);
         Self {
@@ -211,15 +166,13 @@ impl<D: Disk> LogWriter<D> {
             segments: start.segments,
             spare: SpareState::Preparing(SpareInProgress::new(layout, start.identity)),
             unfinished: None,
-            is_finishing: false,
+
             is_naming: false,
             unnamed: None,
-            epochs: start.epochs,
-            is_checkpoint_stale: false,
+            epochs: Epochs::stored(start.epochs),
             voter_sets: start.voter_sets,
             names_voters: start.names_voters,
-            queue: VecDeque::new(),
-            queued_bytes: 0,
+            queue: Queue::default(),
             in_flight: InFlight::Nothing,
             no_room: None,
             flushed: end,
@@ -231,12 +184,7 @@ impl<D: Disk> LogWriter<D> {
             buffers,
             producers: None,
             stats: WriterStats::default(),
-            noted_end: end.offset,
-            wants_note: false,
-            wanted_recovery_point: None,
-            is_noting: false,
-            wanted_start: None,
-            is_trimming: false,
+            upkeep: Upkeep::new(end.offset),
         }
     }
 
@@ -255,7 +203,7 @@ impl<D: Disk> LogWriter<D> {
                 generation,
                 names_voters,
             } => self.replace(at, generation, names_voters),
-            LogCommand::Prove(producers) => self.wanted_recovery_point = Some(producers),
+            LogCommand::Prove(producers) => self.upkeep.recovery_point = Some(producers),
             LogCommand::Close(producers) => self.close(producers),
         }
     }
@@ -296,13 +244,10 @@ impl<D: Disk> LogWriter<D> {
         );
         assert_eq!(header.end_offset(), batch.end_offset, "stamped end");
         assert_eq!(header.epoch, batch.epoch, "stamped epoch");
-        self.appended = End {
-            offset: batch.end_offset,
-            epoch: batch.epoch,
-        };
-        self.queued_bytes += size;
+        self.appended = OffsetAndEpoch::new(batch.end_offset, batch.epoch);
+
         let names_voters = self.voter_sets.observe(&header, &batch.bytes);
-        self.queue.push_back(Entry::Batch(Waiting {
+        self.queue.push(Entry::Batch(Waiting {
             names_voters,
             bytes: batch.bytes,
             header,
@@ -325,38 +270,21 @@ impl<D: Disk> LogWriter<D> {
             "truncation to {end_offset}, the log ends at {}",
             self.appended.offset
         );
-        while let Some(entry) = self.queue.pop_back() {
-            match entry {
-                Entry::Batch(batch) if batch.end_offset > end_offset => {
-                    self.queued_bytes -= batch.bytes.len();
-                }
-                // Never to be told apart from the one that replaces it.
-                Entry::Truncate {
-                    end_offset: old, ..
-                } if old >= end_offset => {}
-                kept => {
-                    self.queue.push_back(kept);
-                    break;
-                }
-            }
-        }
+        self.queue.drop_from(end_offset);
         self.refill_if_cut();
         self.voter_sets.truncate_to(end_offset);
-        self.queue.push_back(Entry::Truncate {
+        self.queue.push(Entry::Truncate {
             end_offset,
             generation,
         });
-        self.appended = End {
-            offset: end_offset,
-            epoch: self.epoch_before(end_offset),
-        };
+        self.appended = OffsetAndEpoch::new(end_offset, self.epoch_before(end_offset));
     }
 
     /// Lets the log begin at `start`, a segment's base or the end of the log. A snapshot that is on
     /// the disk holds what is before it. Afterwards `Trimmed`, with the start that was possible.
     pub fn trim(&mut self, start: OffsetAndEpoch) {
         if !self.is_closed() {
-            self.wanted_start = Some(start);
+            self.upkeep.start = Some(start);
         }
     }
 
@@ -367,34 +295,21 @@ impl<D: Disk> LogWriter<D> {
             return;
         }
         self.queue.clear();
-        self.queued_bytes = 0;
         self.refill_if_cut();
         self.voter_sets = VoterSets::default();
-        self.wanted_start = None;
-        self.queue.push_back(Entry::Replace {
+        self.upkeep.start = None;
+        self.queue.push(Entry::Replace {
             at,
             generation,
             names_voters,
         });
-        self.appended = End {
-            offset: at.offset,
-            epoch: at.epoch,
-        };
+        self.appended = at;
     }
 
     /// Epoch of the last batch below `end`, waiting ones included.
     fn epoch_before(&self, end: Offset) -> Epoch {
-        let waiting = self.queue.iter().rev().find_map(|entry| match entry {
-            Entry::Batch(batch) => Some(batch.epoch),
-            Entry::Truncate { .. } => None,
-            Entry::Replace { at, .. } => Some(at.epoch),
-        });
-        let below = self
-            .epochs
-            .iter()
-            .rev()
-            .find(|entry| entry.start_offset < end);
-        waiting.unwrap_or_else(|| below.map_or(self.start.epoch, |entry| entry.epoch))
+        let epoch = self.queue.last_epoch().or_else(|| self.epochs.before(end));
+        epoch.unwrap_or(self.start.epoch)
     }
 
     /// Flushes all that is appended, seals, and writes the clean-shutdown marker; then `Closed`.
@@ -404,7 +319,7 @@ impl<D: Disk> LogWriter<D> {
     ///
     /// # Panics
     /// If the states were taken elsewhere.
-    pub fn close(&mut self, producers: Option<ProducerSnapshot>) {
+    pub fn close(&mut self, producers: Option<StateAt>) {
         if self.state == State::Open {
             let taken_at = producers.as_ref().map(|snapshot| snapshot.end);
             assert!(
@@ -425,7 +340,7 @@ impl<D: Disk> LogWriter<D> {
             InFlight::TwoGroups(first, second) => first.bytes + second.bytes,
             InFlight::Nothing | InFlight::Checkpoint | InFlight::Job => 0,
         };
-        self.queued_bytes + in_flight
+        self.queue.bytes() + in_flight
     }
 
     /// End of what was appended (exclusive), durable or not.
@@ -463,13 +378,13 @@ impl<D: Disk> LogWriter<D> {
     /// Whether the log is further than the note that a killed node is checked against.
     #[must_use]
     pub fn has_unnoted_end(&self) -> bool {
-        self.state == State::Open && self.flushed.offset > self.noted_end
+        self.state == State::Open && self.flushed.offset > self.upkeep.noted_end
     }
 
     /// Notes with one of the next [`Self::poll`]s how far the log is. To be called about once a
     /// second while [`Self::has_unnoted_end`].
     pub fn note_end(&mut self) {
-        self.wants_note = self.has_unnoted_end();
+        self.upkeep.wants_note = self.has_unnoted_end();
     }
 
     /// Counts since the log was opened.
@@ -493,7 +408,7 @@ impl<D: Disk> LogWriter<D> {
     /// Bytes that [`Self::fill_next_group`] would look at, at most a group of them.
     #[must_use]
     pub fn waiting_bytes(&self) -> usize {
-        self.queued_bytes - self.filling.bytes()
+        self.queue.bytes() - self.filling.bytes()
     }
 
     /// The next I/O to start, if any. To be called until `None` after every input.
@@ -572,10 +487,7 @@ impl<D: Disk> LogWriter<D> {
             },
             _ => InFlight::Nothing,
         };
-        self.flushed = End {
-            offset: end.end_offset,
-            epoch: end.end_epoch,
-        };
+        self.flushed = OffsetAndEpoch::new(end.end_offset, end.end_epoch);
         self.active.durable_position = end.location.end_position;
         let flushed = Flushed {
             generation: end.generation,

@@ -10,17 +10,11 @@
 //! was forgotten, a producer that is not known may go on at any sequence number, as in Kafka;
 //! before that it must begin at 0, since what is missing is then known to be missing.
 
-use crate::log::consumer_groups::bytes::GroupBytes;
-use crate::log::consumer_groups::members::GroupMembers;
-use crate::log::consumer_groups::offsets::GroupOffsets;
-use quorate_format::{BatchHeader, ends_memberships, group_members_in, group_offset_in};
+use quorate_format::BatchHeader;
 use quorate_raft::{ErrorCode, Instant, Offset};
 use std::collections::HashMap;
 
 mod stored;
-
-pub(crate) use stored::PRODUCERS_FILE_BYTES_MAX;
-pub use stored::ProducerSnapshot;
 
 /// Batches of one producer that can be told to be duplicates, as many as it may have in flight
 /// (Kafka: `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
@@ -289,28 +283,19 @@ struct Slot {
     newer: u32,
 }
 
-/// All producers that are remembered, the consumer groups, and the end of the data.
+/// All producers that are remembered.
+#[doc(hidden)]
 #[derive(Clone, Debug)]
-pub struct ProducerStates {
+pub struct Producers {
     limits: ProducerLimits,
     slots: Vec<Slot>,
     by_id: HashMap<i64, u32>,
     oldest: u32,
     newest: u32,
     has_forgotten: bool,
-    pub(crate) groups: GroupOffsets,
-    members: GroupMembers,
-    group_bytes: GroupBytes,
-    pub(crate) data_end: Offset,
 }
 
-/// The end of the data if nothing is known of the records before `start`. The batch at `start`
-/// counts as data: it leads readers there, whatever came before it.
-fn data_end_before(start: Offset) -> Offset {
-    Offset(start.0.saturating_add(i64::from(start.0 > 0)))
-}
-
-impl ProducerStates {
+impl Producers {
     /// Those of a log that begins at `log_start` and has no batch yet. What was written before a
     /// later start is not known.
     ///
@@ -330,28 +315,17 @@ impl ProducerStates {
             oldest: NIL,
             newest: NIL,
             has_forgotten: log_start > Offset(0),
-            groups: GroupOffsets::default(),
-            members: GroupMembers::default(),
-            group_bytes: GroupBytes::default(),
-            data_end: data_end_before(log_start),
         }
     }
 
-    /// The same limits for the same log, before its first batch.
-    pub fn clear(&mut self, log_start: Offset) {
-        *self = Self::new(self.limits, log_start);
+    pub(crate) fn limits(&self) -> ProducerLimits {
+        self.limits
     }
 
     /// Producers that are remembered.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.slots.len()
-    }
-
-    /// Whether none is.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.slots.is_empty()
     }
 
     /// Whether this id is in use.
@@ -382,9 +356,6 @@ impl ProducerStates {
     /// One that does not follow (in a log that Kafka wrote, or of a producer that was forgotten)
     /// begins the producer's state anew: nothing is claimed of what lies before it.
     pub fn observe(&mut self, now: Instant, header: &BatchHeader) {
-        if !header.is_control() {
-            self.data_end = header.end_offset();
-        }
         let Some(batch) = ProducerBatch::of(header) else {
             return;
         };
@@ -407,48 +378,6 @@ impl ProducerStates {
         self.link_newest(index);
     }
 
-    /// As [`Self::observe`], and follows consumer groups too.
-    pub fn observe_batch(&mut self, now: Instant, header: &BatchHeader, batch: &[u8]) {
-        if !header.is_control() {
-            self.observe(now, header);
-        } else if let Some((group, offset)) = group_offset_in(batch) {
-            self.group_bytes.add(header.base_offset, header.size);
-            self.groups.set(group, offset);
-        } else if let Some((group, members)) = group_members_in(batch) {
-            self.group_bytes.add(header.base_offset, header.size);
-            self.members.set(group, members);
-        } else if self.members.bytes() > 0 && ends_memberships(batch) {
-            self.members = GroupMembers::default();
-        }
-    }
-
-    /// No data record is at or after this offset.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn data_end(&self) -> Offset {
-        self.data_end
-    }
-
-    /// The members of consumer groups.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn members(&self) -> &GroupMembers {
-        &self.members
-    }
-
-    /// Bytes of the records of consumer groups from `start` on. It may say a little less.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn group_bytes_from(&self, start: Offset) -> u64 {
-        self.group_bytes.from(start)
-    }
-
-    /// The committed offsets of consumer groups.
-    #[must_use]
-    pub fn groups(&self) -> &GroupOffsets {
-        &self.groups
-    }
-
     /// The states were made before the clock was known: their ages count from `now` on.
     pub fn seen_all(&mut self, now: Instant) {
         self.slots.iter_mut().for_each(|slot| slot.seen = now);
@@ -457,17 +386,13 @@ impl ProducerStates {
     /// Whether both know the same, in the same order. Ages do not count.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
-        self.len() == other.len()
+        self.count() == other.count()
             && self.has_forgotten == other.has_forgotten
-            && self.groups == other.groups
-            && self.members == other.members
-            && self.group_bytes == other.group_bytes
-            && self.data_end == other.data_end
-            && self.producers().eq(other.producers())
+            && self.iter().eq(other.iter())
     }
 
     /// The producers, from the one whose last batch is oldest.
-    fn producers(&self) -> impl Iterator<Item = &Producer> {
+    fn iter(&self) -> impl Iterator<Item = &Producer> {
         let slot = |index: u32| self.slots.get(index as usize);
         let first = slot(self.oldest);
         std::iter::successors(first, move |at| slot(at.newer)).map(|slot| &slot.producer)

@@ -20,7 +20,7 @@
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
 use crate::error::{Context, Operation, StorageError};
-use crate::log::producers::{PRODUCERS_FILE_BYTES_MAX, ProducerSnapshot};
+use crate::log::derived::{PRODUCERS_FILE_BYTES_MAX, StateAt};
 use crate::segment::{SegmentFile, segment_path};
 use bytes::{Buf, BufMut};
 use quorate_format::crc32c;
@@ -48,7 +48,7 @@ pub(crate) struct RecoveryPoint {
 pub(crate) struct RecoveryPointPlan {
     pub segments: Vec<Offset>,
     pub voters: Vec<u8>,
-    pub producers: ProducerSnapshot,
+    pub producers: StateAt,
 }
 
 impl RecoveryPointPlan {
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn proof_comes_back_and_a_damaged_one_is_none() {
+    fn recovery_point_comes_back_and_a_damaged_one_is_none() {
         let point = RecoveryPoint {
             at: Offset(77),
             segments: vec![(Offset(0), 500), (Offset(12), 900)],

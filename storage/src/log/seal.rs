@@ -19,7 +19,8 @@
 //!
 //! So a crash may leave a spare with parts of a group in it, and where they can be is zeroed again.
 
-use crate::disk::reserve::{self, RESERVE_NAME, is_no_room};
+use crate::disk::replace::is_no_room;
+use crate::disk::reserve::{self, RESERVE_NAME};
 use crate::disk::{Disk, DiskFile, OpenMode, found, read_full, write_all, write_blocks};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::index_file::IndexFiles;

@@ -3,8 +3,9 @@
 
 use crate::error::RecoveryError;
 use crate::log::clean_shutdown::CleanShutdown;
+use crate::log::derived::DerivedState;
 use crate::log::index_file::IndexFiles;
-use crate::log::producers::{ProducerLimits, ProducerStates};
+use crate::log::producers::ProducerLimits;
 use crate::log::segment_index::IndexedSegment;
 use crate::log::voter_sets::{LoggedSet, VoterSets};
 use crate::snapshot::info::SnapshotInfo;
@@ -62,9 +63,9 @@ pub(crate) struct Found {
     pub names_voters: bool,
     /// The voters before all those.
     pub first_voters: Option<LoggedSet>,
-    pub producers: ProducerStates,
+    pub producers: DerivedState,
     /// The same as it was where the last segment with batches begins, and where that is.
-    pub earlier_producers: Option<(Offset, ProducerStates)>,
+    pub earlier_producers: Option<(Offset, DerivedState)>,
     /// `None` if they were not counted.
     pub batches: Option<u64>,
     /// Where reading began.

@@ -3,22 +3,22 @@
 //! judged as ever.
 
 use crate::disk::Disk;
-use crate::log::producers::ProducerStates;
+use crate::log::derived::DerivedState;
 use crate::log::recovery_point::{RecoveryPoint, segment_lengths};
 use crate::log::segment_index::IndexedSegment;
 use crate::log::voter_sets::VoterSets;
 use crate::recovery::found::Inspection;
 use crate::recovery::inspect::Directory;
 use crate::recovery::trust::has_indexes;
-use crate::recovery::walk::Proven;
+use crate::recovery::walk::Skipped;
 use quorate_raft::{EpochStart, OffsetAndEpoch};
 
 /// The part of the log that need not be read.
-pub(crate) fn proven<D: Disk>(
+pub(crate) fn recovery_point<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,
     directory: &Directory,
-) -> Option<Proven> {
+) -> Option<Skipped> {
     let is_ours = directory.identity.is_some() && directory.clean.is_none();
     let point = is_ours.then(|| RecoveryPoint::read(disk, what.dir))??;
     let segments = &directory.segments;
@@ -44,19 +44,16 @@ pub(crate) fn proven<D: Disk>(
     let mut voter_sets = VoterSets::decode(&point.voters)?;
     voter_sets.truncate_to(*first);
     let last = epochs.last().map(|last| last.epoch);
-    Some(Proven {
+    Some(Skipped {
         segments: before.len(),
-        end: OffsetAndEpoch {
-            offset: *first,
-            epoch: last.unwrap_or(directory.log_start.epoch),
-        },
+        end: OffsetAndEpoch::new(*first, last.unwrap_or(directory.log_start.epoch)),
         epochs,
         indexed: lengths
             .iter()
             .map(|(base, bytes)| IndexedSegment::sealed(*base, *bytes))
             .collect(),
         voter_sets,
-        producers: ProducerStates::restore_whole(what.producers, point.at, &point.producers)?,
+        producers: DerivedState::restore_whole(what.producers, point.at, &point.producers)?,
         producers_at: point.at,
         bytes: lengths.iter().map(|(_, bytes)| bytes).sum(),
     })

@@ -26,9 +26,9 @@
 use crate::disk::{Disk, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::clean_shutdown::{CleanShutdown, read_clean_shutdown};
+use crate::log::derived::DerivedState;
 use crate::log::known_end::{KNOWN_END_NAME, KnownEnd};
 use crate::log::log_start::LogStart;
-use crate::log::producers::ProducerStates;
 use crate::log::recovery_point::RECOVERY_POINT_NAME;
 use crate::log::state_file::{
     PARTITION_METADATA_NAME, log_names_voters, read_epoch_checkpoint, read_log_identity,
@@ -38,7 +38,7 @@ use crate::log::voter_sets::{LoggedSet, voters_of_snapshot};
 use crate::recovery::found::{Found, Inspection, Progress, Tail};
 use crate::recovery::read_ahead::{CHUNK_BYTES, ReadAhead};
 use crate::recovery::snapshot::{is_damaged_snapshot, newest_within, sound_snapshots};
-use crate::recovery::walk::{Place, Proven, Walk};
+use crate::recovery::walk::{Place, Skipped, Walk};
 use crate::segment::{
     SegmentFile, TEMPORARY_SUFFIX, is_kafkas_producers, is_unfinished_snapshot, parse_segment_name,
     segment_path,
@@ -122,10 +122,7 @@ pub(crate) fn read_directory<D: Disk>(
         (Some(snapshot), None) if snapshot.id.offset == log_start => snapshot.id.epoch,
         _ => Epoch(0),
     };
-    let log_start = OffsetAndEpoch {
-        offset: log_start,
-        epoch: start_epoch,
-    };
+    let log_start = OffsetAndEpoch::new(log_start, start_epoch);
     let is_damaged = |name: &String| is_damaged_snapshot(name, &snapshots, log_start.offset);
     let (damaged, sound): (Vec<_>, Vec<_>) = names.iter().cloned().partition(is_damaged);
     Ok(Directory {
@@ -144,22 +141,24 @@ pub(crate) fn read_directory<D: Disk>(
     })
 }
 
-/// Reads everything but what is `proven`. Changes nothing.
+/// Reads everything from the recovery point on. Changes nothing.
 pub(crate) fn inspect<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,
     directory: Directory,
-    proven: Option<Proven>,
+    recovery_point: Option<Skipped>,
     progress: Progress<'_>,
 ) -> Result<Found, RecoveryError> {
-    let passed = proven.as_ref().map_or(0, |proven| proven.segments);
+    let passed = recovery_point
+        .as_ref()
+        .map_or(0, |recovery_point| recovery_point.segments);
     // Who waits for the reading threads must not keep what they wait for.
     std::thread::scope(|scope| {
         let path = |base: &Offset| segment_path(what.dir, *base, SegmentFile::Log);
         let paths = directory.segments[passed..].iter().map(path);
         let ahead = ReadAhead::start(scope, disk, paths, CHUNK_BYTES);
         let ahead = ahead.during(Operation::Read, what.dir)?;
-        inspect_with(ahead, disk, what, (directory, proven), progress)
+        inspect_with(ahead, disk, what, (directory, recovery_point), progress)
     })
 }
 
@@ -167,7 +166,7 @@ fn inspect_with<D: Disk>(
     ahead: Option<ReadAhead>,
     disk: &D,
     what: &Inspection<'_>,
-    (directory, proven): (Directory, Option<Proven>),
+    (directory, recovery_point): (Directory, Option<Skipped>),
     progress: Progress<'_>,
 ) -> Result<Found, RecoveryError> {
     let Directory {
@@ -184,15 +183,20 @@ fn inspect_with<D: Disk>(
         first_voters,
         ..
     } = directory;
-    let (producers, producers_at) = match &proven {
-        Some(proven) => (proven.producers.clone(), proven.producers_at),
+    let (producers, producers_at) = match &recovery_point {
+        Some(recovery_point) => (
+            recovery_point.producers.clone(),
+            recovery_point.producers_at,
+        ),
         None => first_producers(disk, what, log_start.offset, snapshots.first())?,
     };
-    let read_from = proven
+    let read_from = recovery_point
         .as_ref()
-        .map_or(log_start, |proven| proven.end)
+        .map_or(log_start, |recovery_point| recovery_point.end)
         .offset;
-    let passed = proven.as_ref().map_or(0, |proven| proven.segments);
+    let passed = recovery_point
+        .as_ref()
+        .map_or(0, |recovery_point| recovery_point.segments);
     let mut walk = Walk::new(
         what,
         log_start,
@@ -202,8 +206,8 @@ fn inspect_with<D: Disk>(
         progress,
     );
     walk.check_presence(&segments, identity, clean)?;
-    if let Some(proven) = proven {
-        walk.pass_over(proven);
+    if let Some(recovery_point) = recovery_point {
+        walk.pass_over(recovery_point);
     }
     let mut tail = Tail::Missing;
     let mut earlier_producers = None;
@@ -257,13 +261,13 @@ fn first_producers<D: Disk>(
     what: &Inspection<'_>,
     log_start: Offset,
     snapshot: Option<&SnapshotInfo>,
-) -> Result<(ProducerStates, Offset), StorageError> {
+) -> Result<(DerivedState, Offset), StorageError> {
     match snapshot {
         Some(snapshot) if log_start > Offset(0) => {
             let known = snapshot_producers(disk, what.dir, snapshot, what.producers)?;
             Ok((known, snapshot.id.offset))
         }
-        _ => Ok((ProducerStates::new(what.producers, log_start), log_start)),
+        _ => Ok((DerivedState::new(what.producers, log_start), log_start)),
     }
 }
 

@@ -115,7 +115,7 @@ pub fn mend_log<D: Disk>(
 pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
     let names = disk.list(dir).unwrap_or_default();
     let point = RecoveryPoint::read(disk, dir);
-    let proven = point.as_ref().map_or(0, |point| point.segments.len());
+    let recovery_point = point.as_ref().map_or(0, |point| point.segments.len());
     let stored = [read_voter_sets(disk, dir).ok(), point.map(|one| one.voters)];
     let stored = stored.into_iter().flatten();
     let stored = stored.filter_map(|content| VoterSets::decode(&content));
@@ -123,7 +123,7 @@ pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
     let segments = segments_of(&names);
     let newest = segments
         .iter()
-        .skip(proven.min(segments.len().saturating_sub(2)));
+        .skip(recovery_point.min(segments.len().saturating_sub(2)));
     let segments = newest.map(|base| (segment_path(dir, *base, SegmentFile::Log), usize::MAX));
     let snapshots = names
         .iter()

@@ -9,7 +9,7 @@ use crate::log::log_start::LogStart;
 use crate::log::shorten::remove_log;
 use crate::log::state_file::QUORUM_STATE_NAME;
 use crate::recovery::found::Inspection;
-use crate::recovery::from_recovery_point::proven;
+use crate::recovery::from_recovery_point::recovery_point;
 use crate::recovery::inspect::{inspect, read_directory, segments_of};
 use crate::recovery::resume::{OpenedLog, repair};
 use crate::recovery::snapshot::{begin_replacing, replacing_snapshot};
@@ -48,8 +48,14 @@ pub fn open_log<D: Disk>(
     let mut found = match trust(&disk, &inspection, &directory) {
         Some(found) => found,
         None => {
-            let proven = proven(&disk, &inspection, &directory);
-            inspect(&disk, &inspection, directory, proven, &mut |_, _| {})?
+            let recovery_point = recovery_point(&disk, &inspection, &directory);
+            inspect(
+                &disk,
+                &inspection,
+                directory,
+                recovery_point,
+                &mut |_, _| {},
+            )?
         }
     };
     check_epoch_leap(&config.dir, quorum_epoch, found.end_epoch)?;

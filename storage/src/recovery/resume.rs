@@ -6,7 +6,7 @@
 //! the records after the newest mark's durable point are written again and flushed before their end
 //! is reported. Their bytes stay the same: a crash in between changes nothing that the marks cover.
 
-use crate::ProducerStates;
+use crate::DerivedState;
 use crate::disk::reserve::{RESERVE_BYTES, write_file_atomically};
 use crate::disk::{Disk, DiskFile, OpenMode, found, write_blocks};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
@@ -55,10 +55,10 @@ pub struct OpenedLog<D: Disk> {
     /// truncation can bring back. None if the configuration names them.
     pub voters: Vec<LoggedSet>,
     /// What the log knows of idempotent producers. Their ages are not known yet.
-    pub producers: ProducerStates,
+    pub producers: DerivedState,
     /// The same as it was at an earlier end (exclusive), for a log that is cut again; `None` if the
     /// log was not read.
-    pub earlier_producers: Option<(Offset, ProducerStates)>,
+    pub earlier_producers: Option<(Offset, DerivedState)>,
     /// What was found and done.
     pub report: RecoveryReport,
 }

@@ -10,8 +10,8 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_file};
 use crate::log::clean_shutdown::manifest;
+use crate::log::derived::{DerivedState, PRODUCERS_FILE_BYTES_MAX};
 use crate::log::index_file::last_entry;
-use crate::log::producers::{PRODUCERS_FILE_BYTES_MAX, ProducerStates};
 use crate::log::recovery_point::segment_lengths;
 use crate::log::scan::Scanner;
 use crate::log::segment_index::IndexedSegment;
@@ -39,7 +39,7 @@ pub(crate) fn trust<D: Disk>(
     }
     let path = what.dir.join(PRODUCERS_NAME);
     let stored = read_file(disk, &path, PRODUCERS_FILE_BYTES_MAX).ok()?;
-    let producers = ProducerStates::restore_whole(what.producers, end, &stored)?;
+    let producers = DerivedState::restore_whole(what.producers, end, &stored)?;
     let voters = read_voter_sets(disk, what.dir).ok()?;
     let lengths = segment_lengths(disk, what.dir, &directory.segments).ok()?;
     if !marker.knows_groups

@@ -5,8 +5,8 @@
 use crate::disk::{Disk, DiskFile, OpenMode, read_file};
 use crate::error::{Context, Operation, RecoveryError, StateFileError, StorageError};
 use crate::log::clean_shutdown::CleanShutdown;
+use crate::log::derived::DerivedState;
 use crate::log::index_file::{IndexBuilder, IndexFiles};
-use crate::log::producers::ProducerStates;
 use crate::log::scan::{ScanError, Scanner, WINDOW_BYTES};
 use crate::log::segment_index::{ENTRIES_MAX, IndexedSegment, keep_newest_entries};
 use crate::log::state_file::LOG_IDENTITY_NAME;
@@ -41,7 +41,7 @@ pub(crate) struct Walk<'a> {
     /// The newest batches that name the voters.
     pub voter_sets: VoterSets,
     /// What the batches say of idempotent producers.
-    pub producers: ProducerStates,
+    pub producers: DerivedState,
     /// Batches before are known there already.
     producers_at: Offset,
     pub batches: u64,
@@ -56,7 +56,7 @@ pub(crate) struct Walk<'a> {
 }
 
 /// What a walk need not read.
-pub(crate) struct Proven {
+pub(crate) struct Skipped {
     /// How many segments.
     pub segments: usize,
     /// Their end, and the epoch of their last batch.
@@ -65,7 +65,7 @@ pub(crate) struct Proven {
     pub indexed: Vec<IndexedSegment>,
     pub voter_sets: VoterSets,
     /// What is known of producers, and at which offset. That may be later than `end`.
-    pub producers: ProducerStates,
+    pub producers: DerivedState,
     pub producers_at: Offset,
     pub bytes: u64,
 }
@@ -103,7 +103,7 @@ impl<'a> Walk<'a> {
     pub(crate) fn new(
         what: &'a Inspection<'a>,
         log_start: OffsetAndEpoch,
-        (producers, producers_at): (ProducerStates, Offset),
+        (producers, producers_at): (DerivedState, Offset),
         checkpoint: Option<&'a [EpochStart]>,
         ahead: Option<ReadAhead>,
         progress: Progress<'a>,
@@ -130,12 +130,12 @@ impl<'a> Walk<'a> {
     }
 
     /// Goes on behind the segments that need not be read.
-    pub(crate) fn pass_over(&mut self, proven: Proven) {
-        (self.next, self.epoch) = (proven.end.offset, proven.end.epoch);
-        self.epochs = proven.epochs;
-        self.indexed = proven.indexed;
-        self.voter_sets = proven.voter_sets;
-        (self.bytes, self.told) = (proven.bytes, proven.bytes);
+    pub(crate) fn pass_over(&mut self, recovery_point: Skipped) {
+        (self.next, self.epoch) = (recovery_point.end.offset, recovery_point.end.epoch);
+        self.epochs = recovery_point.epochs;
+        self.indexed = recovery_point.indexed;
+        self.voter_sets = recovery_point.voter_sets;
+        (self.bytes, self.told) = (recovery_point.bytes, recovery_point.bytes);
     }
 
     /// Records that are told of must be there.
@@ -512,7 +512,7 @@ impl<'a> Walk<'a> {
             });
         }
         if header.base_offset >= self.producers_at {
-            self.producers.observe_batch(Instant(0), header, control);
+            self.producers.follow(Instant(0), header, control);
         }
         self.epoch = header.epoch;
         self.next = header.end_offset();

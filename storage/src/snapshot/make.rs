@@ -14,7 +14,8 @@ mod uncompacted;
 use crate::disk::{Disk, OpenMode, found};
 use crate::error::{Context, Operation, ReadError, StorageError};
 use crate::log::ages::Ages;
-use crate::log::producers::{ProducerLimits, ProducerStates};
+use crate::log::derived::DerivedState;
+use crate::log::producers::ProducerLimits;
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::segment_index::SegmentIndex;
 use crate::log::voter_sets::voters_in;
@@ -93,7 +94,7 @@ struct Since {
     /// End of what was read, and the epoch of its last batch.
     end: OffsetAndEpoch,
     last_timestamp: i64,
-    producers: ProducerStates,
+    producers: DerivedState,
     voters: Option<LoggedVoters>,
     keys: KeyMap,
     /// Its records that stay.
@@ -264,7 +265,7 @@ impl SnapshotPlan {
             }),
             cluster_id: self.cluster_id.clone().or(known),
             producers: Some(match self.is_mutant(SnapshotMutant::ProducersForgotten) {
-                true => ProducerStates::new(self.producers, since.end.offset)
+                true => DerivedState::new(self.producers, since.end.offset)
                     .snapshot_newest(since.end.offset),
                 false => since.producers.snapshot_newest(since.end.offset),
             }),
@@ -292,7 +293,7 @@ impl SnapshotPlan {
         let previous = self.previous.as_ref();
         let producers = match previous {
             Some(previous) => snapshot_producers(disk, self.index.dir(), previous, self.producers)?,
-            None => ProducerStates::new(self.producers, start),
+            None => DerivedState::new(self.producers, start),
         };
         let voters = previous.and_then(|previous| previous.voters.as_ref());
         let mut since = Since {
@@ -342,7 +343,7 @@ impl SnapshotPlan {
             if !header.is_control() {
                 since.last_record = Some(header.last_offset());
             }
-            since.producers.observe_batch(Instant(0), header, batch);
+            since.producers.follow(Instant(0), header, batch);
             if header.is_control()
                 && let Some(named) = voters_in(batch)
             {
@@ -354,10 +355,7 @@ impl SnapshotPlan {
                 });
             }
             since.last_timestamp = header.max_timestamp;
-            since.end = OffsetAndEpoch {
-                offset: header.end_offset(),
-                epoch: header.epoch,
-            };
+            since.end = OffsetAndEpoch::new(header.end_offset(), header.epoch);
             Ok(true)
         })?;
         since.keys.add_to(&mut since.latest);
@@ -558,7 +556,7 @@ pub fn snapshot_producers<D: Disk>(
     dir: &Path,
     snapshot: &SnapshotInfo,
     limits: ProducerLimits,
-) -> Result<ProducerStates, StorageError> {
+) -> Result<DerivedState, StorageError> {
     let path = path_of(dir, snapshot.id);
     let file = disk.open(&path, OpenMode::Read);
     let file = file.during(Operation::Open, &path)?;
@@ -575,6 +573,6 @@ pub fn snapshot_producers<D: Disk>(
         }
     };
     let stored = header.and_then(|header| header.producers);
-    let known = stored.and_then(|stored| ProducerStates::restore(limits, end, &stored));
-    Ok(known.unwrap_or_else(|| ProducerStates::new(limits, end)))
+    let known = stored.and_then(|stored| DerivedState::restore(limits, end, &stored));
+    Ok(known.unwrap_or_else(|| DerivedState::new(limits, end)))
 }

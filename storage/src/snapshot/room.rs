@@ -4,7 +4,8 @@
 //! The room is an empty file with allocated blocks. The next snapshot that is made or loaded takes
 //! this file and is written into it. A start removes the file, like every other `.tmp` file.
 
-use crate::disk::reserve::{self, SNAPSHOT_ROOM_NAME as ROOM_NAME, is_no_room};
+use crate::disk::replace::is_no_room;
+use crate::disk::reserve::{self, SNAPSHOT_ROOM_NAME as ROOM_NAME};
 use crate::disk::{Disk, DiskFile, OpenMode, found};
 use crate::error::{Context, Operation, StorageError};
 use std::io;

@@ -8,13 +8,14 @@ use crate::disk::file_disk::FileDisk;
 use crate::disk::{Disk, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::consumer_groups::offsets::GroupOffsets;
+use crate::log::derived::DerivedState;
 use crate::log::history_file::HISTORY_NAME;
 use crate::log::log_start::LOG_START_NAME;
-use crate::log::producers::{ProducerLimits, ProducerStates};
+use crate::log::producers::ProducerLimits;
 use crate::snapshot::check::{check_batches, data_end_in};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
-use crate::tools::fresh_start::{OFFSET_GAP, after_gap, begin_log};
+use crate::tools::fresh_start::{after_gap, begin_log};
 use quorate_format::{BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotPlace};
 use quorate_raft::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
@@ -115,10 +116,7 @@ impl<'a> Backup<'a> {
     ) -> Result<Self, StorageError> {
         let header = SnapshotHeader {
             place: Some(SnapshotPlace {
-                id: OffsetAndEpoch {
-                    offset: Offset(i64::MAX),
-                    epoch: Epoch(0),
-                },
+                id: OffsetAndEpoch::new(Offset(i64::MAX), Epoch(0)),
                 readable_from: start,
             }),
             cluster_id: Some(cluster_id.to_owned()),
@@ -180,8 +178,8 @@ impl<'a> Backup<'a> {
 
 /// The stored states at `end`. A backup knows no producers.
 fn states_of(groups: &GroupOffsets, data_end: Offset, end: Offset) -> Vec<u8> {
-    let mut states = ProducerStates::new(ProducerLimits::default(), end);
-    (states.groups, states.data_end) = (groups.clone(), data_end);
+    let mut states = DerivedState::new(ProducerLimits::default(), end);
+    (states.group_offsets, states.data_end) = (groups.clone(), data_end);
     states.snapshot_newest(end)
 }
 
@@ -237,21 +235,7 @@ pub enum NewVoters<'a> {
 }
 
 /// Has the log in `dir`, which no node has used, begin with the backup `path`. The records keep
-/// their offsets. New ones begin 10^12 offsets later, where the returned snapshot ends.
-///
-/// # Errors
-/// If the backup is not whole, or what the file system says. The directory can be used again then.
-pub fn restore_backup(
-    path: &Path,
-    dir: &Path,
-    cluster_id: Option<&str>,
-    voters: NewVoters<'_>,
-    progress: Progress<'_>,
-) -> Result<SnapshotInfo, BackupError> {
-    restore_backup_with_gap(path, dir, cluster_id, voters, OFFSET_GAP, progress)
-}
-
-/// The same with new records `offset_gap` offsets after the end of the backup.
+/// their offsets. New ones begin `offset_gap` offsets later, where the returned snapshot ends.
 ///
 /// # Errors
 /// As [`restore_backup`].
@@ -286,7 +270,7 @@ pub fn restore_backup_with_gap(
     };
     let (stored, _) = read_header(&FileDisk, path).map_err(explain(path))?;
     let read = |stored: Vec<u8>| {
-        ProducerStates::restore(ProducerLimits::default(), backup.id.offset, &stored)
+        DerivedState::restore(ProducerLimits::default(), backup.id.offset, &stored)
     };
     let mut producers = stored.producers.and_then(read);
     // An end that is only assumed would lie in the gap, where readers would wait for a record.

@@ -36,10 +36,7 @@ pub fn after_gap(end: OffsetAndEpoch, offset_gap: i64) -> Option<OffsetAndEpoch>
         .0
         .checked_add(EPOCH_GAP * i32::try_from(gaps).ok()?)?;
     let fits = offset_gap >= 0 && offset < i64::MAX / 4 && epoch < i32::MAX - EPOCH_GAP;
-    fits.then_some(OffsetAndEpoch {
-        offset: Offset(offset),
-        epoch: Epoch(epoch),
-    })
+    fits.then_some(OffsetAndEpoch::new(Offset(offset), Epoch(epoch)))
 }
 
 /// Makes the snapshot `at` in `dir` the start of a log and of a history. Logs with the same

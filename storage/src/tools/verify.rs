@@ -10,8 +10,9 @@ use crate::disk::file_disk::FileDisk;
 use crate::disk::found as found_in;
 use crate::error::{Context, Operation, RecoveryError, StateFileError};
 use crate::log::clean_shutdown::{CLEAN_SHUTDOWN_NAME, manifest};
+use crate::log::derived::DerivedState;
 use crate::log::history_file::read_history;
-use crate::log::producers::{ProducerLimits, ProducerStates};
+use crate::log::producers::ProducerLimits;
 use crate::log::recovery_point::segment_lengths;
 use crate::log::state_file::{EPOCH_CHECKPOINT_NAME, PRODUCERS_NAME, read_quorum_state};
 use crate::log::voter_sets::{VOTER_SETS_NAME, read_voter_sets};
@@ -212,7 +213,7 @@ fn check_clean_stop(dir: &Path, found: &Found) -> Result<(), RecoveryError> {
     let path = dir.join(PRODUCERS_NAME);
     let producers = std::fs::read(&path).during(Operation::Read, &path)?;
     let limits = ProducerLimits::default();
-    if ProducerStates::restore(limits, found.log_end, &producers).is_none() {
+    if DerivedState::restore(limits, found.log_end, &producers).is_none() {
         let wanted = format!("producer states at offset {}", found.log_end);
         return Err(corrupt(&path, 0, wanted, "other or incomplete content"));
     }

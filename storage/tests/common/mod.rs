@@ -6,8 +6,8 @@ use quorate_format::{BatchBuilder, BatchHeader, NewRecord, batches};
 use quorate_raft::{Epoch, Generation, Offset};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    Disk, Io, LogConfig, LogEvent, LogWriter, OpenedLog, ProducerLimits, ProducerSnapshot,
-    ProducerStates, RecoveryError, SegmentIndex, StampedBatch, StorageError, open_log,
+    DerivedState, Disk, Io, LogConfig, LogEvent, LogWriter, OpenedLog, ProducerLimits,
+    RecoveryError, SegmentIndex, StampedBatch, StateAt, StorageError, open_log,
 };
 use std::path::{Path, PathBuf};
 
@@ -200,8 +200,8 @@ impl<D: Disk> Driver<D> {
     }
 
     /// What a log of batches without producers knows of producers.
-    pub fn producers(&self) -> ProducerSnapshot {
-        let none = ProducerStates::new(ProducerLimits::default(), self.index.log_start());
+    pub fn producers(&self) -> StateAt {
+        let none = DerivedState::new(ProducerLimits::default(), self.index.log_start());
         none.snapshot(self.writer.appended_end())
     }
 

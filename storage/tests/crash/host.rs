@@ -8,8 +8,8 @@ use crate::model::Violation;
 use quorate_format::{LogIdentity, Mark, batches};
 use quorate_raft::{ElectionState, NodeId, Offset};
 use quorate_storage::{
-    Disk, DiskFile, GroupIo, Io, Job, JobDone, LogConfig, LogEvent, LogWriter, OpenedLog,
-    ProducerLimits, ProducerStates, SegmentIndex, StorageError, open_log, open_quorum_state,
+    DerivedState, Disk, DiskFile, GroupIo, Io, Job, JobDone, LogConfig, LogEvent, LogWriter,
+    OpenedLog, ProducerLimits, SegmentIndex, StorageError, open_log, open_quorum_state,
 };
 use std::io;
 
@@ -250,7 +250,7 @@ impl Host {
 
     /// A clean stop; the batches of these tests have no producers.
     pub fn close(&mut self) {
-        let none = ProducerStates::new(ProducerLimits::default(), self.index.log_start());
+        let none = DerivedState::new(ProducerLimits::default(), self.index.log_start());
         self.writer
             .close(Some(none.snapshot(self.writer.appended_end())));
     }

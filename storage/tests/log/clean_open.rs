@@ -401,7 +401,9 @@ fn what_is_known_of_producers_outlives_a_clean_stop() {
         builder.push(NewRecord::value(0, &[7; 900]));
         let batch = stamped(builder.build());
         let header = BatchHeader::parse(&batch.bytes).unwrap();
-        opened.producers.observe(quorate_raft::Instant(0), &header);
+        opened
+            .producers
+            .follow(quorate_raft::Instant(0), &header, &[]);
         opened.writer.append(batch);
     }
     let snapshot = opened.producers.snapshot(opened.writer.appended_end());

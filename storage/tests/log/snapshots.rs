@@ -507,7 +507,7 @@ fn offsets_of_groups_outlive_their_records_under_both_policies() {
         drop(driver);
         let opened = quorate_storage::open_log(disk, config(16 * 1024), Epoch(9)).unwrap();
         assert!(expected.iter().count() > 4);
-        assert_eq!(opened.producers.groups(), &expected);
+        assert_eq!(opened.producers.group_offsets, expected);
     }
 }
 

@@ -1,6 +1,6 @@
 //! A loop of its own for clients: accepts, parses, encodes; the raft loop decides.
 //!
-//! Requests go to the raft loop in batches, answers come back the same way. With no
+//! Requests go to the raft loop in batches, responses come back the same way. With no
 //! such loop (the default on few cores) the raft loop serves its clients itself.
 
 use crate::loops::background::Mailbox;
@@ -29,7 +29,7 @@ pub struct ClientLane {
 pub struct LaneIn {
     /// Requests, in the order in which each connection sent them.
     pub requests: Vec<(Origin, ApiRequest)>,
-    /// Connections that are gone and have requests not answered.
+    /// Connections that are gone and have requests that wait.
     pub gone: Vec<ConnectionId>,
     /// Of the requests together.
     weight: usize,

@@ -4,7 +4,7 @@
 //! With `quorate.cores=split` this is a thread of its own, to which the raft loop sends commands.
 //! With `fused`, the raft loop drives the same [`LogDriver`] itself.
 
-use crate::loops::background::{Background, Done, Mailbox, Task};
+use crate::loops::background::{Background, Done, Mailbox};
 use crate::loops::raft_loop::WaitKind;
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::LogMetrics;
@@ -100,7 +100,7 @@ impl LogDriver {
         while let Some(io) = self.writer.poll() {
             match io {
                 Io::Group(group) => self.executor.start(ring, now, group),
-                Io::Job(job) => self.background.start_task(Task::Storage(job)),
+                Io::Job(job) => self.background.run_job(job),
             }
         }
         // The disk should not wait while much is copied for the next group.

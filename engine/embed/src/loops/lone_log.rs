@@ -14,7 +14,7 @@ use quorate_raft::{Epoch, Offset};
 use quorate_ring::{Completion, Counters, Engine, Ring, RingConfig, RingError, Wait};
 use quorate_storage::disk_io::{DiskOps, FlushMethod};
 use quorate_storage::{
-    FileDisk, LogConfig, LogEvent, ProducerStates, RecoveryError, RecoveryReport, StampedBatch,
+    DerivedState, FileDisk, LogConfig, LogEvent, RecoveryError, RecoveryReport, StampedBatch,
     StorageError, open_log,
 };
 use std::io;
@@ -59,7 +59,7 @@ pub struct LoneLog {
     flushed: Offset,
     closed: bool,
     report: RecoveryReport,
-    producers: ProducerStates,
+    producers: DerivedState,
 }
 
 impl LoneLog {

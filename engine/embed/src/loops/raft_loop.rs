@@ -8,6 +8,7 @@
 mod cluster_refusals;
 mod deadlines;
 mod error;
+mod forwards;
 mod gauges;
 mod history;
 mod lockout;
@@ -20,9 +21,10 @@ pub use error::LoopError;
 pub use open_cluster::OpenCluster;
 use processes::Processes;
 pub use quorate_observe::observer::Observer;
-use quorate_replica::Work;
+use quorate_replica::{Now, Work};
+use quorate_security::Guard;
 
-use crate::loops::background::{Background, Done, Mailbox, Task};
+use crate::loops::background::{Background, Done, Mailbox};
 use crate::loops::client_loop::ClientLane;
 use crate::loops::history_writer::HistoryWriter;
 use crate::loops::log_loop::{LogCommand, LogDone, LogDriver, LogReport};
@@ -34,7 +36,6 @@ use quorate_net::peers::{PeerEvent, Peers};
 use quorate_observe::clock::Clock;
 use quorate_problems::Problems;
 use quorate_raft::{Instant, NodeId, Response};
-use quorate_replica::Now;
 use quorate_replica::client_service::{Answer, ClientService, Lane, Reply};
 use quorate_replica::member::{Member, Stage};
 use quorate_replica::replica::Replica;
@@ -87,7 +88,7 @@ pub struct Parts {
     pub clock: Clock,
     /// The replica.
     pub replica: Replica,
-    /// Answers peers.
+    /// Responds to peers.
     pub raft_service: RaftService,
     /// Responds to clients.
     pub client_service: ClientService,
@@ -155,9 +156,12 @@ pub struct RaftLoop {
 }
 
 impl RaftLoop {
-    /// A loop of these parts.
-    #[must_use]
-    pub fn new(parts: Parts) -> Self {
+    /// A loop of these parts. A replica that knows its history needs the `history_writer`.
+    pub(crate) fn start(
+        parts: Parts,
+        history_writer: Option<HistoryWriter>,
+        guard: Option<Arc<Guard>>,
+    ) -> Self {
         Self {
             ring: parts.ring,
             clock: parts.clock,
@@ -181,8 +185,8 @@ impl RaftLoop {
             processes: Processes::new(parts.problems),
             refusals: ClusterRefusals::default(),
             open_cluster: parts.open_cluster,
-            history_writer: None,
-            lockout: None,
+            history_writer,
+            lockout: guard.map(lockout::Lockout::new),
             failure: None,
             completions: Vec::new(),
             has_news: false,
@@ -307,8 +311,9 @@ impl RaftLoop {
                     replica.on_repaired(now, &done.repair, done.result);
                 }
                 Done::Checked(checked) => self.member.on_checked(now, checked),
-                Done::LeaderSaid(said) => self.member.on_leader_said(now, said.as_ref()),
-                Done::Forwarded(id, response) => self.member.on_forwarded(id, response),
+                Done::LeaderSaid(_) | Done::Forwarded(..) => {
+                    unreachable!("the loop asks the leader itself")
+                }
                 Done::Resolved { endpoint, result } => {
                     self.peers.on_resolved(&mut self.ring, &endpoint, result);
                 }
@@ -352,6 +357,7 @@ impl RaftLoop {
         if !self.peers.has_events() {
             return;
         }
+        self.take_forwarded(now);
         for (id, endpoint) in self.peers.take_hints() {
             self.member.replica.on_address_hint(now, id, endpoint);
         }
@@ -394,7 +400,7 @@ impl RaftLoop {
                     self.peers.set_directory_complete(complete);
                 }
                 PeerEvent::Resolve { endpoint } => {
-                    self.background.start_task(Task::Resolve { endpoint });
+                    self.background.resolve(endpoint);
                 }
             }
         }
@@ -546,54 +552,50 @@ impl RaftLoop {
 
     fn carry_out_one(&mut self, now: Now, work: Work) {
         let at = now.instant;
-        let task = match work {
+        match work {
             Work::Send(to, id, request) => {
-                return self.peers.send(&mut self.ring, at, to, id, request);
+                self.peers.send(&mut self.ring, at, to, id, request);
             }
             Work::Respond(token, response, records) => {
                 self.observer.on_refusal(response.error());
                 let connections = &mut self.controllers;
                 let service = &mut self.raft_service;
                 service.set_stamp(self.member.replica.raft().stamp());
-                return service.respond(at, connections, token, response, records);
+                service.respond(at, connections, token, response, records);
             }
-            Work::Answer(answer) => return self.hand_out(answer),
-            Work::Log(command) => return self.pass_on(command),
+            Work::Answer(answer) => self.hand_out(answer),
+            Work::Log(command) => self.pass_on(command),
             Work::Committed(end) => {
-                return self.observer.on_committed(at, end);
+                self.observer.on_committed(at, end);
             }
             Work::Became(role, epoch, leader_id, reason) => {
                 self.observer.on_became(now, role, leader_id, reason);
                 let leader = leader_id.map_or_else(|| "none".to_owned(), |id| id.to_string());
                 tracing::info!(?role, %epoch, leader, reason, "state changed");
                 let is_unknown = self.member.replica.raft().is_unknown_to_leader();
-                return self.peers.announce_voter(is_unknown.then_some(epoch));
+                self.peers.announce_voter(is_unknown.then_some(epoch));
             }
-            Work::Conflict(what, from) => return self.observer.on_conflict(at, what, from),
-            Work::ReadFault(error) => return self.observer.on_read_fault(at, &error),
-            Work::PersistElection(seq, election) => Task::PersistElection {
-                seq,
-                election,
-                are_voters_logged: self.member.replica.raft().has_voters_in_log(),
-            },
-            Work::StoreHolders(version, own, holders) => Task::StoreHolders {
-                version,
-                own,
-                holders,
-            },
-            Work::Read(id, plan) => Task::Read { id, plan },
-            Work::ReadSnapshot(id, read) => Task::ReadSnapshot { id, read },
-            Work::Snapshot(task) => Task::Snapshot(task),
-            Work::Repair(repair, others) => Task::Repair(RepairTask {
+            Work::Conflict(what, from) => self.observer.on_conflict(at, what, from),
+            Work::ReadFault(error) => self.observer.on_read_fault(at, &error),
+            Work::PersistElection(seq, election) => {
+                let are_voters_logged = self.member.replica.raft().has_voters_in_log();
+                self.background
+                    .persist_election(seq, election, are_voters_logged);
+            }
+            Work::StoreHolders(version, own, holders) => {
+                self.background.store_holders(version, own, holders)
+            }
+            Work::Read(id, plan) => self.background.read(id, plan),
+            Work::ReadSnapshot(id, read) => self.background.read_snapshot(id, read),
+            Work::Snapshot(task) => self.background.work_on_snapshot(task),
+            Work::Repair(repair, others) => self.background.repair(RepairTask {
                 repair,
                 others,
                 identity: self.raft_service.identity(),
             }),
-            Work::Check(check) => Task::Check(check),
-            Work::AskLeader(question) => Task::AskLeader(question),
-            Work::Forward(forward) => Task::Forward(forward),
-        };
-        self.background.start_task(task);
+            Work::Check(check) => self.background.check(check),
+            Work::Forward(forward) => self.forward(now, forward),
+        }
     }
 
     fn pass_on(&mut self, command: LogCommand) {
@@ -647,7 +649,7 @@ impl RaftLoop {
         }
     }
 
-    /// Pushes what is to be submitted: answers and sends first, then the disk.
+    /// Pushes what is to be submitted: responses and sends first, then the disk.
     fn submit(&mut self, now: Now, worked: Instant) {
         let ring = &mut self.ring;
         self.controllers.flush(ring);

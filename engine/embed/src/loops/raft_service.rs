@@ -167,7 +167,7 @@ impl RaftService {
         forgotten.map(|(token, _)| token).collect()
     }
 
-    /// Sends the core's response to whoever asked, unless he is gone.
+    /// Sends the core's response to the requester, unless that is gone.
     pub fn respond(
         &mut self,
         now: Instant,

@@ -155,10 +155,7 @@ impl<'a> OtherVoters<'a> {
         let request = Request::FetchSnapshot(FetchSnapshotRequest {
             replica: ReplicaKey::of(-1),
             current_leader_epoch: ANY_EPOCH,
-            id: OffsetAndEpoch {
-                offset: end,
-                epoch: ANY_EPOCH,
-            },
+            id: OffsetAndEpoch::new(end, ANY_EPOCH),
             position: i64::try_from(position).ok()?,
             max_bytes: PIECE_BYTES,
             connection: 0,

@@ -116,6 +116,11 @@ pub enum ServerError {
 }
 
 impl ServerError {
+    /// For `map_err`: the operating system has refused to do `what`.
+    pub(crate) fn os(what: &'static str) -> impl Fn(io::Error) -> Self + Copy {
+        move |source| Self::Os { what, source }
+    }
+
     /// With what the process ends: 3 if the node ran and its disk or its ring failed, so that a
     /// supervisor can tell it from what a new start would not change; what a shell shows for the
     /// signal that cut a stop short; else 1.

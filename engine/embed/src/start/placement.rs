@@ -246,8 +246,5 @@ pub(super) fn spawn(
         .name(name.into())
         .spawn(run)
         .map(|_| ())
-        .map_err(|source| ServerError::Os {
-            what: "start a thread",
-            source,
-        })
+        .map_err(ServerError::os("start a thread"))
 }

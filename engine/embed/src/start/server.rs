@@ -10,6 +10,10 @@ use crate::start::placement::{Placement, spawn};
 use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::security::{open_guard, start_reloader};
 use crate::start::warnings::warn_of_setup;
+use quorate_raft::{
+    DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Peer,
+    Raft, ReplicaKey, StoredState, VotersRecord, start_id,
+};
 
 use crate::loops::background::{Background, Mailbox};
 use crate::loops::client_loop::{ClientLane, ClientLoop, LANE_MAX, LaneOut};
@@ -33,10 +37,6 @@ use quorate_net::raft_wire::Identity;
 use quorate_observe::admin::{self, Admin, Facts, Shared, inquiry};
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::{LogQueue, Metrics};
-use quorate_raft::{
-    DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Peer,
-    Raft, ReplicaKey, VotersRecord, start_id,
-};
 use quorate_replica::client_service::{
     ClientService, NodeDescription, ProducerIds, ServiceOptions,
 };
@@ -61,7 +61,7 @@ use std::{io, thread};
 
 /// Requests of one connection that may get a response out of order inside; more wait in the socket.
 const REQUESTS_IN_FLIGHT_MAX: usize = 1024;
-/// Answers of one connection that its client has not read; above, it is not read from.
+/// Responses of one connection that its client has not read; above, it is not read from.
 const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 /// Largest request that is not a Produce.
 const QUESTION_BYTES_MAX: usize = 64 * 1024;
@@ -208,10 +208,7 @@ impl Node {
         admin_listener: Vec<TcpListener>,
         mut process: P,
     ) -> Result<(), ServerError> {
-        let os = |source| ServerError::Os {
-            what: "handle signals",
-            source,
-        };
+        let os = ServerError::os("handle signals");
         let controls = Controls {
             reload: self.config.security.is_secured().then(Arc::default),
             ..Controls::default()
@@ -232,7 +229,7 @@ impl Node {
         }
         let own = DirectoryId(self.meta.directory_id);
         let (config, voters) = (&self.config, self.voter_ids());
-        let cluster_id = Some(&*self.meta.cluster_id).filter(|id| *id != FROM_QUORUM);
+        let cluster_id = self.meta.known_cluster_id();
         quorate_storage::refuse_stray_snapshots(&FileDisk, &config.topic_dir(), cluster_id)
             .map_err(RecoveryError::from)?;
         let open = || Opened::read(log_config(config), config.node_id, own, &voters);
@@ -244,10 +241,7 @@ impl Node {
         let raft_thread = thread::Builder::new()
             .name("raft".into())
             .spawn(move || self.run_raft_loop(opened, asked, &waker, respondent, process))
-            .map_err(|source| ServerError::Os {
-                what: "start the raft thread",
-                source,
-            })?;
+            .map_err(ServerError::os("start the raft thread"))?;
         raft_thread
             .join()
             .map_err(|_| ServerError::Panicked("raft"))??;
@@ -263,10 +257,7 @@ impl Node {
         inquirer: inquiry::Inquirer,
         log_queue: fn() -> LogQueue,
     ) -> Result<(), ServerError> {
-        let os = |source| ServerError::Os {
-            what: "start the admin listener",
-            source,
-        };
+        let os = ServerError::os("start the admin listener");
         for socket in &sockets {
             let address = socket.local_addr().map_err(os)?;
             tracing::info!("admin listener on http://{address}/");
@@ -335,10 +326,7 @@ impl Node {
     /// count.
     fn introduction(&self, voters: Vec<NodeId>, disk: u32) -> io::Result<Introduction> {
         Ok(Introduction {
-            replica: ReplicaKey {
-                id: self.config.node_id,
-                directory_id: DirectoryId(self.meta.directory_id),
-            },
+            replica: ReplicaKey::new(self.config.node_id, DirectoryId(self.meta.directory_id)),
             start: start_id(disk, random_u64()?),
             voters,
             endpoint: self.config.raft_listener().advertised.clone(),
@@ -381,15 +369,9 @@ impl Node {
             ring.waker(),
             Some(Arc::clone(&self.guard)),
         )
-        .map_err(|source| ServerError::Os {
-            what: "start the background threads",
-            source,
-        })?;
+        .map_err(ServerError::os("start the background threads"))?;
 
-        let random_failed = |source| ServerError::Os {
-            what: "read the kernel's source of random numbers",
-            source,
-        };
+        let random_failed = ServerError::os("read the kernel's source of random numbers");
         let producer_ids = ProducerIds::new(random_u64().map_err(random_failed)?);
         let mut outputs = Outputs::new();
         let log_state = LogState {
@@ -408,20 +390,21 @@ impl Node {
             true => self.voter_ids(),
             false => Vec::new(),
         };
-        let mut raft = Raft::restored(config, opened.election, log_state, voters, now.instant);
-        raft.know_start_epoch(opened.log.start_epoch);
-        let random = random_u64().map_err(random_failed)?;
-        raft.know_history(opened.history, opened.log_version, random);
-        if let Some(first) = quorate_storage::read_first_batch(&FileDisk, &opened.log.index) {
-            raft.know_first_batch(first.epoch, first.crc);
-        }
-        raft.set_may_lead(!self.guard.is_locked());
-        raft.start(now.instant, &mut outputs);
-        let dir = self.config.topic_dir();
-        raft.store_first_history(now.instant, |write| store_history(&dir, write));
         let introduction = self.introduction(configured, opened.disk_id);
         let introduction = introduction.map_err(random_failed)?;
-        raft.identify(now.instant, introduction.clone(), &opened.holders);
+        let first = quorate_storage::read_first_batch(&FileDisk, &opened.log.index);
+        let random = random_u64().map_err(random_failed)?;
+        let state = StoredState {
+            start_epoch: Some(opened.log.start_epoch),
+            voters,
+            history: Some((opened.history, opened.log_version, random)),
+            first_batch: first.map(|first| (first.epoch, first.crc)),
+            process: Some((introduction.clone(), opened.holders)),
+            may_lead: !self.guard.is_locked(),
+            ..StoredState::plain(opened.election, log_state)
+        };
+        let store = |write: &_| store_history(&self.config.topic_dir(), write);
+        let raft = Raft::open(config, state, store, now.instant, &mut outputs);
         let stored = StoredLog {
             index: opened.log.index,
             producers: opened.log.producers,
@@ -473,10 +456,10 @@ impl Node {
         let what = "start the thread that reports to systemd";
         process
             .on_running(Arc::clone(&self.metrics.raft), ring.waker())
-            .map_err(|source| ServerError::Os { what, source })?;
+            .map_err(ServerError::os(what))?;
         let what = "start the thread that stores the history";
         let history = HistoryWriter::start(self.config.topic_dir(), ring.waker())
-            .map_err(|source| ServerError::Os { what, source })?;
+            .map_err(ServerError::os(what))?;
         let parts = Parts {
             ring,
             clock,
@@ -502,10 +485,10 @@ impl Node {
                 Some(self.config.log_dir.clone()).filter(|_| self.meta.cluster_id == FROM_QUORUM),
             ),
         };
-        let raft_loop = RaftLoop::new(parts).with_history_writer(history);
         let guard = self.config.security.is_secured().then_some(self.guard);
+        let raft_loop = RaftLoop::start(parts, Some(history), guard);
         placement.pin(0);
-        let result = raft_loop.with_guard(guard).run();
+        let result = raft_loop.run();
         client_stop.store(true, Ordering::Release);
         Ok(result?)
     }
@@ -568,6 +551,7 @@ impl Node {
             },
             observer_lag_max_ms: self.config.observer_lag_max_ms,
             problems: self.shared.problems.clone(),
+            guard: Some(Arc::clone(&self.guard)),
         }
     }
 
@@ -592,10 +576,7 @@ impl Node {
             .iter()
             .filter(|server| *server != own);
         quorate_raft::Config {
-            local: ReplicaKey {
-                id: config.node_id,
-                directory_id: DirectoryId(self.meta.directory_id),
-            },
+            local: ReplicaKey::new(config.node_id, DirectoryId(self.meta.directory_id)),
             voters: config.voters.clone(),
             // Kafka numbers bootstrap servers -2, -3, ...
             bootstrap: (2..)

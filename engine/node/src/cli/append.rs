@@ -32,16 +32,16 @@ async fn append(
     lines: &Receiver<io::Result<Vec<u8>>>,
     search: Search,
 ) -> Result<(), CliError> {
-    let Addresses(bootstrap) = &args.bootstrap_server;
+    let Addresses(bootstrap) = &args.quorum.bootstrap_server;
     let options = ClientOptions {
         batches_in_flight_max: LINES_IN_FLIGHT_MAX,
-        ..options(&args.topic)
+        ..options(&args.quorum.topic)
     };
     let client = connect(bootstrap, ListenerKind::Client, options, search).await?;
     let mut appender = Appender {
         client,
         key: args.key.as_deref().map(str::as_bytes),
-        out: Told(Some(Output::new())),
+        out: Warnings(Some(Output::new())),
     };
     if args.atomic {
         return appender.append_all(lines).await;
@@ -60,7 +60,7 @@ async fn append(
 struct Appender<'a> {
     client: Client,
     key: Option<&'a [u8]>,
-    out: Told,
+    out: Warnings,
 }
 
 impl Appender<'_> {
@@ -128,9 +128,9 @@ fn batch(
 
 /// Where what was committed is told, as long as somebody reads it. The input is appended in any
 /// case.
-struct Told(Option<Output>);
+struct Warnings(Option<Output>);
 
-impl Told {
+impl Warnings {
     fn tell(&mut self, offset: Offset, elapsed: Duration) {
         let ms = elapsed.as_secs_f64() * 1000.0;
         let line = format_args!("offset {offset} committed in {ms:.3} ms");

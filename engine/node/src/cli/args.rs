@@ -6,8 +6,8 @@ mod recover;
 mod security;
 
 pub(super) use group::{GroupCommand, Target};
-pub(super) use quorum_address::{Access, Addresses, Bootstrap};
-use quorum_address::{FROM_ENVIRONMENT, addresses, servers};
+use quorum_address::addresses;
+pub(super) use quorum_address::{Access, Addresses, Bootstrap, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
 pub(super) use security::{AclCommand, CertsArgs, CopyArgs, Place, SecurityCommand, UserCommand};
 
@@ -135,23 +135,23 @@ impl Command {
     pub(super) fn access(&self) -> Option<&Access> {
         match self {
             Self::Quorum(command) => Some(match command {
-                QuorumCommand::Describe(args) => &args.bootstrap.access,
-                QuorumCommand::Transfer(args) => &args.bootstrap.access,
-                QuorumCommand::Reassign(args) => &args.bootstrap.access,
+                QuorumCommand::Describe(args) => &args.bootstrap.quorum.access,
+                QuorumCommand::Transfer(args) => &args.bootstrap.quorum.access,
+                QuorumCommand::Reassign(args) => &args.bootstrap.quorum.access,
                 QuorumCommand::AddVoter(args) | QuorumCommand::RemoveVoter(args) => {
-                    &args.bootstrap.access
+                    &args.bootstrap.quorum.access
                 }
-                QuorumCommand::Upgrade(args) => &args.bootstrap.access,
-                QuorumCommand::Policy(args) => &args.bootstrap.access,
+                QuorumCommand::Upgrade(args) => &args.bootstrap.quorum.access,
+                QuorumCommand::Policy(args) => &args.bootstrap.quorum.access,
             }),
-            Self::Append(args) => Some(&args.access),
-            Self::Tail(args) => Some(&args.access),
-            Self::Checkpoint(args) => Some(&args.access),
-            Self::Snapshot(SnapshotCommand::Save(args)) => Some(&args.access),
+            Self::Append(args) => Some(&args.quorum.access),
+            Self::Tail(args) => Some(&args.quorum.access),
+            Self::Checkpoint(args) => Some(&args.quorum.access),
+            Self::Snapshot(SnapshotCommand::Save(args)) => Some(&args.quorum.access),
             Self::Group(command) => Some(&command.quorum().access),
-            Self::User(command) => Some(&command.place().bootstrap.access),
+            Self::User(command) => Some(&command.place().bootstrap.quorum.access),
             Self::Security(SecurityCommand::Copy(args)) => Some(&args.access),
-            Self::Acl(command) => Some(&command.place().bootstrap.access),
+            Self::Acl(command) => Some(&command.place().bootstrap.quorum.access),
             _ => None,
         }
     }
@@ -465,28 +465,14 @@ Examples:
   echo hello | quorate append --bootstrap-server 127.0.0.1:9092
   quorate append --bootstrap-server 127.0.0.1:9092 --key config --atomic < changes.txt")]
 pub(super) struct AppendArgs {
-    /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
-    /// 127.0.0.1:9092]
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
-    #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
-    pub bootstrap_server: Addresses,
+    #[command(flatten)]
+    pub quorum: Quorum,
     /// Key of all records. Default: no key
     #[arg(long, value_name = "KEY")]
     pub key: Option<String>,
     /// Commit all lines as one batch, so that readers see all of them or none
     #[arg(long)]
     pub atomic: bool,
-    /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
-    /// listener]
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    pub topic: String,
-    #[command(flatten)]
-    pub access: Access,
 }
 
 #[derive(Debug, Args)]
@@ -497,11 +483,8 @@ Examples:
   quorate tail --bootstrap-server 127.0.0.1:9092
   quorate tail --bootstrap-server 127.0.0.1:9092 --from 100 --follow --json")]
 pub(super) struct TailArgs {
-    /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
-    /// 127.0.0.1:9092]
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
-    #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
-    pub bootstrap_server: Addresses,
+    #[command(flatten)]
+    pub quorum: Quorum,
     /// First offset to print. Default: the start of the log
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     pub from: Option<i64>,
@@ -514,17 +497,6 @@ pub(super) struct TailArgs {
     /// Decode values that are records of Kafka's cluster metadata
     #[arg(long)]
     pub cluster_metadata: bool,
-    /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
-    /// listener]
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    pub topic: String,
-    #[command(flatten)]
-    pub access: Access,
 }
 
 #[derive(Debug, Args)]
@@ -536,25 +508,11 @@ up a quorum, use `quorate snapshot save`.
 Example:
   quorate checkpoint --bootstrap-server 127.0.0.1:9092 --to /backup")]
 pub(super) struct CheckpointArgs {
-    /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
-    /// 127.0.0.1:9092]
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
-    #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
-    pub bootstrap_server: Addresses,
+    #[command(flatten)]
+    pub quorum: Quorum,
     /// Directory for the file
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub to: PathBuf,
-    /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
-    /// listener]
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    pub topic: String,
-    #[command(flatten)]
-    pub access: Access,
 }
 
 #[derive(Debug, Args)]
@@ -569,25 +527,11 @@ pub(super) struct SaveArgs {
     /// The file to write
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
-    /// 127.0.0.1:9092]
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
-    #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
-    pub bootstrap_server: Addresses,
-    /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
-    /// listener]
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    pub topic: String,
+    #[command(flatten)]
+    pub quorum: Quorum,
     /// Show progress on standard error even if it is not a terminal
     #[arg(long)]
     pub progress: bool,
-    #[command(flatten)]
-    pub access: Access,
 }
 
 #[derive(Debug, Args)]

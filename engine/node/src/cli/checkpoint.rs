@@ -15,7 +15,7 @@ use std::io;
 
 /// How long the leader may hold a response: never, as only committed records are asked for.
 const WAIT_MS: i32 = 0;
-/// Records per answer.
+/// Records per response.
 const BYTES_MAX: i32 = 1 << 20;
 
 /// Writes the file and prints its path.
@@ -30,8 +30,8 @@ pub(super) fn run(args: CheckpointArgs) -> Result<(), CliError> {
 }
 
 async fn write(args: &CheckpointArgs, search: Search) -> Result<(), CliError> {
-    let Addresses(bootstrap) = &args.bootstrap_server;
-    let options = options(&args.topic);
+    let Addresses(bootstrap) = &args.quorum.bootstrap_server;
+    let options = options(&args.quorum.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
     if start > Offset(0) {

@@ -19,10 +19,10 @@ const DEADLINE: Duration = Duration::from_secs(15);
 const TELL_AFTER: Duration = Duration::from_secs(1);
 
 /// How often a command looks whether it has to say what it waits for.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs a command that speaks to a quorum. Without a leader it says after a second what it waits
-/// for, and at the end what each address answered.
+/// for, and at the end what each address responded.
 pub(super) fn run<T>(work: impl AsyncFnOnce(Search) -> Result<T, CliError>) -> Result<T, CliError> {
     let search = Search::default();
     let watched = search.clone();
@@ -49,7 +49,7 @@ pub(super) fn run<T>(work: impl AsyncFnOnce(Search) -> Result<T, CliError>) -> R
 fn tell_of_search(search: &Search) {
     let mut is_told = false;
     loop {
-        thread::sleep(LOOK_INTERVAL);
+        thread::sleep(POLL_INTERVAL);
         let is_long = search.lasts().is_some_and(|lasts| lasts >= TELL_AFTER);
         if is_long && !is_told {
             let responses = search.answers();

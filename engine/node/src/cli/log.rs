@@ -3,7 +3,7 @@
 use super::CliError;
 use super::args::{DumpArgs, VerifyArgs};
 use super::output::Output;
-use quorate_config::meta_properties::{FROM_QUORUM, Meta};
+use quorate_config::meta_properties::Meta;
 use quorate_storage::{
     BatchDump, FileDisk, Listed, RecordDump, VerifyFault, VerifyReport, dump as dump_log,
     refuse_stray_snapshots, verify_dir,
@@ -58,8 +58,7 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), CliError> {
 /// Refuses the snapshots that a start refuses. A copy of a log may lack its `meta.properties`.
 fn refuse_strays(dir: &Path) -> Result<(), VerifyFault> {
     let meta = Meta::read(&dir.join("..")).ok().flatten();
-    let cluster_id = meta.as_ref().map(|meta| &*meta.cluster_id);
-    let cluster_id = cluster_id.filter(|id| *id != FROM_QUORUM);
+    let cluster_id = meta.as_ref().and_then(Meta::known_cluster_id);
     refuse_stray_snapshots(&FileDisk, dir, cluster_id).map_err(|error| VerifyFault {
         segment: error.path.clone(),
         position: 0,

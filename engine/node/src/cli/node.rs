@@ -2,11 +2,11 @@
 
 use super::CliError;
 use super::args::{
-    Access, Addresses, Bootstrap, DevArgs, FormatArgs, InitialControllers, ServerArgs,
+    Access, Addresses, Bootstrap, DevArgs, FormatArgs, InitialControllers, Quorum, ServerArgs,
 };
 use super::connect::use_access;
 use super::output::Output;
-use super::voters::{LOOK_INTERVAL, change, pause, print_voters};
+use super::voters::{POLL_INTERVAL, change, pause, print_voters};
 use quorate_client::ClientError;
 use quorate_config::format::{
     self, BackupSource, FirstVoters, FormatError, FormatRequest, Formatted, Meta,
@@ -229,7 +229,7 @@ pub(super) fn dev(args: DevArgs, logging: VoterLogging) -> Result<(), CliError> 
 fn add_dev_voter(options: &DevOptions) -> Result<(), CliError> {
     let quorum = RunningQuorum::find(options)?;
     let bootstrap = Bootstrap::of(&quorum);
-    use_access(&bootstrap.access)?;
+    use_access(&bootstrap.quorum.access)?;
     change(&bootstrap, async |client| {
         // A quorum that takes no voters says so before there is a directory.
         let next = client.add_voter(quorum.next_id()?).await;
@@ -241,7 +241,7 @@ fn add_dev_voter(options: &DevOptions) -> Result<(), CliError> {
             next?;
         }
         let id = quorum.make_voter(options.now_s)?;
-        let mut tries = START_WAIT.as_millis() / LOOK_INTERVAL.as_millis();
+        let mut tries = START_WAIT.as_millis() / POLL_INTERVAL.as_millis();
         loop {
             let added = client.add_voter(id).await;
             if !is_missing(&added) {
@@ -262,7 +262,7 @@ fn add_dev_voter(options: &DevOptions) -> Result<(), CliError> {
 fn remove_dev_voter(options: &DevOptions, id: NodeId) -> Result<(), CliError> {
     let quorum = RunningQuorum::find(options)?;
     let bootstrap = Bootstrap::of(&quorum);
-    use_access(&bootstrap.access)?;
+    use_access(&bootstrap.quorum.access)?;
     change(&bootstrap, async |client| {
         let removed = client.remove_voter(id).await;
         // Somebody may have removed it with another command.
@@ -277,13 +277,16 @@ fn remove_dev_voter(options: &DevOptions, id: NodeId) -> Result<(), CliError> {
 
 impl Bootstrap {
     fn of(quorum: &RunningQuorum) -> Self {
-        Self {
+        let quorum = Quorum {
             bootstrap_server: Addresses(quorum.addresses()),
-            bootstrap_controller: None,
+            topic: quorum.topic().to_owned(),
             access: Access {
                 command_config: quorum.client_file(),
             },
-            topic: quorum.topic().to_owned(),
+        };
+        Self {
+            quorum,
+            bootstrap_controller: None,
         }
     }
 }

@@ -354,10 +354,7 @@ fn accepts_connections(endpoint: &Endpoint) -> bool {
 
 /// As the log or the configuration has it; a node that leads corrects its address.
 fn own_voter(best: &Given, config: Option<&ServerConfig>) -> LoggedVoter {
-    let key = ReplicaKey {
-        id: best.meta.node_id,
-        directory_id: DirectoryId(best.meta.directory_id),
-    };
+    let key = ReplicaKey::new(best.meta.node_id, DirectoryId(best.meta.directory_id));
     let listener = |name: &str, endpoint: Endpoint| VoterListener {
         name: name.to_owned(),
         endpoint,

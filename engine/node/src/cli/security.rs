@@ -175,7 +175,13 @@ type Node = (NodeId, Option<(String, u16)>);
 fn nodes(place: &Place) -> Result<(Vec<Node>, NodeId), CliError> {
     let (Addresses(addresses), kind) = place.bootstrap.addresses();
     run_on_quorum(async |search| {
-        let mut client = connect(addresses, kind, options(&place.bootstrap.topic), search).await?;
+        let mut client = connect(
+            addresses,
+            kind,
+            options(&place.bootstrap.quorum.topic),
+            search,
+        )
+        .await?;
         let cluster = client.describe_cluster().await?;
         let mut nodes = BTreeMap::new();
         // The leader leaves out those that it does not hear.

@@ -58,8 +58,8 @@ pub(super) fn inspect(args: &InspectArgs) -> Result<(), CliError> {
 
 /// As [`write_once`], with several attempts.
 async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, CliError> {
-    let Addresses(bootstrap) = &args.bootstrap_server;
-    let options = options(&args.topic);
+    let Addresses(bootstrap) = &args.quorum.bootstrap_server;
+    let options = options(&args.quorum.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
     let mut attempt = 1;
     loop {
@@ -138,10 +138,7 @@ fn voters(quorum: &DescribeQuorumResponse, policy: Option<CleanupPolicy>) -> Log
     let listeners = |node: &DescribeQuorumNode| {
         let listeners = node.listeners.iter().map(|listener| VoterListener {
             name: listener.name.clone(),
-            endpoint: Endpoint {
-                host: listener.host.as_str().into(),
-                port: listener.port,
-            },
+            endpoint: Endpoint::new(&listener.host, listener.port),
         });
         listeners.collect()
     };
@@ -150,10 +147,7 @@ fn voters(quorum: &DescribeQuorumResponse, policy: Option<CleanupPolicy>) -> Log
         let mut nodes = quorum.nodes.iter();
         let node = nodes.find(|node| node.node_id == voter.replica_id);
         LoggedVoter {
-            key: ReplicaKey {
-                id: voter.replica_id,
-                directory_id: voter.replica_directory_id,
-            },
+            key: ReplicaKey::new(voter.replica_id, voter.replica_directory_id),
             listeners: node.map(listeners).unwrap_or_default(),
             versions: (0, 1),
         }

@@ -16,7 +16,7 @@ use std::io;
 
 /// How long the leader may hold a response without records. It only says how often we ask in vain.
 const WAIT_MS: i32 = 5000;
-/// Records per answer.
+/// Records per response.
 const BYTES_MAX: i32 = 1 << 20;
 
 /// Prints from where the arguments say.
@@ -25,8 +25,8 @@ pub(super) fn run(args: TailArgs) -> Result<(), CliError> {
 }
 
 async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
-    let Addresses(bootstrap) = &args.bootstrap_server;
-    let options = options(&args.topic);
+    let Addresses(bootstrap) = &args.quorum.bootstrap_server;
+    let options = options(&args.quorum.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
     let mut next = match args.from {
         Some(from) => Offset(from),

@@ -15,7 +15,7 @@ pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
         let mut client = connect(
             addresses,
             kind,
-            options(&args.bootstrap.topic),
+            options(&args.bootstrap.quorum.topic),
             search.clone(),
         )
         .await?;

@@ -10,7 +10,7 @@ use quorate_client::{Client, QuorumInfo, TargetInfo, TargetWait};
 use std::time::Duration;
 
 /// How often a command that waits looks at the quorum.
-pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs `work` with a client, then prints the voters.
 pub(super) fn change(
@@ -20,7 +20,7 @@ pub(super) fn change(
     let (addresses, kind) = bootstrap.addresses();
     let Addresses(addresses) = addresses;
     run_on_quorum(async |search| {
-        let mut client = connect(addresses, kind, options(&bootstrap.topic), search).await?;
+        let mut client = connect(addresses, kind, options(&bootstrap.quorum.topic), search).await?;
         work(&mut client).await
     })
 }
@@ -77,7 +77,7 @@ pub(super) fn reassign(args: &ReassignArgs) -> Result<(), CliError> {
 /// Nothing else runs on this thread.
 #[allow(clippy::disallowed_methods)]
 pub(super) fn pause() {
-    std::thread::sleep(LOOK_INTERVAL);
+    std::thread::sleep(POLL_INTERVAL);
 }
 
 pub(super) async fn print_voters(client: &mut Client) -> Result<(), CliError> {

@@ -3,13 +3,16 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Dev, Load, QUORATE, Secured, TestResult, Way, quorate, read_all, run, s, scrape, scratch_dir,
-    voters, wait_for,
+    Dev, Load, QUORATE, Secured, TestResult, Way, call, quorate, read_all, run, s, scrape,
+    scratch_dir, voters, wait_for,
 };
 use quorate_client as client;
 use quorate_client::{Client, ClientOptions, Search};
 use quorate_format::{BatchBuilder, NewRecord};
+use quorate_raft::ErrorCode;
 use quorate_wire::ListenerKind;
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
@@ -279,6 +282,82 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
     .expect_success();
     let refused = as_bob(&["tail"], "").stderr;
     assert!(refused.contains("refuses the login"), "{refused}");
+    Ok(())
+}
+
+#[test]
+fn client_without_rights_gets_addresses_but_no_topic_and_no_records() -> TestResult {
+    let secured = Secured::start(3)?;
+    let (leader, servers) = (
+        secured.voters.leader()?.leader_id,
+        secured.voters.bootstrap(),
+    );
+    let (_, port) = address(&secured.voters.listener(leader, "CLIENT"));
+    let deny = |operation: &str| {
+        let rule = format!("deny {operation} topic * User:ANONYMOUS");
+        quorate(
+            &["acl", "add", &rule, "--bootstrap-server", &servers],
+            "",
+            s(30),
+        )
+        .expect_success();
+    };
+    let metadata = |topics| {
+        call::<MetadataResponse>(
+            port,
+            MetadataRequest {
+                topics,
+                ..Default::default()
+            },
+        )
+    };
+    let topic_id = metadata(None).topics[0].topic_id;
+
+    // The right ends while the Fetch waits.
+    let partition = FetchPartition {
+        partition_max_bytes: 1 << 20,
+        ..Default::default()
+    };
+    let topics = vec![FetchTopic {
+        topic_id,
+        partitions: vec![partition],
+        ..Default::default()
+    }];
+    let fetch = FetchRequest {
+        max_wait_ms: 30_000,
+        min_bytes: 10_000,
+        topics,
+        ..Default::default()
+    };
+    let fetching = thread::spawn(move || call::<FetchResponse>(port, fetch));
+    wait_for("the waiting Fetch", s(10), || {
+        let page = scrape(&secured.voters.admin_address(leader));
+        page.iter()
+            .any(|(name, count)| name.contains("consumer_fetches") && *count > 0.0)
+            .then_some(())
+    });
+    deny("READ");
+    run(
+        secured.client(SCRAM, &["append"])?,
+        &"x".repeat(10_000),
+        s(20),
+    )
+    .expect_success();
+    let fetched = fetching.join().expect("a response");
+    let partition = &fetched.responses[0].partitions[0];
+    assert_eq!(partition.error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert!(partition.records.concat().is_empty());
+
+    deny("DESCRIBE");
+    let all = metadata(None);
+    assert_eq!((all.brokers.len(), all.topics), (3, Vec::new()));
+    let by_id = MetadataTopicRequest {
+        topic_id,
+        name: None,
+    };
+    let topic = metadata(Some(vec![by_id])).topics.remove(0);
+    assert_eq!(topic.error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert_eq!((topic.name, topic.partitions), (None, Vec::new()));
     Ok(())
 }
 

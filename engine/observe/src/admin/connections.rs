@@ -46,7 +46,7 @@ enum State {
         bytes: Vec<u8>,
         written: usize,
     },
-    /// Answered; so many bytes that came after the request are thrown away.
+    /// It has its response; so many bytes that came after the request are thrown away.
     Closing {
         discarded: usize,
     },
@@ -266,7 +266,7 @@ mod tests {
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use std::thread::{self, JoinHandle};
 
-    /// A listener that answers everything with a body of so many bytes.
+    /// A listener that responds to everything with a body of so many bytes.
     struct Served {
         address: SocketAddr,
         stop: Arc<AtomicBool>,

@@ -1,15 +1,16 @@
 //! How the admin listener asks the raft loop for its state, and what it gets.
 //!
 //! The loop looks at one number once a turn; only when somebody asked does it describe itself. It
-//! never waits for who asked: a response that nobody takes is dropped. That the loop answers at all
-//! is how the outside knows that it turns.
+//! never waits for who asked: a response that nobody takes is dropped. That the loop responds at
+//! all is how the outside knows that it turns.
 
 use quorate_raft::{
     Epoch, Instant, Lag, LeaderInfo, NodeId, Offset, QuorumDescription, Role, VoterSet,
 };
 use quorate_replica::replica::{GroupReport, LogKeeping, LogSize, SnapshotFailures};
 use quorate_ring::Waker;
-use std::sync::atomic::{AtomicU64, Ordering};
+use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -90,12 +91,17 @@ type Answer = (u64, NodeStatus, Details);
 pub(crate) struct Details {
     pub(crate) failures: SnapshotFailures,
     pub(crate) groups: GroupReport,
+    pub(crate) leader_view: Option<LeaderView>,
 }
+
+/// When the leader has described the quorum, and what it has said.
+pub(crate) type LeaderView = (Instant, Arc<DescribeQuorumPartitionResponse>);
 
 /// The raft loop's end.
 pub struct Respondent {
     asked: Arc<AtomicU64>,
     seen: u64,
+    wants_leader_view: Arc<AtomicBool>,
     answers: SyncSender<Answer>,
     cluster_id: Arc<OnceLock<String>>,
 }
@@ -112,12 +118,17 @@ impl Respondent {
         self.cluster_id.get_or_init(|| id.to_owned());
     }
 
-    /// Answers. Never blocks.
-    pub fn answer(&mut self, status: NodeStatus) {
-        self.answer_with(status, Details::default());
+    /// Whether somebody has looked at the page since the last call.
+    pub(crate) fn wants_leader_view(&self) -> bool {
+        self.wants_leader_view.swap(false, Ordering::Relaxed)
     }
 
-    pub(crate) fn answer_with(&mut self, status: NodeStatus, details: Details) {
+    /// Responds. Never blocks.
+    pub fn answer(&mut self, status: NodeStatus) {
+        self.respond_with(status, Details::default());
+    }
+
+    pub(crate) fn respond_with(&mut self, status: NodeStatus, details: Details) {
         self.seen = self.asked.load(Ordering::Acquire);
         match self.answers.try_send((self.seen, status, details)) {
             // Nobody took the last one, or nobody is there any more.
@@ -130,6 +141,7 @@ impl Respondent {
 pub struct Inquirer {
     asked: Arc<AtomicU64>,
     number: u64,
+    wants_leader_view: Arc<AtomicBool>,
     /// The cluster id that the node took from its quorum after its start.
     pub(super) cluster_id: Arc<OnceLock<String>>,
     waker: Arc<OnceLock<Waker>>,
@@ -150,6 +162,7 @@ pub fn inquiry(waker: Arc<OnceLock<Waker>>) -> (Inquirer, Respondent) {
         cluster_id: Arc::clone(&cluster_id),
         asked: Arc::clone(&asked),
         number: 0,
+        wants_leader_view: Arc::default(),
         waker,
         answers,
         waiting_since: None,
@@ -159,6 +172,7 @@ pub fn inquiry(waker: Arc<OnceLock<Waker>>) -> (Inquirer, Respondent) {
     let respondent = Respondent {
         asked,
         seen: 0,
+        wants_leader_view: Arc::clone(&inquirer.wants_leader_view),
         cluster_id,
         answers: sender,
     };
@@ -176,7 +190,7 @@ impl Inquirer {
         let Some(waker) = self.waker.get().cloned() else {
             return Err(Silence::NotStarted);
         };
-        self.take_answers();
+        self.take_responses();
         let was_waiting = self.waiting_since.is_some();
         if !was_waiting {
             self.number += 1;
@@ -209,11 +223,20 @@ impl Inquirer {
         &self.details.failures
     }
 
+    /// Has the loop ask the leader how the quorum is, when it is asked next.
+    pub(super) fn want_leader_view(&self) {
+        self.wants_leader_view.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn leader_view(&self) -> Option<&LeaderView> {
+        self.details.leader_view.as_ref()
+    }
+
     pub(super) fn groups(&self) -> &GroupReport {
         &self.details.groups
     }
 
-    fn take_answers(&mut self) {
+    fn take_responses(&mut self) {
         while let Ok(response) = self.answers.try_recv() {
             self.take(response);
         }

@@ -1,113 +1,27 @@
 //! What the leader says of the quorum, for the page of a node that does not lead.
 //!
-//! Only leaders know how far everybody is. A thread of its own asks the leader's controller
-//! listener, as anybody may, when somebody looks at the page; whoever looks gets the last response
-//! and waits for nothing.
+//! Only leaders know how far everybody is. The raft loop asks the leader while somebody looks at
+//! the page. The page gets the last response, and waits for nothing.
 
-use super::inquiry::NodeStatus;
+use super::inquiry::{LeaderView, NodeStatus};
 use super::status::{Replica, endpoint_of};
-use quorate_client::describe_client::LeaderClient;
-use quorate_raft::{Endpoint, Epoch, Instant, NodeId, Offset};
-use quorate_security::Guard;
+use quorate_raft::Offset;
 use quorate_wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribedProblem, DescribedReplica,
 };
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
-use std::{io, thread};
-
-/// A leader that does not respond within this time is not waited for.
-const PATIENCE: Duration = Duration::from_millis(700);
 
 /// A response that is older is not shown.
 const OLD_AFTER_MS: u64 = 5_000;
 
-/// What the leader said.
-#[derive(Clone, Debug)]
-struct Answer {
-    at: Instant,
-    leader: NodeId,
-    epoch: Epoch,
-    partition: DescribeQuorumPartitionResponse,
-}
-
-/// Whom to ask, and when that was wanted.
-struct Question {
-    at: Instant,
-    leader: NodeId,
-    endpoint: Endpoint,
-}
-
-/// The asking thread's other end.
-pub(super) struct LeaderView {
-    questions: SyncSender<Question>,
-    answer: Arc<Mutex<Option<Answer>>>,
-}
-
-impl LeaderView {
-    /// Starts the thread. It ends with this value.
-    ///
-    /// # Errors
-    /// If the thread cannot be started.
-    pub(super) fn start(topic: String, guard: Option<Arc<Guard>>) -> io::Result<Self> {
-        let (questions, asked) = sync_channel(1);
-        let answer = Arc::new(Mutex::new(None));
-        let responses = Arc::clone(&answer);
-        let thread = thread::Builder::new().name("admin-leader".into());
-        let client = match guard {
-            Some(guard) => LeaderClient::new(move || guard.peers()),
-            None => LeaderClient::default(),
-        };
-        thread.spawn(move || run(client, &topic, &asked, &responses))?;
-        Ok(Self { questions, answer })
-    }
-
-    /// The replicas and the problems as the leader of `status` sees them, if it said so lately. Has
-    /// it asked anew.
-    pub(super) fn view(
-        &self,
-        status: &NodeStatus,
-    ) -> Option<(Vec<Replica>, Vec<DescribedProblem>)> {
-        let leader = status.leader.leader_id?;
-        let endpoint = status.leader.endpoint.clone()?;
-        let question = Question {
-            at: status.at,
-            leader,
-            endpoint,
-        };
-        match self.questions.try_send(question) {
-            // It is being asked already.
-            Ok(()) | Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {}
-        }
-        let response = self.answer.lock().unwrap_or_else(PoisonError::into_inner);
-        let response = response.as_ref()?;
-        let is_current = response.leader == leader && response.epoch == status.epoch;
-        let age_ms = status.at.ms_since(response.at);
-        let partition = &response.partition;
-        (is_current && age_ms < OLD_AFTER_MS)
-            .then(|| (replicas_of(status, partition), partition.problems.clone()))
-    }
-}
-
-fn run(
-    mut client: LeaderClient,
-    topic: &str,
-    questions: &Receiver<Question>,
-    responses: &Mutex<Option<Answer>>,
-) {
-    while let Ok(question) = questions.recv() {
-        let Some(partition) = client.ask(&question.endpoint, topic, PATIENCE) else {
-            continue;
-        };
-        let mut response = responses.lock().unwrap_or_else(PoisonError::into_inner);
-        *response = Some(Answer {
-            at: question.at,
-            leader: question.leader,
-            epoch: partition.leader_epoch,
-            partition,
-        });
-    }
+/// The replicas and the problems as the leader of `status` sees them, if it has said so lately.
+pub(super) fn view(
+    status: &NodeStatus,
+    (at, said): &LeaderView,
+) -> Option<(Vec<Replica>, Vec<DescribedProblem>)> {
+    let is_current =
+        status.leader.leader_id == Some(said.leader_id) && said.leader_epoch == status.epoch;
+    (status.hears_leader && is_current && status.at.ms_since(*at) < OLD_AFTER_MS)
+        .then(|| (replicas_of(status, said), said.problems.clone()))
 }
 
 /// The leader's response as the page shows it. Its clock need not be this node's: spans are taken

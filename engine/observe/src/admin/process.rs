@@ -2,12 +2,10 @@
 //!
 //! Read when somebody asks. Whatever cannot be read is left out.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::thread;
 use std::time::Duration;
+use std::{fs, io, thread};
 
 /// How long a scrape waits for the log's files to be counted anew.
 const COUNT_PATIENCE: Duration = Duration::from_millis(100);

@@ -12,9 +12,8 @@ use super::log_metrics::{
 };
 use super::process::{LogFiles, Process};
 use super::{Facts, Shared, health};
-use crate::metrics::LogQueue;
 use crate::metrics::{
-    CommitStages, Histogram, Metrics, ROLES, RaftMetrics, ReplicationStages, SetMetrics,
+    CommitStages, Histogram, LogQueue, Metrics, ROLES, RaftMetrics, ReplicationStages, SetMetrics,
 };
 use quorate_net::peers::Traffic;
 use quorate_raft::{Instant, ReplicaDescription, Role};

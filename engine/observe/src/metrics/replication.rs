@@ -11,7 +11,7 @@ use quorate_storage::GroupTimes;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Answers whose records wait for their flush and are followed.
+/// Responses whose records wait for their flush and are followed.
 const MARKS_MAX: usize = 1024;
 
 /// Histograms of the stages, in ns, one value for each response with records.

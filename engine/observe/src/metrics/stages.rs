@@ -66,8 +66,8 @@ pub struct CommitTrace {
     marks: VecDeque<Mark>,
     flushed: usize,
     committed: usize,
-    /// Committed in this turn, not answered yet.
-    answering: Vec<Mark>,
+    /// Committed in this turn, without a response yet.
+    responding: Vec<Mark>,
     slow_ns: Option<u64>,
     slow_told_at: Option<Instant>,
     slow_untold: u64,
@@ -97,7 +97,7 @@ impl CommitTrace {
             marks: VecDeque::new(),
             flushed: 0,
             committed: 0,
-            answering: Vec::new(),
+            responding: Vec::new(),
             slow_ns: slow.map(|slow| u64::try_from(slow.as_nanos()).unwrap_or(u64::MAX)),
             slow_told_at: None,
             slow_untold: 0,
@@ -157,7 +157,7 @@ impl CommitTrace {
             let latency = ns(mark.appended, now);
             self.stages.commit.record_many(latency, mark.batches);
             self.stages.commit_window.record(now, latency, mark.batches);
-            self.answering.push(*mark);
+            self.responding.push(*mark);
         }
         self.drop_finished();
     }
@@ -180,7 +180,7 @@ impl CommitTrace {
     /// The responses of this turn are with their connections. A commit to tell of, if one was slow.
     pub fn on_answered(&mut self, now: Instant) -> Option<SlowCommit> {
         let mut slowest: Option<Mark> = None;
-        for mark in &self.answering {
+        for mark in &self.responding {
             let committed = mark.committed.unwrap_or(now);
             let total = ns(mark.received, now);
             let stages = &self.stages;
@@ -192,7 +192,7 @@ impl CommitTrace {
                 slowest = slowest.or(Some(*mark));
             }
         }
-        self.answering.clear();
+        self.responding.clear();
         self.tell(now, slowest?)
     }
 

@@ -67,15 +67,15 @@ impl Damage {
             }
             false => "The node takes these records from another voter. If this lasts, see",
         };
-        let problem = Problem {
-            kind: ProblemKind::DamagedLog,
+        let problem = Problem::new(
+            ProblemKind::DamagedLog,
             id,
-            address: address.unwrap_or_default(),
-            text: format!(
+            address.unwrap_or_default(),
+            format!(
                 "cannot read offsets {first} to {last} from its disk. {follows} \"Damage\" in \
                  docs/operations.md"
             ),
-        };
+        );
         self.problems.report(now, problem);
     }
 }

@@ -11,7 +11,7 @@ const REPORT_EVERY_MS: u64 = 10_000;
 #[derive(Default)]
 pub(super) struct FillingDisk {
     problems: Problems,
-    next_look: Instant,
+    next_poll: Instant,
 }
 
 impl FillingDisk {
@@ -24,10 +24,10 @@ impl FillingDisk {
 
     /// Called once a turn. Costs a comparison unless it is time to look. `free`: bytes, if known.
     pub(super) fn watch(&mut self, now: Instant, replica: &Replica, free: Option<u64>) {
-        if now < self.next_look {
+        if now < self.next_poll {
             return;
         }
-        self.next_look = now.plus_ms(REPORT_EVERY_MS);
+        self.next_poll = now.plus_ms(REPORT_EVERY_MS);
         let snapshot = replica.log_keeping().snapshot_bytes;
         let log = replica.batch_bytes();
         let free = free.map(|free| free + replica.snapshot_room());
@@ -38,14 +38,13 @@ impl FillingDisk {
         let voters = raft.located_voters();
         let voter = voters.get(raft.node_id());
         let address = voter.map(|voter| voter.endpoint.to_string());
-        let problem = Problem {
-            kind: ProblemKind::FillingDisk,
-            id: raft.node_id(),
-            address: address.unwrap_or_default(),
-            text: "the log will soon have filled its disk. Free disk space, or keep fewer records \
-                   (see \"Disk space\" in docs/operations.md)"
-                .to_owned(),
-        };
+        let problem = Problem::new(
+            ProblemKind::FillingDisk,
+            raft.node_id(),
+            address.unwrap_or_default(),
+            "the log will soon have filled its disk. Free disk space, or keep fewer records \
+                   (see \"Disk space\" in docs/operations.md)",
+        );
         self.problems.report(now, problem);
     }
 }

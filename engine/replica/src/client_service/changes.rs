@@ -4,14 +4,16 @@
 //! The core decides. A request that it cannot take yet is tried again until its time is over, and
 //! one that it took gets a response after the commit.
 
-use super::configs::{PolicyResponse, with_changes};
+use super::broker::Broker;
+use super::configs::{PolicyResponse, policy_change, with_changes};
+use super::context::{Context, Requester, Waits};
 use super::refusals::{
     Refusal, add_response, code_and_text, features_response, not_leader, reassignment_response,
     remove_response,
 };
-use super::{Answer, ClientService, Requester};
 use crate::now::Now;
 use crate::replica::Replica;
+use crate::work::response::Answer;
 use quorate_format::{LoggedVoter, VoterListener};
 use quorate_raft::{
     ErrorCode, Instant, NodeId, Obstacle, Offset, ReplicaKey, Role, Voter, VoterChange,
@@ -22,7 +24,7 @@ use quorate_wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
     ReassignedPartitionResponse, ReassignedTopicResponse,
 };
-use quorate_wire::incremental_alter_configs::AlteredConfig;
+use quorate_wire::incremental_alter_configs::{AlteredConfig, IncrementalAlterConfigsRequest};
 use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
 use quorate_wire::update_features::UpdateFeaturesRequest;
 use quorate_wire::{KRAFT_VERSION_FEATURE, KRAFT_VERSIONS, TargetError};
@@ -46,7 +48,7 @@ const WAITING_MAX: usize = 64;
 /// What a client wants.
 #[derive(Debug)]
 enum Wish {
-    /// Another voter, fewer, or one elsewhere. Answered after the append if `is_hasty`.
+    /// Another voter, fewer, or one elsewhere. The response comes after the append if `is_hasty`.
     Change { change: VoterChange, is_hasty: bool },
     /// The voters in the log.
     Upgrade { feature: String },
@@ -78,29 +80,32 @@ pub(super) struct Changes {
     retry_at: Option<Instant>,
 }
 
-impl Changes {
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+impl Waits for Changes {
+    fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.waiting.retain(|change| !is_gone(change.requester));
     }
 
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    fn deadline(&self) -> Option<Instant> {
         self.retry_at.filter(|_| !self.waiting.is_empty())
+    }
+
+    fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
+        responses.extend(
+            self.waiting
+                .drain(..)
+                .map(|change| change.respond(Err(not_leader()))),
+        );
     }
 }
 
-impl ClientService {
+impl Changes {
     pub(super) fn add_voter(
         &mut self,
-        now: Now,
-        replica: &mut Replica,
+        cx: &mut Context,
         requester: Requester,
         request: &AddRaftVoterRequest,
-        responses: &mut Vec<Answer>,
     ) {
-        let key = ReplicaKey {
-            id: request.voter_id,
-            directory_id: request.voter_directory_id,
-        };
+        let key = ReplicaKey::new(request.voter_id, request.voter_directory_id);
         let listeners = request.listeners.iter().map(|listener| VoterListener {
             name: listener.name.clone(),
             endpoint: quorate_raft::Endpoint {
@@ -110,7 +115,7 @@ impl ClientService {
         });
         let listeners: Vec<VoterListener> = listeners.collect();
         let is_ours = |listener: &&VoterListener| {
-            let name = &self.identity.listener_name;
+            let name = &cx.broker.identity.listener_name;
             listener.name.eq_ignore_ascii_case(name)
         };
         let endpoint = listeners.iter().find(is_ours).or(listeners.first());
@@ -118,30 +123,36 @@ impl ClientService {
             let refusal = Refusal::new(error, message);
             requester.answer(add_response(Err(refusal)))
         };
-        let hopeless = match replica.raft().role() {
-            Role::Leader if replica.raft().has_voters_in_log() => None,
+        let hopeless = match cx.replica.raft().role() {
+            Role::Leader if cx.replica.raft().has_voters_in_log() => None,
             Role::Leader => Some(configured_voters()),
             _ => Some(not_leader()),
         };
         if let Some(refusal) = hopeless {
-            return responses.push(requester.answer(add_response(Err(refusal))));
+            return cx.respond(requester, add_response(Err(refusal)));
         }
         let told = endpoint.map(|listener| listener.endpoint.clone());
-        let Some(endpoint) = told.or_else(|| replica.raft().endpoint_of(key)) else {
+        let Some(endpoint) = told.or_else(|| cx.replica.raft().endpoint_of(key)) else {
             let message = "the request does not name the controller listener of the new voter, and \
                            the leader does not know it";
-            return responses.push(refuse(ErrorCode::INVALID_REQUEST, message));
+            return cx
+                .responses
+                .push(refuse(ErrorCode::INVALID_REQUEST, message));
         };
         if key.id < 0 || !key.directory_id.is_defined() {
             let message = "the request names no node id or no directory id";
-            return responses.push(refuse(ErrorCode::INVALID_REQUEST, message));
+            return cx
+                .responses
+                .push(refuse(ErrorCode::INVALID_REQUEST, message));
         }
-        if self.is_other_cluster(request.cluster_id.as_deref()) {
+        if cx.broker.is_other_cluster(request.cluster_id.as_deref()) {
             let message = "the request is for another cluster";
-            return responses.push(refuse(ErrorCode::INCONSISTENT_CLUSTER_ID, message));
+            return cx
+                .responses
+                .push(refuse(ErrorCode::INCONSISTENT_CLUSTER_ID, message));
         }
         if !listeners.is_empty() {
-            replica.note_voters(&[LoggedVoter {
+            cx.replica.note_voters(&[LoggedVoter {
                 key,
                 listeners,
                 versions: (*KRAFT_VERSIONS.start(), *KRAFT_VERSIONS.end()),
@@ -152,89 +163,84 @@ impl ClientService {
             is_hasty: !request.ack_when_committed,
         };
         let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
-        self.take_change(now, replica, requester, wish, wait_ms, responses);
+        self.take_change(cx, requester, wish, wait_ms);
     }
 
     pub(super) fn remove_voter(
         &mut self,
-        now: Now,
-        replica: &mut Replica,
+        cx: &mut Context,
         requester: Requester,
         request: &RemoveRaftVoterRequest,
-        responses: &mut Vec<Answer>,
     ) {
-        if self.is_other_cluster(request.cluster_id.as_deref()) {
+        if cx.broker.is_other_cluster(request.cluster_id.as_deref()) {
             let message = "the request is for another cluster";
             let refusal = Refusal::new(ErrorCode::INCONSISTENT_CLUSTER_ID, message);
-            return responses.push(requester.answer(remove_response(Err(refusal))));
+            return cx.respond(requester, remove_response(Err(refusal)));
         }
-        let key = ReplicaKey {
-            id: request.voter_id,
-            directory_id: request.voter_directory_id,
-        };
+        let key = ReplicaKey::new(request.voter_id, request.voter_directory_id);
         let wish = Wish::Change {
             change: VoterChange::Remove(key),
             is_hasty: false,
         };
-        self.take_change(now, replica, requester, wish, WAIT_MS, responses);
+        self.take_change(cx, requester, wish, WAIT_MS);
     }
 
     pub(super) fn update_features(
         &mut self,
-        now: Now,
-        replica: &mut Replica,
+        cx: &mut Context,
         requester: Requester,
         request: &UpdateFeaturesRequest,
-        responses: &mut Vec<Answer>,
     ) {
         let names: Vec<&str> = request
             .feature_updates
             .iter()
             .map(|update| &*update.feature)
             .collect();
-        let current = i16::from(replica.raft().has_voters_in_log());
+        let current = i16::from(cx.replica.raft().has_voters_in_log());
         let refuse = |message: &str| {
             let refusal = Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, message);
             requester.answer(features_response(&names, Err(refusal)))
         };
         let [update] = &request.feature_updates[..] else {
-            return responses.push(refuse("the request must name one feature: kraft.version"));
+            return cx
+                .responses
+                .push(refuse("the request must name one feature: kraft.version"));
         };
         let level = update.max_version_level;
         if update.feature != KRAFT_VERSION_FEATURE {
-            return responses.push(refuse("the only feature of this cluster is kraft.version"));
+            return cx
+                .responses
+                .push(refuse("the only feature of this cluster is kraft.version"));
         }
         if !KRAFT_VERSIONS.contains(&level) {
-            return responses.push(refuse("kraft.version can be 0 or 1"));
+            return cx.responses.push(refuse("kraft.version can be 0 or 1"));
         }
         if level < current {
             let message = "kraft.version cannot fall: the log names the voters, and no release \
                            without that could read it";
-            return responses.push(refuse(message));
+            return cx.responses.push(refuse(message));
         }
         // A repeated request waits for the commit, as the first one did.
-        let record = replica.raft().voters_record();
+        let record = cx.replica.raft().voters_record();
         let is_committed =
-            record.is_none_or(|one| Some(one.offset) < replica.raft().high_watermark());
+            record.is_none_or(|one| Some(one.offset) < cx.replica.raft().high_watermark());
         if level == current && is_committed || request.validate_only {
-            return responses.push(requester.answer(features_response(&names, Ok(()))));
+            return cx.respond(requester, features_response(&names, Ok(())));
         }
         let wish = Wish::Upgrade {
             feature: update.feature.clone(),
         };
         let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
-        self.take_change(now, replica, requester, wish, wait_ms, responses);
+        self.take_change(cx, requester, wish, wait_ms);
     }
 
     pub(super) fn alter_reassignment(
         &mut self,
-        now: Now,
-        replica: &mut Replica,
+        cx: &mut Context,
         requester: Requester,
         request: AlterPartitionReassignmentsRequest,
-        answers: &mut Vec<Answer>,
     ) {
-        let name = &self.identity.topic_name;
+        let name = &cx.broker.identity.topic_name;
         let is_log = match &request.topics[..] {
             [topic] => match &topic.partitions[..] {
                 [partition] => topic.name == *name && partition.partition_index == 0,
@@ -263,7 +269,7 @@ impl ClientService {
                 responses: responses.collect(),
                 ..Default::default()
             };
-            return answers.push(requester.answer(response.into()));
+            return cx.respond(requester, response);
         }
         let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
         let topic = request.topics.into_iter().next();
@@ -276,116 +282,94 @@ impl ClientService {
             },
             None => Wish::Cancel { topic: topic.name },
         };
-        self.take_change(now, replica, requester, wish, wait_ms, answers);
+        self.take_change(cx, requester, wish, wait_ms);
     }
 
-    /// Has the log say how much of it is kept.
-    pub(super) fn change_policy(
+    pub(super) fn alter_configs(
         &mut self,
-        now: Now,
-        replica: &mut Replica,
+        cx: &mut Context,
         requester: Requester,
-        changes: Vec<AlteredConfig>,
-        response: PolicyResponse,
-        responses: &mut Vec<Answer>,
+        request: &IncrementalAlterConfigsRequest,
     ) {
-        let wish = Wish::Policy { changes, response };
-        self.take_change(now, replica, requester, wish, POLICY_WAIT_MS, responses);
+        if let Some((changes, response)) = policy_change(cx, requester, request) {
+            self.take_change(
+                cx,
+                requester,
+                Wish::Policy { changes, response },
+                POLICY_WAIT_MS,
+            );
+        }
     }
 
-    pub(super) fn is_other_cluster(&self, cluster_id: Option<&str>) -> bool {
-        cluster_id.is_some_and(|id| self.identity.is_other_cluster(id))
+    pub(super) fn on_tick(&mut self, cx: &mut Context) {
+        if self.deadline().is_some_and(|at| at <= cx.now.instant) {
+            self.retry(cx);
+        }
     }
 
-    fn take_change(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        requester: Requester,
-        wish: Wish,
-        wait_ms: u64,
-        responses: &mut Vec<Answer>,
-    ) {
+    fn take_change(&mut self, cx: &mut Context, requester: Requester, wish: Wish, wait_ms: u64) {
         let wait_ms = match wait_ms {
-            _ if self.changes.waiting.len() >= WAITING_MAX => 0,
+            _ if self.waiting.len() >= WAITING_MAX => 0,
             _ => wait_ms.min(WAIT_MAX_MS),
         };
         let change = Change {
             requester,
             wish,
-            deadline: now.instant.plus_ms(wait_ms),
+            deadline: cx.now.instant.plus_ms(wait_ms),
             written: None,
         };
-        replica.on_change_requested();
-        self.try_change(now, replica, change, responses);
+        cx.replica.on_change_requested();
+        self.try_change(cx, change);
     }
 
     /// Has the core do it, unless it has. What has to wait is kept.
-    fn try_change(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        mut change: Change,
-        responses: &mut Vec<Answer>,
-    ) {
+    fn try_change(&mut self, cx: &mut Context, mut change: Change) {
         if change.written.is_none() {
-            match carry_out(now, replica, &change.wish) {
+            match carry_out(cx.now, cx.replica, &change.wish) {
                 Ok(offset) => change.written = Some(offset),
                 Err(error) => {
-                    let (refusal, may_wait) = refusal(now, replica, &change.wish, error);
-                    if !may_wait || change.deadline <= now.instant {
-                        responses.push(change.respond(Err(refusal)));
+                    let (refusal, may_wait) = refusal(cx.now, cx.replica, &change.wish, error);
+                    if !may_wait || change.deadline <= cx.now.instant {
+                        cx.responses.push(change.respond(Err(refusal)));
                     } else {
-                        self.keep_change(now, change);
+                        self.keep_change(cx.now, change);
                     }
                     return;
                 }
             }
         }
-        let committed = replica.raft().high_watermark();
+        let committed = cx.replica.raft().high_watermark();
         let is_hasty = matches!(change.wish, Wish::Change { is_hasty: true, .. });
         if is_hasty || change.written < committed {
-            responses.push(change.respond(Ok(())));
-        } else if change.deadline <= now.instant {
+            cx.responses.push(change.respond(Ok(())));
+        } else if change.deadline <= cx.now.instant {
             let message = "the change is in the log, but a majority has not stored it yet. It \
                            takes effect when it is committed";
             let refusal = Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message);
-            responses.push(change.respond(Err(refusal)));
+            cx.responses.push(change.respond(Err(refusal)));
         } else {
-            self.keep_change(now, change);
+            self.keep_change(cx.now, change);
         }
     }
 
     fn keep_change(&mut self, now: Now, change: Change) {
         let retry_at = now.instant.plus_ms(RETRY_MS);
-        self.changes.retry_at.get_or_insert(retry_at);
-        self.changes.waiting.push(change);
+        self.retry_at.get_or_insert(retry_at);
+        self.waiting.push(change);
+        assert!(
+            self.waiting.len() <= WAITING_MAX,
+            "a further change has no time to wait"
+        );
     }
 
-    /// Looks at the requests that wait: something was committed, or it is time to.
-    pub(super) fn retry_changes(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        responses: &mut Vec<Answer>,
-    ) {
-        if self.changes.waiting.is_empty() {
+    /// Tries the waiting requests again: something was committed, or it is time to.
+    pub(super) fn retry(&mut self, cx: &mut Context) {
+        if self.waiting.is_empty() {
             return;
         }
-        self.changes.retry_at = None;
-        for change in std::mem::take(&mut self.changes.waiting) {
-            self.try_change(now, replica, change, responses);
-        }
-    }
-
-    pub(super) fn are_changes_due(&self, now: Now) -> bool {
-        self.changes.deadline().is_some_and(|at| at <= now.instant)
-    }
-
-    /// Whoever waits is told to look for the new leader.
-    pub(super) fn fail_changes(&mut self, responses: &mut Vec<Answer>) {
-        for change in std::mem::take(&mut self.changes.waiting) {
-            responses.push(change.respond(Err(not_leader())));
+        self.retry_at = None;
+        for change in std::mem::take(&mut self.waiting) {
+            self.try_change(cx, change);
         }
     }
 }

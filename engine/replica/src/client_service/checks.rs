@@ -6,14 +6,9 @@
 //! back, the later Produce requests of the same connection wait in line, since their order counts.
 //! What waits is bounded by the limit on bytes of requests in flight.
 
-use super::{Answer, ClientService, LineId, Requester};
-use crate::now::Now;
-use crate::replica::Replica;
-use crate::work::batch_check::{
-    BatchCheck, BatchChecked, BatchRules, CheckId, Verdicts, without_key,
-};
-use quorate_format::{BatchError, Cleanup, Decompressor};
-use quorate_raft::Role;
+use super::context::{LineId, Requester};
+use crate::work::batch_check::{BatchCheck, BatchRules, CheckId, Verdicts, without_key};
+use quorate_format::{BatchError, Decompressor};
 use quorate_wire::produce::ProduceRequest;
 use std::collections::{HashMap, VecDeque};
 
@@ -32,16 +27,14 @@ const HANDED_OUT_MAX: usize = 4;
 const TURNS_REMEMBERED: u32 = 256;
 
 /// Requests of one connection: the first is being checked, the others wait for it.
-struct Line {
-    first: Requester,
-    others: VecDeque<(Requester, ProduceRequest)>,
+pub(super) struct Line {
+    pub first: Requester,
+    pub others: VecDeque<(Requester, ProduceRequest)>,
 }
 
 /// Checks under way.
+#[derive(Default)]
 pub(super) struct Checks {
-    pub(super) rules: BatchRules,
-    /// The log is compacted.
-    pub(super) needs_keys: bool,
     decompressor: Decompressor,
     lines: HashMap<LineId, Line>,
     ready: VecDeque<BatchCheck>,
@@ -54,23 +47,12 @@ pub(super) struct Checks {
 }
 
 impl Checks {
-    pub(super) fn new(rules: BatchRules) -> Self {
-        Self {
-            rules,
-            needs_keys: false,
-            decompressor: Decompressor::new(),
-            lines: HashMap::new(),
-            ready: VecDeque::new(),
-            turns: HashMap::new(),
-            all_turns: 0,
-            handed_out: HashMap::new(),
-            next_id: 0,
-        }
-    }
-
     /// Checks a request, unless that takes too long.
-    fn at_once(&mut self, request: &mut ProduceRequest) -> Option<Verdicts> {
-        let rules = self.rules;
+    pub(super) fn at_once(
+        &mut self,
+        (rules, needs_keys): (BatchRules, bool),
+        request: &mut ProduceRequest,
+    ) -> Option<Verdicts> {
         let compressed: usize = rules.batches(request).map(|(_, batch)| batch.len()).sum();
         if compressed > AT_ONCE_COMPRESSED_MAX {
             return None;
@@ -81,7 +63,7 @@ impl Checks {
             match rules.check(batch, left, &mut self.decompressor) {
                 Ok(bytes) => {
                     left = left.saturating_sub(bytes);
-                    if self.needs_keys {
+                    if needs_keys {
                         let keyless = without_key(batch, &mut self.decompressor);
                         faults.extend(keyless.map(|fault| (place, fault)));
                     }
@@ -111,31 +93,54 @@ impl Checks {
         });
     }
 
-    fn hand_out(&mut self, requester: Requester, request: ProduceRequest) {
+    /// The requests behind the one of this connection that is being checked, if there is one.
+    pub(super) fn line_of(
+        &mut self,
+        requester: Requester,
+    ) -> Option<&mut VecDeque<(Requester, ProduceRequest)>> {
+        Some(&mut self.lines.get_mut(&requester.line())?.others)
+    }
+
+    /// Ends a check. `None` if its connection is gone.
+    pub(super) fn finish(&mut self, id: CheckId) -> Option<Line> {
+        let line = self.handed_out.remove(&id)?;
+        self.lines.remove(&line)
+    }
+
+    pub(super) fn hand_out(
+        &mut self,
+        (rules, needs_keys): (BatchRules, bool),
+        requester: Requester,
+        request: ProduceRequest,
+    ) {
         let id = CheckId(self.next_id);
         self.next_id += 1;
         let line = requester.line();
         let others = VecDeque::new();
-        self.lines.insert(
+        let before = self.lines.insert(
             line,
             Line {
                 first: requester,
                 others,
             },
         );
+        assert!(before.is_none(), "a connection has one check at a time");
         self.handed_out.insert(id, line);
         self.ready.push_back(BatchCheck {
             id,
             request,
-            rules: self.rules,
-            needs_keys: self.needs_keys,
+            rules,
+            needs_keys,
         });
     }
 
     /// The next of those that wait. Every other one is of the connection that has had the fewest
     /// turns, so that a few with much to decompress do not keep all others waiting; the rest are
     /// those that have waited longest, so that nobody waits for ever.
-    fn next(&mut self) -> Option<BatchCheck> {
+    pub(super) fn next(&mut self) -> Option<BatchCheck> {
+        if self.handed_out.len() - self.ready.len() >= HANDED_OUT_MAX {
+            return None;
+        }
         if self.ready.is_empty() || self.all_turns >= TURNS_REMEMBERED {
             self.turns.clear();
             self.all_turns = 0;
@@ -156,80 +161,6 @@ impl Checks {
         }
         self.all_turns += 1;
         Some(check)
-    }
-}
-
-impl ClientService {
-    /// The next check for the thread that does them, while it has not too many.
-    pub fn next_check(&mut self) -> Option<BatchCheck> {
-        let out = self.checks.handed_out.len() - self.checks.ready.len();
-        if out >= HANDED_OUT_MAX {
-            return None;
-        }
-        self.checks.next()
-    }
-
-    /// A Produce came in: it is checked and appended, or gets in line, or waits for a leader.
-    pub(super) fn take_produce(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        requester: Requester,
-        mut request: ProduceRequest,
-        responses: &mut Vec<Answer>,
-    ) {
-        if let Some(line) = self.checks.lines.get_mut(&requester.line()) {
-            line.others.push_back((requester, request));
-            return;
-        }
-        if !self.refuses_appends && self.held.must_wait(now.instant, replica) {
-            self.held.push(requester, request);
-            return;
-        }
-        self.checks.needs_keys = replica.cleanup_policy().cleanup == Cleanup::Compact;
-        let leads = !self.refuses_appends && replica.raft().role() == Role::Leader;
-        // Who does not lead refuses every batch, whatever is in it.
-        let verdicts = if leads {
-            self.checks.at_once(&mut request)
-        } else {
-            Some(Verdicts::default())
-        };
-        match verdicts {
-            Some(verdicts) => self.produce(now, replica, requester, &request, &verdicts, responses),
-            None => self.checks.hand_out(requester, request),
-        }
-    }
-
-    /// A check is done: its request is served, and those in line behind it.
-    pub fn on_checked(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        checked: BatchChecked,
-        responses: &mut Vec<Answer>,
-    ) {
-        let BatchChecked {
-            id,
-            request,
-            verdicts,
-        } = checked;
-        let line_id = self.checks.handed_out.remove(&id);
-        let Some(line_id) = line_id else { return };
-        let Some(Line { first, mut others }) = self.checks.lines.remove(&line_id) else {
-            return;
-        };
-        if self.held.must_wait(now.instant, replica) {
-            self.held.push(first, request);
-        } else {
-            self.produce(now, replica, first, &request, &verdicts, responses);
-        }
-        while let Some((requester, request)) = others.pop_front() {
-            self.take_produce(now, replica, requester, request, responses);
-            if let Some(line) = self.checks.lines.get_mut(&line_id) {
-                line.others = others;
-                return;
-            }
-        }
     }
 }
 
@@ -267,7 +198,7 @@ mod tests {
             bytes_max: 1,
             for_kraft: false,
         };
-        let mut checks = Checks::new(rules);
+        let mut checks = Checks::default();
         let next = |checks: &mut Checks| {
             let check = checks.next().expect("one waits");
             let line = checks.handed_out.remove(&check.id).expect("handed out");
@@ -276,19 +207,23 @@ mod tests {
         };
         let mut order = Vec::new();
         for greedy in [0, 1] {
-            checks.hand_out(requester(greedy), ProduceRequest::default());
+            checks.hand_out((rules, false), requester(greedy), ProduceRequest::default());
         }
         for _ in 0..4 {
             let done = next(&mut checks);
             order.push(done);
             let Lane::Loop(greedy) = done else { panic!() };
-            checks.hand_out(requester(greedy), ProduceRequest::default());
+            checks.hand_out((rules, false), requester(greedy), ProduceRequest::default());
         }
         assert_eq!(order, [0, 1, 0, 1].map(Lane::Loop));
-        checks.hand_out(requester(2), ProduceRequest::default());
+        checks.hand_out((rules, false), requester(2), ProduceRequest::default());
         assert_eq!(next(&mut checks), Lane::Loop(2));
         for newcomer in [3, 4, 5] {
-            checks.hand_out(requester(newcomer), ProduceRequest::default());
+            checks.hand_out(
+                (rules, false),
+                requester(newcomer),
+                ProduceRequest::default(),
+            );
         }
         let order = [(); 5].map(|()| next(&mut checks));
         assert_eq!(

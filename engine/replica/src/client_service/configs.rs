@@ -1,8 +1,8 @@
 //! The configuration of the log and of this node, as Kafka's tools read it. Only the policy of the
 //! log can change while the quorum runs.
 
-use super::{Answer, ClientService, Requester};
-use crate::now::Now;
+use super::broker::Broker;
+use super::context::{Context, Requester};
 use crate::replica::Replica;
 use quorate_format::{BATCH_BYTES_MAX, Cleanup, CleanupPolicy, POLICY_SETTINGS};
 use quorate_raft::ErrorCode;
@@ -28,15 +28,6 @@ const DEFAULT: i8 = 5;
 const LONG: i8 = 5;
 const LIST: i8 = 7;
 
-/// The facts about this node that only its driver knows.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeDescription {
-    /// The keys of its configuration, without the values of secrets.
-    pub configs: Vec<DescribedConfig>,
-    /// Its data directory.
-    pub log_dir: String,
-}
-
 /// The response to a request that changes the policy, without the result.
 #[derive(Debug)]
 pub(super) struct PolicyResponse {
@@ -46,7 +37,11 @@ pub(super) struct PolicyResponse {
 }
 
 impl PolicyResponse {
-    pub(super) fn with(&self, error: ErrorCode, message: Option<String>) -> super::ApiResponse {
+    pub(super) fn with(
+        &self,
+        error: ErrorCode,
+        message: Option<String>,
+    ) -> quorate_wire::ApiResponse {
         let mut response = self.response.clone();
         let result = &mut response.responses[self.place];
         (result.error_code, result.error_message) = (error, message);
@@ -78,7 +73,52 @@ pub(super) fn with_changes(
     Ok(policy)
 }
 
-impl ClientService {
+/// Judges a request. A change of the policy has to wait, and the rest gets its response.
+pub(super) fn policy_change(
+    cx: &mut Context,
+    requester: Requester,
+    request: &IncrementalAlterConfigsRequest,
+) -> Option<(Vec<AlteredConfig>, PolicyResponse)> {
+    let mut response = IncrementalAlterConfigsResponse {
+        responses: request.resources.iter().map(without_policy).collect(),
+        ..Default::default()
+    };
+    let is_ours = |one: &AlteredResource| {
+        cx.broker.is_log(one.resource_type, &one.resource_name) && is_policy(one)
+    };
+    let Some(place) = request.resources.iter().position(is_ours) else {
+        cx.respond(requester, response);
+        return None;
+    };
+    let changed = cx
+        .broker
+        .changed_policy(cx.replica, &request.resources[place].configs);
+    let result = &mut response.responses[place];
+    let policy = match changed {
+        Ok(policy) => {
+            (result.error_code, result.error_message) = (ErrorCode::NONE, None);
+            policy
+        }
+        Err((error, message)) => {
+            (result.error_code, result.error_message) = (error, Some(message));
+            cx.respond(requester, response);
+            return None;
+        }
+    };
+    // The newest policy may be uncommitted, or replaced under another leader.
+    let raft = cx.replica.raft();
+    let is_current = raft.leads_for_sure(cx.now.instant) && raft.high_watermark().is_some()
+        || !raft.has_voters_in_log();
+    let is_set = policy == cx.replica.cleanup_policy() && policy == cx.replica.committed_policy();
+    if request.validate_only || is_set && is_current {
+        cx.respond(requester, response);
+        return None;
+    }
+    let response = PolicyResponse { response, place };
+    let changes = request.resources[place].configs.clone();
+    Some((changes, response))
+}
+impl Broker {
     fn is_log(&self, resource_type: i8, name: &str) -> bool {
         resource_type == TOPIC_RESOURCE && name == self.identity.topic_name
     }
@@ -89,49 +129,6 @@ impl ClientService {
         resources.any(|one| self.is_log(one.resource_type, &one.resource_name) && is_policy(one))
     }
 
-    pub(super) fn alter_configs(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        requester: Requester,
-        request: &IncrementalAlterConfigsRequest,
-        answers: &mut Vec<Answer>,
-    ) {
-        let mut response = IncrementalAlterConfigsResponse {
-            responses: request.resources.iter().map(without_policy).collect(),
-            ..Default::default()
-        };
-        let is_ours = |one: &AlteredResource| {
-            self.is_log(one.resource_type, &one.resource_name) && is_policy(one)
-        };
-        let Some(place) = request.resources.iter().position(is_ours) else {
-            return answers.push(requester.answer(response.into()));
-        };
-        let changed = self.changed_policy(replica, &request.resources[place].configs);
-        let result = &mut response.responses[place];
-        let policy = match changed {
-            Ok(policy) => {
-                (result.error_code, result.error_message) = (ErrorCode::NONE, None);
-                policy
-            }
-            Err((error, message)) => {
-                (result.error_code, result.error_message) = (error, Some(message));
-                return answers.push(requester.answer(response.into()));
-            }
-        };
-        // The newest policy may be uncommitted, or replaced under another leader.
-        let raft = replica.raft();
-        let is_current = raft.leads_for_sure(now.instant) && raft.high_watermark().is_some()
-            || !raft.has_voters_in_log();
-        let is_set = policy == replica.cleanup_policy() && policy == replica.committed_policy();
-        if request.validate_only || is_set && is_current {
-            return answers.push(requester.answer(response.into()));
-        }
-        let response = PolicyResponse { response, place };
-        let changes = request.resources[place].configs.clone();
-        self.change_policy(now, replica, requester, changes, response, answers);
-    }
-
     /// The policy with these changes, if it may be so.
     fn changed_policy(
         &self,
@@ -139,7 +136,7 @@ impl ClientService {
         configs: &[AlteredConfig],
     ) -> Result<CleanupPolicy, Refused> {
         let policy = with_changes(replica.cleanup_policy(), configs)?;
-        let is_shared = self.checks.rules.for_kraft;
+        let is_shared = self.options.rules.for_kraft;
         if is_shared && policy.cleanup != Cleanup::Keep {
             let message = "with records=kraft the log keeps everything: Kafka's nodes decide what \
                            a snapshot holds";
@@ -212,7 +209,7 @@ impl ClientService {
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                 "the quorum has no such topic".to_owned(),
             )),
-            NODE_RESOURCE if *name == own.to_string() => Ok(self.node.configs.clone()),
+            NODE_RESOURCE if *name == own.to_string() => Ok(self.options.node.configs.clone()),
             NODE_RESOURCE if !name.is_empty() => {
                 let text = format!("this is node {own}. Ask each node for its own configuration");
                 Err((ErrorCode::INVALID_REQUEST, text))
@@ -242,7 +239,7 @@ impl ClientService {
             partitions: vec![partition],
         };
         let dir = LogDir {
-            log_dir: self.node.log_dir.clone(),
+            log_dir: self.options.node.log_dir.clone(),
             topics: is_asked.then_some(topic).into_iter().collect(),
             ..Default::default()
         };

@@ -4,9 +4,10 @@
 //! connections. So a response that claims to be current waits for a round that began after its
 //! request arrived. Requests for the offsets of groups wait for their round in `groups`.
 
-use super::{Answer, ClientService, Requester};
-use crate::now::Now;
+use super::broker::Broker;
+use super::context::{Context, Requester, Waits};
 use crate::replica::Replica;
+use crate::work::response::Answer;
 use quorate_raft::{ErrorCode, Instant, Role, Round};
 use quorate_wire::ApiRequest;
 use std::collections::VecDeque;
@@ -28,17 +29,16 @@ struct Waiting {
 #[derive(Default)]
 pub(super) struct Confirmations(VecDeque<Waiting>);
 
-impl Confirmations {
-    pub(super) fn deadline(&self) -> Option<Instant> {
+impl Waits for Confirmations {
+    fn deadline(&self) -> Option<Instant> {
         self.0.front().map(|first| first.deadline)
     }
 
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+    fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.0.retain(|one| !is_gone(one.requester));
     }
 
-    /// The leadership has ended.
-    pub(super) fn close(&mut self, responses: &mut Vec<Answer>) {
+    fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
         let all = self.0.drain(..);
         responses.extend(all.map(|one| refusal(one.requester, &one.request)));
     }
@@ -55,84 +55,56 @@ fn refusal(requester: Requester, request: &ApiRequest) -> Answer {
     requester.answer(requester.refusal(request, error, text))
 }
 
-impl ClientService {
-    /// Whether this node would give a wrong response to `request` if it had been replaced.
-    pub(super) fn needs_confirmation(&self, replica: &Replica, request: &ApiRequest) -> bool {
-        let claims_to_be_current = match request {
-            ApiRequest::ListOffsets(request) => {
-                super::list_offsets::depends_on_end(request) && self.serves_reads(replica)
-            }
-            ApiRequest::OffsetForLeaderEpoch(_) => self.serves_reads(replica),
-            // OFFSET_OUT_OF_RANGE would reset a consumer that has read from a newer leader.
-            ApiRequest::Fetch(request) => {
-                let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);
-                let end = replica.raft().log_end_offset();
-                asked.any(|one| one.fetch_offset > end && !one.is_repair)
-                    && self.serves_reads(replica)
-            }
-            ApiRequest::JoinGroup(_)
-            | ApiRequest::SyncGroup(_)
-            | ApiRequest::Heartbeat(_)
-            | ApiRequest::LeaveGroup(_)
-            | ApiRequest::DescribeGroups(_) => self.has_groups(replica),
-            _ => false,
+/// Whether this node would give a wrong response to `request` if it had been replaced.
+pub(super) fn is_needed(cx: &Context, request: &ApiRequest) -> bool {
+    let (broker, replica) = (cx.broker, &*cx.replica);
+    let claims_to_be_current = match request {
+        ApiRequest::ListOffsets(request) => {
+            super::list_offsets::depends_on_end(request) && broker.serves_reads(replica)
+        }
+        ApiRequest::OffsetForLeaderEpoch(_) => broker.serves_reads(replica),
+        // OFFSET_OUT_OF_RANGE would reset a consumer that has read from a newer leader.
+        ApiRequest::Fetch(request) => {
+            let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);
+            let end = replica.raft().log_end_offset();
+            asked.any(|one| one.fetch_offset > end && !one.is_repair)
+                && broker.serves_reads(replica)
+        }
+        ApiRequest::JoinGroup(_)
+        | ApiRequest::SyncGroup(_)
+        | ApiRequest::Heartbeat(_)
+        | ApiRequest::LeaveGroup(_)
+        | ApiRequest::DescribeGroups(_) => broker.has_groups(replica),
+        _ => false,
+    };
+    claims_to_be_current && replica.raft().role() == Role::Leader
+}
+impl Confirmations {
+    /// Holds `request` for a round that begins now.
+    pub(super) fn take(&mut self, cx: &mut Context, requester: Requester, request: ApiRequest) {
+        let has_room = self.0.len() < WAITING_MAX;
+        let Some(round) = cx.replica.begin_round(cx.now).filter(|_| has_room) else {
+            return cx.responses.push(refusal(requester, &request));
         };
-        claims_to_be_current && replica.raft().role() == Role::Leader
-    }
-
-    /// Serves `request` after a round that begins now.
-    pub(super) fn confirm(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        requester: Requester,
-        request: ApiRequest,
-        responses: &mut Vec<Answer>,
-    ) {
-        let has_room = self.confirmations.0.len() < WAITING_MAX;
-        let Some(round) = replica.begin_round(now).filter(|_| has_room) else {
-            return responses.push(refusal(requester, &request));
-        };
-        self.confirmations.0.push_back(Waiting {
+        let deadline = cx.now.instant.plus_ms(WAIT_MS);
+        self.0.push_back(Waiting {
             requester,
             request,
             round,
-            deadline: now.instant.plus_ms(WAIT_MS),
+            deadline,
         });
-        // An only voter is its own majority.
-        self.serve_confirmed(now, replica, responses);
     }
 
-    /// Serves the requests whose round is confirmed, and refuses those that have timed out.
-    pub(super) fn serve_confirmed(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        responses: &mut Vec<Answer>,
-    ) {
-        while let Some(first) = self.confirmations.0.front() {
-            let is_confirmed = replica.raft().is_confirmed(first.round);
-            let is_over = |first: &mut Waiting| is_confirmed || first.deadline <= now.instant;
-            let Some(Waiting {
-                requester, request, ..
-            }) = self.confirmations.0.pop_front_if(is_over)
-            else {
-                return;
-            };
-            match request {
-                request if !is_confirmed => responses.push(refusal(requester, &request)),
-                ApiRequest::ListOffsets(request) => {
-                    self.list_offsets(replica, requester, &request, responses);
-                }
-                ApiRequest::Fetch(request) => {
-                    self.fetch(now, replica, requester, &request, responses)
-                }
-                ApiRequest::OffsetForLeaderEpoch(request) => {
-                    let response = self.offset_for_leader_epoch(replica, &request);
-                    responses.push(requester.answer(response.into()));
-                }
-                request => self.serve_group(now, replica, requester, request, responses),
+    /// The next request whose round is confirmed. Those that have timed out are refused.
+    pub(super) fn next_confirmed(&mut self, cx: &mut Context) -> Option<(Requester, ApiRequest)> {
+        loop {
+            let is_confirmed = cx.replica.raft().is_confirmed(self.0.front()?.round);
+            let is_over = |first: &mut Waiting| is_confirmed || first.deadline <= cx.now.instant;
+            let first = self.0.pop_front_if(is_over)?;
+            if is_confirmed {
+                return Some((first.requester, first.request));
             }
+            cx.responses.push(refusal(first.requester, &first.request));
         }
     }
 }

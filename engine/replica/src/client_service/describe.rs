@@ -1,17 +1,22 @@
-//! Answers questions about the cluster: who is there, who leads, how far each replica is.
+//! Responds to questions about the cluster: who is there, who leads, how far each replica is.
 //!
 //! Every response is made from what this node knows; nothing here waits or changes anything.
 
+use super::broker::Broker;
+use super::context::Requester;
 use super::reassignments::code_of;
-use super::{ClientService, Lane};
 use crate::now::Now;
 use crate::replica::Replica;
-use quorate_net::raft_wire::{ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER};
+use crate::work::response::Lane;
+use quorate_net::connection_set::Origin;
+use quorate_net::raft_wire::{ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER, process_to_wire};
 use quorate_raft::{
     Endpoint, ErrorCode, LeaderInfo, NodeId, Obstacle, Offset, ReplicaDescription, Role,
     TargetDescription, Voter,
 };
-use quorate_wire::Uuid;
+use quorate_security::Guard;
+use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, FinalizedFeature};
+use quorate_wire::apis::api_versions_response;
 use quorate_wire::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
@@ -28,17 +33,81 @@ use quorate_wire::metadata::{
     MetadataBroker, MetadataPartition, MetadataRequest, MetadataResponse, MetadataTopic,
     MetadataTopicRequest,
 };
+use quorate_wire::{KRAFT_VERSION_FEATURE, ListenerKind, Uuid};
 use std::collections::BTreeSet;
 
-impl ClientService {
+/// The client's addresses are those of another cluster or node (Kafka's REBOOTSTRAP_REQUIRED).
+const REBOOTSTRAP_REQUIRED: ErrorCode = ErrorCode(129);
+
+impl Broker {
+    /// 129 if the client looks for another cluster or node: it has old addresses (KIP-1242).
+    pub(super) fn api_versions(
+        &self,
+        replica: &Replica,
+        requester: Requester,
+        request: &ApiVersionsRequest,
+    ) -> ApiVersionsResponse {
+        let kind = match requester.lane {
+            Lane::Controllers => ListenerKind::Controller,
+            Lane::Clients | Lane::Loop(_) => ListenerKind::Client,
+        };
+        let mut response = api_versions_response(kind, requester.origin.version, request);
+        if let Some(record) = replica.raft().voters_record() {
+            // Kafka's tools show nothing while the epoch is -1.
+            response.finalized_features_epoch = record.offset.0.max(0);
+            response.finalized_features = vec![FinalizedFeature {
+                name: KRAFT_VERSION_FEATURE.to_owned(),
+                max_version_level: 1,
+                min_version_level: 1,
+            }];
+        }
+        let expected = request.cluster_id.as_ref();
+        let is_other = expected.is_some_and(|id| {
+            self.identity.is_other_cluster(id) || request.node_id != self.identity.node_id
+        });
+        if is_other && response.error_code.is_none() {
+            response = ApiVersionsResponse {
+                error_code: REBOOTSTRAP_REQUIRED,
+                ..Default::default()
+            };
+        }
+        // Only a node says who it is, and only nodes need to know who responds.
+        let is_asked = kind == ListenerKind::Controller && !request.process.is_empty();
+        if let Some(own) = replica.raft().introduction().filter(|_| is_asked) {
+            let mut own = process_to_wire(own);
+            if let Some(guard) = self.guard_for(requester.origin) {
+                own.client_listeners = guard.own_listeners();
+                own.security_files = guard.reported_files();
+            }
+            response.process = vec![own];
+        }
+        response
+    }
+
+    /// The guard, if `origin` is another node that may know about it.
+    fn guard_for(&self, origin: Origin) -> Option<&Guard> {
+        self.options
+            .guard
+            .as_deref()
+            .filter(|_| origin.slot.access().is_node)
+    }
     /// The nodes that clients and tools are sent to: not those that the leader does not hear. They
     /// would wait for such a node in vain.
-    fn present_nodes(&self, now: Now, replica: &Replica) -> Vec<(NodeId, Endpoint)> {
-        let nodes = self
-            .directory
-            .iter()
-            .filter(|(id, _)| self.is_present(now, replica, *id));
-        nodes.map(|(id, endpoint)| (id, endpoint.clone())).collect()
+    fn present_nodes(&self, now: Now, replica: &Replica) -> Vec<NodeId> {
+        let ids = self.directory.iter().map(|(id, _)| id);
+        ids.filter(|id| self.is_present(now, replica, *id))
+            .collect()
+    }
+
+    /// The nodes that have the listener of `origin`, with their addresses there.
+    fn located(
+        &self,
+        origin: Origin,
+        nodes: Vec<NodeId>,
+    ) -> impl Iterator<Item = (NodeId, Endpoint)> {
+        nodes
+            .into_iter()
+            .filter_map(move |id| Some((id, self.endpoint_for(origin, id)?)))
     }
 
     fn is_present(&self, now: Now, replica: &Replica, id: NodeId) -> bool {
@@ -95,29 +164,39 @@ impl ClientService {
         &self,
         now: Now,
         replica: &Replica,
-        version: i16,
+        origin: Origin,
         request: &MetadataRequest,
     ) -> MetadataResponse {
+        let version = origin.version;
         let leader = replica.raft().leader_info();
         let mut nodes = self.present_nodes(now, replica);
         // After a start, the stored leader may be long gone.
         let raft = replica.raft();
         let has_met_leader = raft.role() == Role::Leader || raft.high_watermark().is_some();
         // Python's clients would forget all other addresses. They ignore an empty list.
-        if let [(only, _)] = nodes[..]
+        if let [only] = nodes[..]
             && (!has_met_leader || self.host(&leader).is_none())
             && Self::shown_voters(replica).iter().any(|id| *id != only)
         {
             nodes.clear();
         }
-        let brokers = nodes.into_iter().map(|(node_id, endpoint)| MetadataBroker {
-            node_id,
-            host: endpoint.host.to_string(),
-            port: i32::from(endpoint.port),
-            rack: None,
-        });
+        let brokers = self
+            .located(origin, nodes)
+            .map(|(node_id, endpoint)| MetadataBroker {
+                node_id,
+                host: endpoint.host.to_string(),
+                port: i32::from(endpoint.port),
+                rack: None,
+            });
         // Version 0 asks for all topics with an empty list, later ones with null.
         let topics = match &request.topics {
+            asked if origin.slot.access().hides_topics => {
+                let denied = |asked| MetadataTopic {
+                    topic_id: Uuid::ZERO,
+                    ..refused_topic(version, asked, ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+                };
+                asked.iter().flatten().map(denied).collect()
+            }
             None => vec![self.topic_metadata(now, replica, &leader)],
             Some(topics) if topics.is_empty() && version == 0 => {
                 vec![self.topic_metadata(now, replica, &leader)]
@@ -159,14 +238,7 @@ impl ClientService {
         } else {
             ErrorCode::UNKNOWN_TOPIC_ID
         };
-        // Answers may leave the name out from version 12 on, requests from version 10 on.
-        let nameless = (version < 12).then(String::new);
-        MetadataTopic {
-            error_code,
-            name: asked.name.clone().or(nameless),
-            topic_id: asked.topic_id,
-            ..Default::default()
-        }
+        refused_topic(version, asked, error_code)
     }
 
     fn topic_metadata(&self, now: Now, replica: &Replica, leader: &LeaderInfo) -> MetadataTopic {
@@ -196,12 +268,11 @@ impl ClientService {
         }
     }
 
-    /// `describe` gives what is known of the log.
     pub(super) fn describe_quorum(
         &self,
+        now: Now,
         replica: &Replica,
         request: &DescribeQuorumRequest,
-        describe: impl Fn() -> DescribeQuorumPartitionResponse,
     ) -> DescribeQuorumResponse {
         let mut described = false;
         let topics = request.topics.iter().map(|topic| {
@@ -211,7 +282,7 @@ impl ClientService {
                 let is_log = is_ours && index == 0;
                 // Once: a small request must not make a response without bound.
                 if is_log && !std::mem::replace(&mut described, true) {
-                    return describe();
+                    return self.describe_partition(now, replica);
                 }
                 let error_code = if is_log {
                     ErrorCode::INVALID_REQUEST
@@ -259,7 +330,7 @@ impl ClientService {
         &self,
         now: Now,
         replica: &Replica,
-        lane: Lane,
+        Requester { lane, origin }: Requester,
         request: &DescribeClusterRequest,
     ) -> DescribeClusterResponse {
         let refuse = |error_code, message: &str| DescribeClusterResponse {
@@ -270,7 +341,10 @@ impl ClientService {
         };
         let leader = replica.raft().leader_info();
         let (controller_id, brokers) = match (request.endpoint_type, lane) {
-            (ENDPOINT_TYPE_BROKER, _) => (self.host(&leader), self.present_nodes(now, replica)),
+            (ENDPOINT_TYPE_BROKER, _) => {
+                let nodes = self.located(origin, self.present_nodes(now, replica));
+                (self.host(&leader), nodes.collect())
+            }
             (ENDPOINT_TYPE_CONTROLLER, Lane::Controllers) => {
                 let voters = replica.raft().located_voters();
                 let voters = voters.voters().iter();
@@ -300,7 +374,11 @@ impl ClientService {
                 );
             }
         };
+        let guard = self.guard_for(origin);
         DescribeClusterResponse {
+            security_checksum: guard.map_or(0, Guard::checksum),
+            authorizer_checksum: guard.map_or(0, |guard| guard.authorizer_checksum),
+            security_files: guard.map_or(0, Guard::reported_files),
             endpoint_type: request.endpoint_type,
             cluster_id: self.cluster_id(replica),
             controller_id: controller_id.unwrap_or(-1),
@@ -308,6 +386,7 @@ impl ClientService {
                 .into_iter()
                 .map(|(broker_id, endpoint)| DescribeClusterBroker {
                     broker_id,
+                    listeners: guard.map_or(Vec::new(), |guard| guard.listeners_of(broker_id)),
                     host: endpoint.host.to_string(),
                     port: i32::from(endpoint.port),
                     ..Default::default()
@@ -315,6 +394,21 @@ impl ClientService {
                 .collect(),
             ..Default::default()
         }
+    }
+}
+
+fn refused_topic(
+    version: i16,
+    asked: &MetadataTopicRequest,
+    error_code: ErrorCode,
+) -> MetadataTopic {
+    // Responses may leave the name out from version 12 on, requests from version 10 on.
+    let nameless = (version < 12).then(String::new);
+    MetadataTopic {
+        error_code,
+        name: asked.name.clone().or(nameless),
+        topic_id: asked.topic_id,
+        ..Default::default()
     }
 }
 
@@ -330,13 +424,9 @@ fn not_leader(replica: &Replica) -> DescribeQuorumPartitionResponse {
     }
 }
 
-impl ClientService {
+impl Broker {
     /// What this node knows of the quorum.
-    pub(super) fn describe_partition(
-        &self,
-        now: Now,
-        replica: &Replica,
-    ) -> DescribeQuorumPartitionResponse {
+    fn describe_partition(&self, now: Now, replica: &Replica) -> DescribeQuorumPartitionResponse {
         let Some(quorum) = replica.raft().describe(now.instant) else {
             return not_leader(replica);
         };
@@ -364,6 +454,7 @@ impl ClientService {
             current_voters: quorum.voters.iter().map(describe).collect(),
             observers: quorum.observers.iter().map(describe).collect(),
             problems: self
+                .options
                 .problems
                 .current(now.instant)
                 .iter()

@@ -2,7 +2,7 @@
 //! what it read last is still in the log (KIP-320). Here it always is: only committed records are
 //! shown. Some clients read on only when they have heard so.
 
-use super::ClientService;
+use super::broker::Broker;
 use super::reads::epoch_fault;
 use crate::replica::Replica;
 use quorate_raft::{Epoch, ErrorCode, Offset, OffsetAndEpoch, Role};
@@ -11,7 +11,7 @@ use quorate_wire::offset_for_leader_epoch::{
     OffsetForLeaderPartition, OffsetForLeaderTopicResult,
 };
 
-impl ClientService {
+impl Broker {
     pub(super) fn offset_for_leader_epoch(
         &self,
         replica: &Replica,
@@ -93,10 +93,7 @@ fn end_beyond(last: Epoch, asked: Epoch) -> Result<Option<OffsetAndEpoch>, Error
     if asked > last {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
     }
-    Ok(Some(OffsetAndEpoch {
-        offset: Offset(i64::MAX),
-        epoch: last,
-    }))
+    Ok(Some(OffsetAndEpoch::new(Offset(i64::MAX), last)))
 }
 
 /// The largest epoch not above `epoch` and where its committed records end; `None` for an epoch
@@ -106,9 +103,6 @@ fn committed_end(replica: &Replica, epoch: Epoch, committed: Offset) -> Option<O
     let is_known = epoch >= Epoch(0) && epoch <= raft.last_epoch();
     is_known.then(|| {
         let end = raft.end_offset_for_epoch(epoch);
-        OffsetAndEpoch {
-            offset: end.offset.min(committed),
-            epoch: end.epoch,
-        }
+        OffsetAndEpoch::new(end.offset.min(committed), end.epoch)
     })
 }

@@ -1,71 +1,115 @@
-//! Changes of the voters or of the log's policy that a client sends to a node that does not lead:
-//! it passes them on to the leader, as Kafka's brokers do. Kafka's tools ask one node and no other.
+//! Passes requests on to the leader, as Kafka's brokers do: DescribeQuorum, and changes of the
+//! voters or of the log's policy. Kafka's tools ask one node and no other.
 
-use super::refusals::not_led;
-use super::{Answer, ClientService, Requester};
-use crate::replica::Replica;
-use crate::work::for_leader::Forward;
-use quorate_raft::Role;
+use super::context::{Context, Requester, Waits};
+use super::refusals::{Refusal, not_leader};
+use crate::work::forward::Forward;
+use crate::work::response::{Answer, Lane};
+use quorate_raft::{Instant, Role};
 use quorate_wire::{ApiRequest, ApiResponse};
+use std::collections::VecDeque;
 
 /// Requests under way at a time. Further clients are told that this node does not lead.
-const FORWARDS_MAX: usize = 16;
+const CHANGES_MAX: usize = 16;
+const DESCRIBES_MAX: usize = 64;
 
-/// Those under way.
-#[derive(Debug, Default)]
+/// A request that waits for the leader.
+struct Forwarded {
+    id: u64,
+    requester: Requester,
+    /// The response if the leader gives none.
+    own: ApiResponse,
+    deadline: Instant,
+}
+
+impl Forwarded {
+    fn is_describe(&self) -> bool {
+        matches!(self.own, ApiResponse::DescribeQuorum(_))
+    }
+}
+
+#[derive(Default)]
 pub(super) struct Forwards {
     last_id: u64,
-    to_send: Vec<Forward>,
-    /// With the response if the leader does not respond.
-    waiting: Vec<(u64, Requester, ApiResponse)>,
+    unsent: VecDeque<Forward>,
+    waiting: Vec<Forwarded>,
+}
+
+impl Waits for Forwards {
+    fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.waiting.retain(|one| !is_gone(one.requester));
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.waiting.iter().map(|one| one.deadline).min()
+    }
 }
 
 impl Forwards {
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.waiting
-            .retain(|(_, requester, _)| !is_gone(*requester));
-    }
-}
-
-impl ClientService {
-    /// Whether another node leads, which can be asked.
-    pub(super) fn can_forward(&self, replica: &Replica) -> bool {
-        replica.raft().role() != Role::Leader
-            && replica.raft().leader_info().endpoint.is_some()
-            && self.forwards.waiting.len() < FORWARDS_MAX
-    }
-
-    /// Passes a request on to the leader.
-    pub(super) fn forward(&mut self, replica: &Replica, requester: Requester, request: ApiRequest) {
-        let forwards = &mut self.forwards;
-        let leader = replica.raft().leader_info().endpoint;
-        forwards.last_id += 1;
-        let id = forwards.last_id;
-        forwards.waiting.push((id, requester, not_led(&request)));
-        forwards.to_send.push(Forward {
-            id,
-            endpoint: leader.expect("checked by the caller"),
-            request,
-        });
-    }
-
-    /// The next request for the leader.
-    pub fn next_forward(&mut self) -> Option<Forward> {
-        self.forwards.to_send.pop()
-    }
-
-    /// The leader has responded, or not.
-    pub fn on_forwarded(
-        &mut self,
-        id: u64,
-        response: Option<ApiResponse>,
-        responses: &mut Vec<Answer>,
-    ) {
-        let mut waiting = self.forwards.waiting.iter();
-        let Some(index) = waiting.position(|(other, ..)| *other == id) else {
-            return;
+    /// Whether `request` is for the leader, and another node leads that can be asked.
+    pub(super) fn wants(&self, cx: &Context, lane: Lane, request: &ApiRequest) -> bool {
+        let (is_describe, max) = match request {
+            // Clients of a controller listener look for the leader themselves.
+            _ if lane == Lane::Controllers => return false,
+            ApiRequest::DescribeQuorum(_) => (true, DESCRIBES_MAX),
+            ApiRequest::AddRaftVoter(_) | ApiRequest::RemoveRaftVoter(_) => (false, CHANGES_MAX),
+            ApiRequest::IncrementalAlterConfigs(one) if cx.broker.changes_policy(one) => {
+                (false, CHANGES_MAX)
+            }
+            _ => return false,
         };
-        let (_, requester, not_led) = self.forwards.waiting.swap_remove(index);
-        responses.push(requester.answer(response.unwrap_or(not_led)));
+        let raft = cx.replica.raft();
+        let leader = raft.leader_info();
+        let alike = self
+            .waiting
+            .iter()
+            .filter(|one| one.is_describe() == is_describe);
+        raft.role() != Role::Leader
+            && leader.leader_id.and(leader.endpoint).is_some()
+            && alike.count() < max
+    }
+
+    pub(super) fn take(&mut self, cx: &Context, requester: Requester, request: ApiRequest) {
+        let own = match &request {
+            ApiRequest::DescribeQuorum(one) => {
+                cx.broker.describe_quorum(cx.now, cx.replica, one).into()
+            }
+            change => {
+                let Refusal { error, message, .. } = not_leader();
+                requester.refusal(change, error, &message)
+            }
+        };
+        self.last_id += 1;
+        let forward = Forward::new(self.last_id, cx.replica.raft().leader_info(), request);
+        let forward = forward.expect("the leader is known");
+        let deadline = cx.now.instant.plus_ms(forward.timeout_ms());
+        self.waiting.push(Forwarded {
+            id: forward.id,
+            requester,
+            own,
+            deadline,
+        });
+        self.unsent.push_back(forward);
+    }
+
+    pub(super) fn next(&mut self) -> Option<Forward> {
+        self.unsent.pop_front()
+    }
+
+    pub(super) fn on_response(&mut self, id: u64, response: Option<ApiResponse>) -> Option<Answer> {
+        let at = self.waiting.iter().position(|one| one.id == id)?;
+        let Forwarded { requester, own, .. } = self.waiting.swap_remove(at);
+        let is_of_use = |response: &ApiResponse| match response {
+            ApiResponse::DescribeQuorum(quorum) => quorum.leaders_view().is_some(),
+            other => other.api() == own.api(),
+        };
+        Some(requester.answer(response.filter(is_of_use).unwrap_or(own)))
+    }
+
+    pub(super) fn on_tick(&mut self, cx: &mut Context) {
+        let now = cx.now.instant;
+        for late in self.waiting.extract_if(.., |one| one.deadline <= now) {
+            cx.respond(late.requester, late.own);
+        }
     }
 }

@@ -4,28 +4,23 @@
 //! coordinator even if it assigns the partition itself. So each node then claims to be one, reports
 //! no offsets, and refuses the rest with an error that clients do not retry.
 
+use super::broker::Broker;
 use super::confirmations::WAIT_MS;
-use super::{Answer, ClientService, Requester};
+use super::context::{Context, Requester, Waits};
 use crate::now::Now;
 use crate::replica::Replica;
+use crate::work::response::Answer;
 use quorate_format::CommittedOffset;
-use quorate_groups::{Coordinator as GroupCoordinator, OffsetLog, fetch_offsets};
+use quorate_groups::{Coordinator, OffsetLog, fetch_offsets};
 use quorate_problems::throttle::Throttle;
 use quorate_raft::{ErrorCode, Instant, Offset, Role, Round};
 use quorate_storage::GroupOffsets;
-use quorate_wire::find_coordinator::{
-    Coordinator, FindCoordinatorRequest, FindCoordinatorResponse, KEY_TYPE_GROUP,
-    KEY_TYPE_TRANSACTION,
-};
 use quorate_wire::join_group::JoinGroupResponse;
 use quorate_wire::leave_group::LeaveGroupResponse;
 use quorate_wire::list_groups::ListGroupsResponse;
 use quorate_wire::sync_group::SyncGroupResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::{BTreeMap, VecDeque};
-
-/// First version that asks for several keys at a time.
-const COORDINATORS_SINCE: i16 = 4;
 
 /// Offsets in all responses that wait for a commit. Each can have 4 KiB of text.
 const WAITING_OFFSETS_MAX: usize = 8192;
@@ -63,11 +58,13 @@ impl Waiting {
 
 pub(super) struct Groups {
     /// It ends with the leadership.
-    coordinator: Option<GroupCoordinator<Requester>>,
+    coordinator: Option<Coordinator<Requester>>,
     /// Changed members that the log has not taken yet. Meanwhile no member learns its place.
     unstored: BTreeMap<String, Vec<u8>>,
     waiting: VecDeque<Waiting>,
     warnings: Throttle,
+    /// For clients that want a group where there are none.
+    refused_members: Throttle,
 }
 
 impl Default for Groups {
@@ -77,6 +74,7 @@ impl Default for Groups {
             unstored: BTreeMap::new(),
             waiting: VecDeque::new(),
             warnings: Throttle::new(1, WARNING_MS),
+            refused_members: Throttle::new(1, WARNING_MS),
         }
     }
 }
@@ -105,48 +103,49 @@ fn refusal_for_member(response: &ApiResponse) -> Option<ApiResponse> {
     })
 }
 
-fn send(responses: Vec<(Requester, ApiResponse)>, answers: &mut Vec<Answer>) {
-    answers.extend(
-        responses
-            .into_iter()
-            .map(|(requester, response)| requester.answer(response)),
-    );
-}
-
-impl Groups {
-    pub(super) fn deadline(&self) -> Option<Instant> {
+impl Waits for Groups {
+    fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.waiting.retain(|one| !is_gone(one.requester));
+        if let Some(coordinator) = &mut self.coordinator {
+            coordinator.forget(|requester| is_gone(*requester));
+        }
+    }
+    fn deadline(&self) -> Option<Instant> {
         let timeout = self.waiting.front().and_then(Waiting::timeout);
         Instant::earliest([self.coordinator.as_ref()?.next_deadline(), timeout])
     }
+    fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
+        let mut out = Vec::new();
+        if let Some(coordinator) = self.coordinator.take() {
+            coordinator.close(&mut out);
+        }
+        self.unstored.clear();
+        responses.extend(out.into_iter().map(|(to, response)| to.answer(response)));
+        responses.extend(self.waiting.drain(..).map(Waiting::refuse));
+    }
+}
 
+impl Groups {
     /// Makes the coordinator of a leader, as soon as the log's members are known.
-    fn load(&mut self, now: Instant, replica: &Replica, topic: &str) {
+    fn load(&mut self, cx: &Context) {
+        let (replica, topic) = (&*cx.replica, &cx.broker.identity.topic_name);
         if self.coordinator.is_none()
             && replica.raft().role() == Role::Leader
-            && let Some(states) = replica.producers()
+            && let Some(states) = replica.derived_state()
         {
-            let mut coordinator = GroupCoordinator::new(replica.raft().epoch(), topic);
-            coordinator.load(now, states.members());
+            let mut coordinator = Coordinator::new(replica.raft().epoch(), topic);
+            coordinator.load(cx.now.instant, &states.group_members);
             self.coordinator = Some(coordinator);
         }
     }
 
     /// Appends the members that have changed. Responses that rely on them wait for the commit.
-    fn store_and_send(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        responses: Vec<(Requester, ApiResponse)>,
-        answers: &mut Vec<Answer>,
-    ) {
-        let changes = self
-            .coordinator
-            .as_mut()
-            .map(GroupCoordinator::take_changes);
+    fn store_and_send(&mut self, cx: &mut Context, out: Vec<(Requester, ApiResponse)>) {
+        let changes = self.coordinator.as_mut().map(Coordinator::take_changes);
         self.unstored.extend(changes.unwrap_or_default());
         self.unstored.retain(|group, members| {
-            let stored = replica.store_group_members(now, group, members);
-            if stored == Ok(false) && self.warnings.admit(now.instant).is_some() {
+            let stored = cx.replica.store_group_members(cx.now, group, members);
+            if stored == Ok(false) && self.warnings.admit(cx.now.instant).is_some() {
                 tracing::warn!(
                     ?group,
                     "no room is left to store the members of a consumer group, so it will \
@@ -155,12 +154,12 @@ impl Groups {
             }
             stored.is_err()
         });
-        let (end, is_stored) = (replica.group_records_end(), self.unstored.is_empty());
-        let is_committed = is_stored && replica.raft().high_watermark() >= Some(end);
-        for (requester, response) in responses {
+        let (end, is_stored) = (cx.replica.group_records_end(), self.unstored.is_empty());
+        let is_committed = is_stored && cx.replica.raft().high_watermark() >= Some(end);
+        for (requester, response) in out {
             match refusal_for_member(&response).filter(|_| !is_committed) {
-                None => answers.push(requester.answer(response)),
-                Some(refusal) if !is_stored => answers.push(requester.answer(refusal)),
+                None => cx.respond(requester, response),
+                Some(refusal) if !is_stored => cx.respond(requester, refusal),
                 Some(refusal) => self.waiting.push_back(Waiting {
                     requester,
                     refusal,
@@ -173,184 +172,57 @@ impl Groups {
         }
     }
 
-    pub(super) fn on_tick(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        topic: &str,
-        responses: &mut Vec<Answer>,
-    ) {
-        self.load(now.instant, replica, topic);
+    pub(super) fn on_tick(&mut self, cx: &mut Context) {
+        self.load(cx);
         let due = self
             .coordinator
             .as_ref()
-            .and_then(GroupCoordinator::next_deadline);
+            .and_then(Coordinator::next_deadline);
         if let Some(coordinator) = &mut self.coordinator
-            && (due.is_some_and(|due| due <= now.instant) || !self.unstored.is_empty())
+            && (due.is_some_and(|due| due <= cx.now.instant) || !self.unstored.is_empty())
         {
             let mut out = Vec::new();
-            coordinator.on_tick(now.instant, &mut out);
-            self.store_and_send(now, replica, out, responses);
+            coordinator.on_tick(cx.now.instant, &mut out);
+            self.store_and_send(cx, out);
         }
-        let now = now.instant;
-        let is_late = |one: &mut Waiting| one.timeout().is_some_and(|at| at <= now);
-        let leads = replica.raft().role() == Role::Leader;
-        while let Some(high_watermark) = replica.raft().high_watermark().filter(|_| leads) {
-            self.release(replica, high_watermark, responses);
+        let until = cx.now.instant;
+        let is_late = |one: &mut Waiting| one.timeout().is_some_and(|at| at <= until);
+        let leads = cx.replica.raft().role() == Role::Leader;
+        while let Some(high_watermark) = cx.replica.raft().high_watermark().filter(|_| leads) {
+            self.on_commit(cx, high_watermark);
             let Some(late) = self.waiting.pop_front_if(is_late) else {
                 break;
             };
-            responses.push(late.refuse());
+            cx.responses.push(late.refuse());
         }
     }
 
     /// Sends the responses that have become true.
-    pub(super) fn release(
-        &mut self,
-        replica: &Replica,
-        high_watermark: Offset,
-        responses: &mut Vec<Answer>,
-    ) {
-        let is_confirmed = |(round, _)| replica.raft().is_confirmed(round);
+    pub(super) fn on_commit(&mut self, cx: &mut Context, high_watermark: Offset) {
+        let is_confirmed = |(round, _)| cx.replica.raft().is_confirmed(round);
         let is_true =
             |one: &mut Waiting| one.end <= high_watermark && one.round.is_none_or(is_confirmed);
         while let Some(done) = self.waiting.pop_front_if(is_true) {
-            responses.push(done.requester.answer(done.response));
+            cx.responses.push(done.requester.answer(done.response));
         }
     }
 
-    pub(super) fn close(&mut self, responses: &mut Vec<Answer>) {
-        let mut out = Vec::new();
-        if let Some(coordinator) = self.coordinator.take() {
-            coordinator.close(&mut out);
-        }
-        self.unstored.clear();
-        send(out, responses);
-        responses.extend(self.waiting.drain(..).map(Waiting::refuse));
-    }
-
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.waiting.retain(|one| !is_gone(one.requester));
-        if let Some(coordinator) = &mut self.coordinator {
-            coordinator.forget(|requester| is_gone(*requester));
-        }
-    }
-}
-
-/// A leader that knows the offsets at the end of its log.
-struct Log<'a>(&'a mut Replica, Now);
-
-impl OffsetLog for Log<'_> {
-    fn offsets(&self) -> &GroupOffsets {
-        self.0
-            .producers()
-            .expect("checked before each request")
-            .groups()
-    }
-
-    fn time_ms(&self) -> i64 {
-        self.1.wall_ms
-    }
-
-    fn append(&mut self, group: &str, offset: Option<&CommittedOffset>) -> Result<(), ErrorCode> {
-        self.0.append_group_offset(self.1, group, offset)
-    }
-}
-
-impl ClientService {
-    pub(super) fn find_coordinator(
-        &self,
-        replica: &Replica,
-        version: i16,
-        request: FindCoordinatorRequest,
-    ) -> FindCoordinatorResponse {
-        if version >= COORDINATORS_SINCE {
-            let keys = request.coordinator_keys.into_iter();
-            return FindCoordinatorResponse {
-                coordinators: keys
-                    .map(|key| self.coordinator(replica, request.key_type, key))
-                    .collect(),
-                ..Default::default()
-            };
-        }
-        let found = self.coordinator(replica, request.key_type, request.key);
-        FindCoordinatorResponse {
-            error_code: found.error_code,
-            error_message: found.error_message,
-            node_id: found.node_id,
-            host: found.host,
-            port: found.port,
-            ..Default::default()
-        }
-    }
-
-    fn coordinator(&self, replica: &Replica, key_type: i8, key: String) -> Coordinator {
-        let refused = |error_code, message: &str| Coordinator {
-            key: key.clone(),
-            node_id: -1,
-            port: -1,
-            error_code,
-            error_message: Some(message.to_owned()),
-            ..Default::default()
-        };
-        let node_id = match self.has_groups(replica) {
-            true => self.host(&replica.raft().leader_info()).unwrap_or(-1),
-            false => self.identity.node_id,
-        };
-        match (key_type, self.directory.get(node_id)) {
-            (KEY_TYPE_GROUP, Some(endpoint)) => Coordinator {
-                node_id,
-                host: endpoint.host.to_string(),
-                port: i32::from(endpoint.port),
-                key,
-                ..Default::default()
-            },
-            (KEY_TYPE_GROUP, None) => refused(
-                ErrorCode::COORDINATOR_NOT_AVAILABLE,
-                "this node knows no leader. Try again",
-            ),
-            (KEY_TYPE_TRANSACTION, _) => refused(
-                ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-                "Quorate does not support transactions. Remove transactional.id from the \
-                 producer's configuration",
-            ),
-            _ => refused(
-                ErrorCode::INVALID_REQUEST,
-                "Quorate does not support this type of coordinator",
-            ),
-        }
-    }
-
-    /// Kafka's nodes stop at a control record that they do not know.
-    pub(super) fn has_groups(&self, replica: &Replica) -> bool {
-        let mut voters = replica.raft().voters().voters().iter();
-        !self.checks.rules.for_kraft && !voters.any(|voter| self.directory.is_kafka(voter.key.id))
-    }
-
-    pub(super) fn serve_group(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        requester: Requester,
-        request: ApiRequest,
-        responses: &mut Vec<Answer>,
-    ) {
-        if let Some(refusal) = self.refuse_group(now, replica, requester, &request) {
-            return responses.push(requester.answer(refusal));
+    pub(super) fn serve(&mut self, cx: &mut Context, requester: Requester, request: ApiRequest) {
+        if let Some(refusal) = self.refuse_group(cx, requester, &request) {
+            return cx.respond(requester, refusal);
         }
         let (at, version, topic) = (
-            now.instant,
+            cx.now.instant,
             requester.origin.version,
-            &self.identity.topic_name,
+            &cx.broker.identity.topic_name,
         );
-        self.groups.load(at, replica, topic);
+        self.load(cx);
         let groups = self
-            .groups
             .coordinator
             .as_mut()
             .expect("a leader that knows its members");
-        let end_before = replica.group_records_end();
-        let (log, mut out) = (&mut Log(replica, now), Vec::new());
+        let end_before = cx.replica.group_records_end();
+        let (log, mut out) = (&mut Log(cx.replica, cx.now), Vec::new());
         match request {
             ApiRequest::JoinGroup(request) => {
                 groups.join(at, requester, version, request, &mut out)
@@ -380,12 +252,15 @@ impl ClientService {
                     }
                     other => unreachable!("{} is no request of a group", other.api()),
                 };
-                let end = replica.group_records_end();
+                let end = cx.replica.group_records_end();
                 let round = (end <= end_before).then(|| {
-                    let round = replica.begin_round(now).expect("only a leader coordinates");
+                    let round = cx
+                        .replica
+                        .begin_round(cx.now)
+                        .expect("only a leader coordinates");
                     (round, at.plus_ms(WAIT_MS))
                 });
-                self.groups.waiting.push_back(Waiting {
+                self.waiting.push_back(Waiting {
                     requester,
                     refusal: requester.refusal(&request, ErrorCode::NOT_COORDINATOR, NOT_NOW),
                     response,
@@ -396,27 +271,26 @@ impl ClientService {
                     end,
                     round,
                 });
-                let high_watermark = replica.raft().high_watermark().unwrap_or_default();
-                self.groups.release(replica, high_watermark, responses);
+                let high_watermark = cx.replica.raft().high_watermark().unwrap_or_default();
+                self.on_commit(cx, high_watermark);
             }
         }
-        self.groups.store_and_send(now, replica, out, responses);
+        self.store_and_send(cx, out);
     }
 
     /// The response if this node cannot coordinate now.
     fn refuse_group(
         &mut self,
-        now: Now,
-        replica: &Replica,
+        cx: &mut Context,
         requester: Requester,
         request: &ApiRequest,
     ) -> Option<ApiResponse> {
-        let (raft, has_groups) = (replica.raft(), self.has_groups(replica));
+        let (raft, has_groups) = (cx.replica.raft(), cx.broker.has_groups(cx.replica));
         let is_loading = || {
-            let waiting: usize = self.groups.waiting.iter().map(|one| one.offsets).sum();
-            !self.has_lease
+            let waiting: usize = self.waiting.iter().map(|one| one.offsets).sum();
+            !cx.broker.has_lease
                 || raft.high_watermark().is_none()
-                || replica.producers().is_none()
+                || cx.replica.derived_state().is_none()
                 || waiting >= WAITING_OFFSETS_MAX
         };
         let (error, text) = match request {
@@ -432,17 +306,17 @@ impl ClientService {
                 return Some(fetch_offsets(&none, "", version, request).into());
             }
             _ if !has_groups => {
-                if let Some(suppressed) = self.refused_members.admit(now.instant) {
+                if let Some(suppressed) = self.refused_members.admit(cx.now.instant) {
                     tracing::info!(suppressed, "refused {}: {NO_GROUPS}", request.api());
                 }
                 (ErrorCode::GROUP_AUTHORIZATION_FAILED, NO_GROUPS)
             }
-            _ if raft.role() != Role::Leader || self.refuses_appends => {
+            _ if raft.role() != Role::Leader || cx.broker.refuses_appends => {
                 (ErrorCode::NOT_COORDINATOR, NOT_NOW)
             }
             // Clients do not expect the next error from these requests. They need only members.
             ApiRequest::Heartbeat(_) | ApiRequest::SyncGroup(_) | ApiRequest::LeaveGroup(_) => {
-                if replica.producers().is_some() {
+                if cx.replica.derived_state().is_some() {
                     return None;
                 }
                 (ErrorCode::COORDINATOR_NOT_AVAILABLE, NOT_NOW)
@@ -451,5 +325,26 @@ impl ClientService {
             _ => return None,
         };
         Some(requester.refusal(request, error, text))
+    }
+}
+
+/// A leader that knows the offsets at the end of its log.
+struct Log<'a>(&'a mut Replica, Now);
+
+impl OffsetLog for Log<'_> {
+    fn offsets(&self) -> &GroupOffsets {
+        &self
+            .0
+            .derived_state()
+            .expect("checked before each request")
+            .group_offsets
+    }
+
+    fn time_ms(&self) -> i64 {
+        self.1.wall_ms
+    }
+
+    fn append(&mut self, group: &str, offset: Option<&CommittedOffset>) -> Result<(), ErrorCode> {
+        self.0.append_group_offset(self.1, group, offset)
     }
 }

@@ -4,15 +4,14 @@
 //! leader that is not there yet, and most of them pause before they look again. Whoever waits is
 //! told who leads, in the order in which it asked, or is served if this leader stays.
 
-use super::{Answer, ClientService, Requester};
-use crate::now::Now;
+use super::context::Requester;
 use crate::replica::Replica;
 use quorate_raft::{Instant, Role};
 use quorate_wire::produce::ProduceRequest;
 use std::collections::VecDeque;
 
 /// How long an append waits for a leader at most. Nobody stands that long unless elections fail.
-const PATIENCE_MS: u64 = 1_000;
+const HOLD_MAX_MS: u64 = 1_000;
 
 /// The appends that wait. Bounded as all that gets no response: by the connections' budget.
 #[derive(Default)]
@@ -45,12 +44,23 @@ impl Held {
         !self.requests.is_empty() || self.is_open(now, replica)
     }
 
+    /// The appends that need not wait any more. `is_leaving`: this node will not lead again.
+    pub(super) fn release(
+        &mut self,
+        now: Instant,
+        replica: &Replica,
+        is_leaving: bool,
+    ) -> Option<VecDeque<(Requester, ProduceRequest)>> {
+        let waits = !is_leaving && self.is_open(now, replica);
+        (!waits && !self.requests.is_empty()).then(|| std::mem::take(&mut self.requests))
+    }
+
     /// Whether it is open who leads next, because this node hands over.
     fn is_open(&mut self, now: Instant, replica: &Replica) -> bool {
         let raft = replica.raft();
         // It may resign in the very moment in which it begins to hand over.
         if raft.is_handing_over() || raft.role() == Role::Resigned {
-            let until = now.plus_ms(PATIENCE_MS);
+            let until = now.plus_ms(HOLD_MAX_MS);
             return now < *self.until.get_or_insert(until);
         }
         let is_decided = match raft.role() {
@@ -61,24 +71,5 @@ impl Held {
             self.until = None;
         }
         !is_decided
-    }
-}
-
-impl ClientService {
-    /// Serves the appends that waited, once it is known who leads. To be called each turn: only it
-    /// lets them go.
-    pub(super) fn serve_held(
-        &mut self,
-        now: Now,
-        replica: &mut Replica,
-        responses: &mut Vec<Answer>,
-    ) {
-        let waits = !self.refuses_appends && self.held.is_open(now.instant, replica);
-        if waits || self.held.requests.is_empty() {
-            return;
-        }
-        for (requester, request) in std::mem::take(&mut self.held.requests) {
-            self.take_produce(now, replica, requester, request, responses);
-        }
     }
 }

@@ -1,9 +1,9 @@
-//! Answers ListOffsets: both ends of the log at once, and a timestamp after a search on the disk.
+//! Responds to ListOffsets: both ends of the log at once, and a timestamp after a search on the
+//! disk.
 
+use super::context::{Context, Requester, Waits};
 use super::known_errors::known_error;
 use super::reads::epoch_fault;
-use super::{Answer, ClientService, Requester};
-use crate::replica::Replica;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::TimeQuery;
 use quorate_wire::ApiKey;
@@ -34,23 +34,26 @@ pub(super) struct Searches {
     running: Option<Search>,
 }
 
-impl Searches {
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+impl Waits for Searches {
+    fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.waiting.retain(|search| !is_gone(search.requester));
         self.running.take_if(|search| is_gone(search.requester));
     }
+}
 
+impl Searches {
     /// Responds to a finished search, and starts the next one.
-    pub(super) fn advance(&mut self, replica: &mut Replica, responses: &mut Vec<Answer>) {
+    pub(super) fn advance(&mut self, cx: &mut Context) {
         loop {
             if !self.is_running {
                 let Some(next) = self.waiting.pop_front() else {
                     return;
                 };
-                replica.search_by_time(next.query);
+                assert!(self.running.is_none(), "one search runs at a time");
+                cx.replica.search_by_time(next.query);
                 (self.is_running, self.running) = (true, Some(next));
             }
-            let Some(found) = replica.take_found() else {
+            let Some(found) = cx.replica.take_found() else {
                 return;
             };
             self.is_running = false;
@@ -66,7 +69,7 @@ impl Searches {
                 Ok(None) => {}
                 Err(error) => partition.error_code = for_client(search.requester, error),
             }
-            responses.push(search.requester.answer(search.response.into()));
+            cx.respond(search.requester, search.response);
         }
     }
 }
@@ -87,13 +90,12 @@ enum Listed {
     ByTime(TimeQuery),
 }
 
-impl ClientService {
+impl Searches {
     pub(super) fn list_offsets(
         &mut self,
-        replica: &Replica,
+        cx: &mut Context,
         requester: Requester,
         request: &ListOffsetsRequest,
-        responses: &mut Vec<Answer>,
     ) {
         let mut response = ListOffsetsResponse::default();
         let mut search = None;
@@ -104,9 +106,9 @@ impl ClientService {
                     partition_index: asked.partition_index,
                     ..Default::default()
                 };
-                match self.list_offset(replica, &topic.name, asked) {
+                match self.list_offset(cx, &topic.name, asked) {
                     Ok(Listed::At(offset)) => {
-                        (listed.offset, listed.leader_epoch) = (offset, replica.raft().epoch())
+                        (listed.offset, listed.leader_epoch) = (offset, cx.replica.raft().epoch())
                     }
                     Ok(Listed::Nothing) => {}
                     Ok(Listed::ByTime(query)) if search.is_none() => {
@@ -124,41 +126,42 @@ impl ClientService {
                 .push(ListOffsetsTopicResponse { name, partitions });
         }
         match search {
-            Some((query, at)) => self.searches.waiting.push_back(Search {
+            Some((query, at)) => self.waiting.push_back(Search {
                 requester,
                 query,
                 response,
                 at,
             }),
-            None => responses.push(requester.answer(response.into())),
+            None => cx.respond(requester, response),
         }
     }
 
     fn list_offset(
         &self,
-        replica: &Replica,
+        cx: &Context,
         topic: &str,
         asked: &ListOffsetsPartition,
     ) -> Result<Listed, ErrorCode> {
-        if topic != self.identity.topic_name || asked.partition_index != 0 {
+        if topic != cx.broker.identity.topic_name || asked.partition_index != 0 {
             return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         }
-        if !self.serves_reads(replica) {
+        if !cx.broker.serves_reads(cx.replica) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        epoch_fault(replica, asked.current_leader_epoch).map_or(Ok(()), Err)?;
-        let end = replica
+        epoch_fault(cx.replica, asked.current_leader_epoch).map_or(Ok(()), Err)?;
+        let end = cx
+            .replica
             .latest_offset()
             .ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
         Ok(match asked.timestamp {
             LATEST_TIMESTAMP => Listed::At(end),
             EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP => {
-                Listed::At(replica.listed_earliest_offset(end))
+                Listed::At(cx.replica.listed_earliest_offset(end))
             }
-            FIRST_SEGMENT_TIMESTAMP => Listed::At(replica.segments_served_from()),
+            FIRST_SEGMENT_TIMESTAMP => Listed::At(cx.replica.segments_served_from()),
             // There is no remote storage.
             LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => Listed::Nothing,
-            _ if self.searches.waiting.len() >= SEARCHES_MAX => {
+            _ if self.waiting.len() >= SEARCHES_MAX => {
                 return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
             }
             MAX_TIMESTAMP => Listed::ByTime(TimeQuery::Latest),

@@ -1,13 +1,16 @@
-//! Appends of clients: checked, appended, and answered after their commit, never before.
+//! Appends of clients: they are checked and appended, and get their responses after the commit.
 
-use super::final_errors::{Judgement, Numbered, is_promise, is_retriable};
+use super::broker::Broker;
+use super::context::{Context, Requester, Waits, positive_ms};
+use super::final_errors::{
+    Judgement, Numbered, OpenBatches, RefusedBatches, is_promise, is_retriable,
+};
 use super::known_errors::{known_error, tell_kafka_python};
-use super::{Answer, ClientService, Reply, Requester, positive_ms};
-use crate::now::Now;
 use crate::replica::{ProduceError, Produced, Replica};
 use crate::work::batch_check::{Verdicts, without_key};
+use crate::work::response::{Answer, Reply};
 use quorate_format::{BatchError, BatchInfo, Codec, Decompressor, check_produced};
-use quorate_raft::{ErrorCode, Instant, LeaderInfo, Offset, Role};
+use quorate_raft::{ErrorCode, Instant, Offset};
 use quorate_storage::SequenceError;
 use quorate_wire::produce::{
     ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse, RecordError,
@@ -23,7 +26,7 @@ const ZSTD_SINCE_VERSION: i16 = 7;
 const TIMEOUT_SWEEP_MS: u64 = 100;
 
 /// An append that is not committed yet.
-pub(super) struct Append {
+struct Append {
     requester: Requester,
     response: ProduceResponse,
     /// The batch of each partition in the response, if its producer is idempotent.
@@ -35,11 +38,6 @@ pub(super) struct Append {
 }
 
 impl Append {
-    /// Who waits for it.
-    pub(super) fn requester(&self) -> Requester {
-        self.requester
-    }
-
     /// The response for each batch, and its numbers.
     fn results(
         &mut self,
@@ -112,16 +110,50 @@ impl Refusal {
     }
 }
 
-impl ClientService {
+/// The appends that wait for their commit.
+#[derive(Default)]
+pub(super) struct Commits {
+    /// In the order of their ends.
+    appends: VecDeque<Append>,
+    refused: RefusedBatches,
+    open: OpenBatches,
+    next_sweep: Instant,
+}
+
+impl Waits for Commits {
+    fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.appends.retain(|append| !is_gone(append.requester));
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        (!self.appends.is_empty()).then_some(self.next_sweep)
+    }
+
+    fn on_leadership_lost(
+        &mut self,
+        broker: &Broker,
+        replica: &Replica,
+        responses: &mut Vec<Answer>,
+    ) {
+        let error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+        while let Some(append) = self.appends.pop_front() {
+            responses.push(self.failed_append(broker, replica, append, error));
+        }
+    }
+}
+
+impl Commits {
+    pub(super) fn len(&self) -> usize {
+        self.appends.len()
+    }
+
     /// Appends the batches of a request, which have been checked.
     pub(super) fn produce(
         &mut self,
-        now: Now,
-        replica: &mut Replica,
+        cx: &mut Context,
         requester: Requester,
         request: &ProduceRequest,
         verdicts: &Verdicts,
-        responses: &mut Vec<Answer>,
     ) {
         let mut response = ProduceResponse::default();
         let mut batches = Few::new();
@@ -133,13 +165,18 @@ impl ClientService {
             for partition in &topic.partition_data {
                 let place = batches.len();
                 let fault_of = || verdicts.of(place);
-                let fault =
-                    self.topic_fault(requester, &topic.name, topic.topic_id, partition.index);
+                let fault = cx.broker.topic_fault(
+                    requester.origin,
+                    &topic.name,
+                    topic.topic_id,
+                    partition.index,
+                );
                 let records = partition.records.as_deref();
                 let numbered = records.filter(|_| fault.is_none()).and_then(Numbered::of);
-                let taken = match fault.or_else(|| self.node_fault(replica, request.acks)) {
+                let taken = match fault.or_else(|| node_fault(cx.broker, cx.replica, request.acks))
+                {
                     Some(error) => Err(Refusal::bare(error)),
-                    None => self.append(now, replica, requester, records, numbered, fault_of),
+                    None => self.append(cx, requester, records, numbered, fault_of),
                 };
                 match &taken {
                     Ok(taken) => end = end.max(Some(taken.end)),
@@ -154,7 +191,7 @@ impl ClientService {
                     }
                 }
                 batches.push(numbered);
-                partitions.push(partition_response(replica, partition.index, taken));
+                partitions.push(partition_response(cx.replica, partition.index, taken));
             }
             response.responses.push(ProduceTopicResponse {
                 name: topic.name.clone(),
@@ -163,7 +200,7 @@ impl ClientService {
             });
         }
         if request.acks == 0 {
-            responses.push(requester.reply(match refused {
+            cx.responses.push(requester.reply(match refused {
                 Some(error) => Reply::HangUp(error),
                 None => Reply::Silence,
             }));
@@ -174,24 +211,15 @@ impl ClientService {
             response,
             batches,
             end: end.unwrap_or_default(),
-            arrived: now.instant,
-            deadline: now.instant.plus_ms(positive_ms(request.timeout_ms)),
+            arrived: cx.now.instant,
+            deadline: cx.now.instant.plus_ms(positive_ms(request.timeout_ms)),
         };
         // A commit in this turn may not have reached the earlier appends yet.
-        if replica.raft().high_watermark() < end || is_behind_append {
+        if cx.replica.raft().high_watermark() < end || is_behind_append {
             return self.park(append);
         }
-        self.name_leader_in_produce(&replica.raft().leader_info(), &mut append.response);
-        responses.push(self.finish_append(append));
-    }
-
-    /// Why this node takes no batch of a request.
-    fn node_fault(&self, replica: &Replica, acks: i16) -> Option<ErrorCode> {
-        if !(-1..=1).contains(&acks) {
-            return Some(ErrorCode::INVALID_REQUIRED_ACKS);
-        }
-        let leads = !self.refuses_appends && replica.raft().role() == Role::Leader;
-        (!leads).then_some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+        name_leader(cx.broker, cx.replica, &mut append);
+        cx.responses.push(self.finish_append(append));
     }
 
     /// The end of the last append that waits on the connection of `requester`.
@@ -214,8 +242,7 @@ impl ClientService {
     /// wrong with its records if check_produced does not see it.
     fn append<I: Iterator<Item = BatchError>>(
         &mut self,
-        now: Now,
-        replica: &mut Replica,
+        cx: &mut Context,
         requester: Requester,
         records: Option<&[u8]>,
         numbered: Option<Numbered>,
@@ -235,7 +262,8 @@ impl ClientService {
             false => check_produced(records).map_err(Refusal::of_batch),
         };
         let is_malformed = checked.is_err() && !requester.origin.slot.is_discarded();
-        let checked = checked.and_then(|info| self.check_rules(requester, records, info, fault_of));
+        let checked = checked.and_then(|info| check_rules(cx, requester, records, info, fault_of));
+        let now = cx.now;
         let append = |replica: &mut Replica, info: BatchInfo| {
             let produced = replica.append_produced(now, records, &info);
             produced.map_err(|error| Refusal::of_replica(requester, error))
@@ -243,9 +271,9 @@ impl ClientService {
         // The numbers of a corrupt batch prove nothing, and its retry may be sound.
         let is_corrupt = matches!(&checked, Err(no) if no.error_code == ErrorCode::CORRUPT_MESSAGE);
         let Some(batch) = numbered.filter(|_| !is_corrupt) else {
-            return append(replica, checked?).map(taken);
+            return append(cx.replica, checked?).map(taken);
         };
-        let out_of_order = match replica.find_produced(now, &batch.numbers) {
+        let out_of_order = match cx.replica.find_produced(cx.now, &batch.numbers) {
             // The log has it, even if the rules have changed since. It has no malformed batch.
             Ok(Some(found)) => {
                 let malformed = checked.err().filter(|_| is_malformed);
@@ -255,8 +283,8 @@ impl ClientService {
             Ok(None)
                 if self
                     .open
-                    .is_behind_first(now.instant, requester.line(), &batch)
-                    && !replica.knows_producer(batch.numbers.producer_id) =>
+                    .is_behind_first(cx.now.instant, requester.line(), &batch)
+                    && !cx.replica.knows_producer(batch.numbers.producer_id) =>
             {
                 Some(SequenceError::OutOfOrder {
                     producer_id: batch.numbers.producer_id,
@@ -268,10 +296,10 @@ impl ClientService {
             Err(ProduceError::Sequence(error @ SequenceError::OutOfOrder { .. })) => Some(error),
             Err(error) => return Err(Refusal::of_replica(requester, error)),
         };
-        let (line, epoch) = (requester.line(), replica.raft().epoch());
+        let (line, epoch) = (requester.line(), cx.replica.raft().epoch());
         let judgement = self
             .refused
-            .judge(now.instant, line, epoch, &batch, out_of_order);
+            .judge(cx.now.instant, line, epoch, &batch, out_of_order);
         let gap_start = match judgement {
             Judgement::Next { gap_start } => gap_start,
             Judgement::Sequence(error) => return Err(Refusal::of_replica(requester, error.into())),
@@ -287,7 +315,7 @@ impl ClientService {
                 return Err(same.unwrap_or_else(|| Refusal::new(code, message)));
             }
         };
-        let produced = checked.and_then(|info| append(replica, info));
+        let produced = checked.and_then(|info| append(cx.replica, info));
         match &produced {
             Ok(_) => self.refused.on_appended(&batch),
             Err(refusal) if is_retriable(refusal.error_code) => {}
@@ -295,33 +323,10 @@ impl ClientService {
                 let message = refusal.message.clone().unwrap_or_default();
                 let error = (refusal.error_code, message);
                 self.refused
-                    .remember(now.instant, line, epoch, batch, gap_start, error);
+                    .remember(cx.now.instant, line, epoch, batch, gap_start, error);
             }
         }
         produced.map(taken)
-    }
-
-    /// Checks a well-formed batch against the rules of this log and of the request's version.
-    fn check_rules<I: Iterator<Item = BatchError>>(
-        &self,
-        requester: Requester,
-        records: &[u8],
-        info: BatchInfo,
-        fault_of: impl Fn() -> I,
-    ) -> Result<BatchInfo, Refusal> {
-        if info.codec == Codec::Zstd && requester.origin.version < ZSTD_SINCE_VERSION {
-            return Err(Refusal::new(
-                ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
-                "zstd compression needs Produce version 7 or later",
-            ));
-        }
-        if info.codec != Codec::None || self.checks.rules.for_kraft {
-            Refusal::if_any(fault_of())?;
-        }
-        if self.checks.needs_keys && info.codec == Codec::None {
-            Refusal::if_any(without_key(records, &mut Decompressor::new()))?;
-        }
-        Ok(info)
     }
 
     /// Makes the response. Every response to a Produce leaves through here.
@@ -342,29 +347,8 @@ impl ClientService {
         requester.answer(ApiResponse::Produce(append.response))
     }
 
-    fn name_leader_in_produce(&self, leader: &LeaderInfo, response: &mut ProduceResponse) {
-        let partitions = response
-            .responses
-            .iter_mut()
-            .flat_map(|topic| &mut topic.partition_responses);
-        let mut named = false;
-        for partition in partitions {
-            if partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-                partition.current_leader = self.leader_id_and_epoch(leader);
-                named = true;
-            }
-        }
-        if named {
-            response.node_endpoints = self.broker_endpoint(leader);
-        }
-    }
-
     /// Responds to the appends below `high_watermark`.
-    pub(super) fn respond_to_committed(
-        &mut self,
-        high_watermark: Offset,
-        responses: &mut Vec<Answer>,
-    ) {
+    pub(super) fn on_commit(&mut self, high_watermark: Offset, responses: &mut Vec<Answer>) {
         while let Some(append) = self
             .appends
             .pop_front_if(|append| append.end <= high_watermark)
@@ -373,35 +357,34 @@ impl ClientService {
         }
     }
 
-    /// Tells whoever waits for a commit to look for the leader.
-    pub(super) fn fail_appends(&mut self, replica: &Replica, responses: &mut Vec<Answer>) {
-        for append in std::mem::take(&mut self.appends) {
-            responses.push(self.failed_append(replica, append, ErrorCode::NOT_LEADER_OR_FOLLOWER));
-        }
-    }
-
     /// Responds to the appends that have waited long enough.
-    pub(super) fn sweep_appends(
-        &mut self,
-        now: Now,
-        replica: &Replica,
-        responses: &mut Vec<Answer>,
-    ) {
-        if now.instant < self.next_sweep || self.appends.is_empty() {
+    pub(super) fn on_tick(&mut self, cx: &mut Context) {
+        if cx.now.instant < self.next_sweep || self.appends.is_empty() {
             return;
         }
-        self.next_sweep = now.instant.plus_ms(TIMEOUT_SWEEP_MS);
+        self.next_sweep = cx.now.instant.plus_ms(TIMEOUT_SWEEP_MS);
         let (late, waiting): (VecDeque<_>, VecDeque<_>) = self
             .appends
             .drain(..)
-            .partition(|append| append.deadline <= now.instant);
+            .partition(|append| append.deadline <= cx.now.instant);
         self.appends = waiting;
         for append in late {
-            responses.push(self.failed_append(replica, append, ErrorCode::REQUEST_TIMED_OUT));
+            cx.responses.push(self.failed_append(
+                cx.broker,
+                cx.replica,
+                append,
+                ErrorCode::REQUEST_TIMED_OUT,
+            ));
         }
     }
 
-    fn failed_append(&mut self, replica: &Replica, mut append: Append, error: ErrorCode) -> Answer {
+    fn failed_append(
+        &mut self,
+        broker: &Broker,
+        replica: &Replica,
+        mut append: Append,
+        error: ErrorCode,
+    ) -> Answer {
         for (partition, batch) in append.results() {
             if is_promise(partition.error_code) {
                 partition.error_code = error;
@@ -411,11 +394,57 @@ impl ClientService {
                 hold_back(partition);
             }
         }
-        self.name_leader_in_produce(&replica.raft().leader_info(), &mut append.response);
+        name_leader(broker, replica, &mut append);
         self.finish_append(append)
     }
 }
 
+/// Why this node takes no batch of a request.
+fn node_fault(broker: &Broker, replica: &Replica, acks: i16) -> Option<ErrorCode> {
+    if !(-1..=1).contains(&acks) {
+        return Some(ErrorCode::INVALID_REQUIRED_ACKS);
+    }
+    (!broker.takes_appends(replica)).then_some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+}
+/// Checks a well-formed batch against the rules of this log and of the request's version.
+fn check_rules<I: Iterator<Item = BatchError>>(
+    cx: &Context,
+    requester: Requester,
+    records: &[u8],
+    info: BatchInfo,
+    fault_of: impl Fn() -> I,
+) -> Result<BatchInfo, Refusal> {
+    if info.codec == Codec::Zstd && requester.origin.version < ZSTD_SINCE_VERSION {
+        return Err(Refusal::new(
+            ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
+            "zstd compression needs Produce version 7 or later",
+        ));
+    }
+    if info.codec != Codec::None || cx.broker.options.rules.for_kraft {
+        Refusal::if_any(fault_of())?;
+    }
+    if cx.replica.needs_keys() && info.codec == Codec::None {
+        Refusal::if_any(without_key(records, &mut Decompressor::new()))?;
+    }
+    Ok(info)
+}
+fn name_leader(broker: &Broker, replica: &Replica, append: &mut Append) {
+    let (leader, response) = (&replica.raft().leader_info(), &mut append.response);
+    let partitions = response
+        .responses
+        .iter_mut()
+        .flat_map(|topic| &mut topic.partition_responses);
+    let mut named = false;
+    for partition in partitions {
+        if partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
+            partition.current_leader = broker.leader_id_and_epoch(leader);
+            named = true;
+        }
+    }
+    if named {
+        response.node_endpoints = broker.broker_endpoint(append.requester.origin, leader);
+    }
+}
 /// Replaces a final error by one that makes the producer send the batch again.
 fn hold_back(partition: &mut ProducePartitionResponse) {
     let message = "an earlier batch of this producer has no result yet. Send both again";

@@ -5,7 +5,6 @@
 //! seeds at each start. With a million ids in use, a new one is another's with a chance of one in
 //! nine million millions.
 
-use super::ClientService;
 use crate::replica::Replica;
 use quorate_raft::ErrorCode;
 use quorate_wire::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
@@ -31,12 +30,10 @@ impl ProducerIds {
         word ^= word >> 31;
         (word >> 1).cast_signed()
     }
-}
 
-impl ClientService {
     /// Whatever id and epoch the producer has had, it gets a new one, as in Kafka
     /// (`TransactionCoordinator.handleInitProducerId` without a transactional id).
-    pub(super) fn init_producer_id(
+    pub(super) fn hand_out(
         &mut self,
         replica: &Replica,
         request: &InitProducerIdRequest,
@@ -50,9 +47,9 @@ impl ClientService {
                 ..Default::default()
             };
         }
-        let mut producer_id = self.producer_ids.next();
+        let mut producer_id = self.next();
         while replica.knows_producer(producer_id) {
-            producer_id = self.producer_ids.next();
+            producer_id = self.next();
         }
         InitProducerIdResponse {
             producer_id,

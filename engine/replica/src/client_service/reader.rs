@@ -1,7 +1,8 @@
 //! One Fetch of a consumer: decides whether the records that were read are enough for its response.
 
-use super::{Lane, Requester};
+use super::context::Requester;
 use crate::replica::{Replica, end_of_batches};
+use crate::work::response::Lane;
 use bytes::Bytes;
 use quorate_format::BatchHeader;
 use quorate_raft::{Instant, Offset};

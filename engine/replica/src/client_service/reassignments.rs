@@ -1,6 +1,6 @@
 //! What Kafka's reassignment tool asks besides: which reassignment runs.
 
-use super::ClientService;
+use super::broker::Broker;
 use crate::now::Now;
 use crate::replica::Replica;
 use quorate_raft::{ErrorCode, NodeId, Obstacle, ReplicaKey, TargetDescription};
@@ -20,7 +20,7 @@ pub(super) fn code_of(target: &TargetDescription) -> ErrorCode {
     }
 }
 
-impl ClientService {
+impl Broker {
     pub(super) fn list_reassignments(
         &self,
         now: Now,
@@ -75,7 +75,7 @@ fn moving_partition(now: Now, replica: &Replica) -> Option<MovingPartition> {
     let waits = targets.iter().filter(|target| target.obstacle.is_some());
     Some(MovingPartition {
         partition_index: 0,
-        replicas: ClientService::shown_voters(replica),
+        replicas: Broker::shown_voters(replica),
         adding_replicas: adding.map(|key| key.id).collect(),
         removing_replicas: removing.map(|key| key.id).collect(),
         target_errors: waits

@@ -5,12 +5,9 @@ use quorate_wire::add_raft_voter::AddRaftVoterResponse;
 use quorate_wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsResponse, ReassignedPartitionResponse, ReassignedTopicResponse,
 };
-use quorate_wire::incremental_alter_configs::{
-    AlteredResourceResponse, IncrementalAlterConfigsResponse,
-};
 use quorate_wire::remove_raft_voter::RemoveRaftVoterResponse;
 use quorate_wire::update_features::{FeatureUpdateResult, UpdateFeaturesResponse};
-use quorate_wire::{ApiRequest, ApiResponse, TargetError};
+use quorate_wire::{ApiResponse, TargetError};
 
 /// Why nothing has changed.
 #[derive(Debug)]
@@ -39,30 +36,6 @@ pub(super) fn code_and_text(outcome: Result<(), Refusal>) -> (ErrorCode, Option<
     match outcome {
         Ok(()) => (ErrorCode::NONE, None),
         Err(refusal) => (refusal.error, Some(refusal.message)),
-    }
-}
-
-/// This node does not lead, and the leader does not respond.
-pub(super) fn not_led(request: &ApiRequest) -> ApiResponse {
-    match request {
-        ApiRequest::AddRaftVoter(_) => add_response(Err(not_leader())),
-        ApiRequest::IncrementalAlterConfigs(request) => {
-            let refuse = |resource_type, resource_name: &str| AlteredResourceResponse {
-                error_code: ErrorCode::NOT_CONTROLLER,
-                error_message: Some(not_leader().message),
-                resource_type,
-                resource_name: resource_name.to_owned(),
-            };
-            let resources = request.resources.iter();
-            IncrementalAlterConfigsResponse {
-                responses: resources
-                    .map(|one| refuse(one.resource_type, &one.resource_name))
-                    .collect(),
-                ..Default::default()
-            }
-            .into()
-        }
-        _ => remove_response(Err(not_leader())),
     }
 }
 

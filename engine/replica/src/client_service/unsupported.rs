@@ -1,11 +1,12 @@
 //! Refuses Kafka's administration of topics, and names the command that does the job here.
 
-use super::{ClientService, Requester};
+use super::broker::Broker;
+use super::context::Requester;
 use quorate_raft::ErrorCode;
 use quorate_wire::elect_leaders::ElectionTopic;
 use quorate_wire::{ApiRequest, ApiResponse};
 
-impl ClientService {
+impl Broker {
     pub(super) fn refuse_unsupported(
         &self,
         requester: Requester,

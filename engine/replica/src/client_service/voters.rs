@@ -2,7 +2,7 @@
 //! that it follows changes of the voters. Kafka's voters tell it again and again until they get a
 //! response. Quorate's nodes say the same when they introduce themselves.
 
-use super::ClientService;
+use super::broker::Broker;
 use super::reads::epoch_fault;
 use crate::now::Now;
 use crate::replica::Replica;
@@ -13,7 +13,7 @@ use quorate_wire::update_raft_voter::{
     UpdateRaftVoterRequest, UpdateRaftVoterResponse, VoterUpdateLeader,
 };
 
-impl ClientService {
+impl Broker {
     pub(super) fn update_raft_voter(
         &self,
         now: Now,
@@ -25,16 +25,10 @@ impl ClientService {
         if fault.is_none() && range.max_supported_version >= *KRAFT_VERSIONS.end() {
             let listeners = request.listeners.iter().map(|listener| VoterListener {
                 name: listener.name.clone(),
-                endpoint: Endpoint {
-                    host: listener.host.as_str().into(),
-                    port: listener.port,
-                },
+                endpoint: Endpoint::new(&listener.host, listener.port),
             });
             let voter = LoggedVoter {
-                key: ReplicaKey {
-                    id: request.voter_id,
-                    directory_id: request.voter_directory_id,
-                },
+                key: ReplicaKey::new(request.voter_id, request.voter_directory_id),
                 listeners: listeners.collect(),
                 versions: (range.min_supported_version, range.max_supported_version),
             };
@@ -74,10 +68,7 @@ impl ClientService {
         if request.listeners.is_empty() || !supports_ours {
             return Some(ErrorCode::INVALID_REQUEST);
         }
-        let key = ReplicaKey {
-            id: request.voter_id,
-            directory_id: request.voter_directory_id,
-        };
+        let key = ReplicaKey::new(request.voter_id, request.voter_directory_id);
         (!replica.raft().voters().contains(key)).then_some(ErrorCode::VOTER_NOT_FOUND)
     }
 }

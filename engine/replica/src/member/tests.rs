@@ -4,8 +4,7 @@ mod dropped_responses;
 mod final_errors;
 
 use super::*;
-use crate::client_service::ServiceOptions;
-use crate::client_service::{BatchRules, ProducerIds};
+use crate::client_service::{BatchRules, ProducerIds, ServiceOptions};
 use crate::replica::{ReplicaOptions, StoredLog};
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, NewRecord};
@@ -14,11 +13,9 @@ use quorate_net::connection_set::ConnectionId;
 use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
 use quorate_raft::{
-    Config, Endpoint, ErrorCode, Introduction, LeaderInfo, LogState, Outputs, Raft, ReplicaKey,
+    Config, DirectoryId, ElectionState, Endpoint, Epoch, ErrorCode, Introduction, LeaderInfo,
+    LogState, NodeId, Offset, Outputs, Raft, ReplicaKey, Request, RequestId, Response,
     VoteResponse, Voter, VoterSet,
-};
-use quorate_raft::{
-    DirectoryId, ElectionState, Epoch, NodeId, Offset, Request, RequestId, Response,
 };
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Flushed, GroupLocation, LogConfig, open_log};
@@ -29,7 +26,7 @@ use std::sync::Arc;
 const TOPIC: &str = "__cluster_metadata";
 const VERSION: i16 = 10;
 
-/// A member with a disk that flushes only when told, and peers that grant every vote and answer
+/// A member with a disk that flushes only when told, and peers that grant every vote and respond to
 /// nothing else.
 struct Driven {
     member: Member,

@@ -6,19 +6,15 @@
 
 use super::{ReadId, Replica};
 use crate::work::Work;
-use quorate_raft::Instant;
+use quorate_raft::{Instant, Pacer};
 use quorate_storage::{ReadPlan, SnapshotRead};
 use std::collections::VecDeque;
-
-/// Clients are at it if one appended so short a time ago.
-const BUSY_MS: u64 = 50;
 
 /// What goes out at once beside them: the replica flushes as much at once, and commits wait for it.
 const BYTES_AT_ONCE: usize = 128 * 1024;
 
-/// What may go out at most after a pause. A distant replica asks again only after a round trip, and
-/// gets in one piece what that time has earned.
-const BURST_BYTES: i64 = 1024 * 1024;
+/// A replica catches up by so many times the bytes that clients append, besides its rate.
+const TIMES_APPENDED: u64 = 2;
 
 /// What a replica gets from the disk.
 #[derive(Debug)]
@@ -32,61 +28,36 @@ pub(crate) enum DiskRead {
 /// When which read may begin.
 #[derive(Debug)]
 pub(crate) struct CatchUp<R = (ReadId, DiskRead)> {
-    pub(crate) bytes_per_s: u64,
-    busy_until: Instant,
-    /// Bytes that may go out beside clients' appends; below 0 if the last were more.
-    budget: i64,
-    /// When that was.
-    at: Instant,
+    pacer: Pacer,
     held: VecDeque<R>,
 }
 
 impl<R> CatchUp<R> {
-    pub(super) fn new(bytes_per_s: u64) -> Self {
+    pub(crate) fn new(bytes_per_s: u64) -> Self {
         Self {
-            bytes_per_s: bytes_per_s.max(1),
-            busy_until: Instant(0),
-            budget: 0,
-            at: Instant(0),
+            pacer: Pacer::new(bytes_per_s, TIMES_APPENDED),
             held: VecDeque::new(),
         }
     }
 
+    pub(crate) fn set_rate(&mut self, bytes_per_s: u64) {
+        self.pacer = Pacer::new(bytes_per_s, TIMES_APPENDED);
+    }
+
     /// Clients append so many bytes.
     pub(super) fn on_append(&mut self, now: Instant, bytes: usize) {
-        if now >= self.busy_until {
-            // What went out before was in nobody's way.
-            (self.budget, self.at) = (0, now);
-        }
-        self.busy_until = now.plus_ms(BUSY_MS);
-        self.earn(2 * bytes as i64);
-    }
-
-    fn earn(&mut self, bytes: i64) {
-        self.budget = self.budget.saturating_add(bytes).min(BURST_BYTES);
-    }
-
-    /// Adds what the time brought. Only when a read waits: appends are many.
-    fn earn_by_time(&mut self, now: Instant) {
-        let nanos = u128::from(now.0.saturating_sub(self.at.0));
-        let bytes = nanos * u128::from(self.bytes_per_s) / 1_000_000_000;
-        self.earn(i64::try_from(bytes).unwrap_or(BURST_BYTES));
-        self.at = now;
+        self.pacer.on_append(now, bytes as u64);
     }
 
     /// How much a read should be for, of the `bytes_max` that are asked for.
     pub(super) fn bytes_max(&mut self, now: Instant, bytes_max: usize) -> usize {
-        if now >= self.busy_until {
-            return bytes_max;
-        }
-        self.earn_by_time(now);
-        let earned = usize::try_from(self.budget).unwrap_or(0);
-        bytes_max.min(earned.max(BYTES_AT_ONCE))
+        let budget = self.pacer.budget(now).unwrap_or(usize::MAX);
+        bytes_max.min(budget.max(BYTES_AT_ONCE))
     }
 
     /// A replica was given so many. A single batch may be more than was asked for.
     pub(super) fn on_sent(&mut self, bytes: usize) {
-        self.budget -= bytes as i64;
+        self.pacer.spend(bytes as u64);
     }
 
     /// Takes a read in, until it is its turn.
@@ -104,18 +75,12 @@ impl<R> CatchUp<R> {
         if self.next_deadline()? > now {
             return None;
         }
-        self.earn_by_time(now);
+        self.pacer.on_step(now);
         self.held.pop_front()
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        if self.held.is_empty() {
-            return None;
-        }
-        let owed = u128::from(self.budget.min(0).unsigned_abs());
-        let nanos = owed * 1_000_000_000 / u128::from(self.bytes_per_s);
-        let paid_at = Instant(self.at.0.saturating_add(nanos as u64));
-        Some(paid_at.min(self.busy_until))
+        (!self.held.is_empty()).then(|| self.pacer.due())
     }
 }
 
@@ -141,7 +106,7 @@ impl Replica {
 mod tests {
     use super::*;
 
-    const BYTES_PER_S: u64 = 32 << 20;
+    const BYTES_PER_S: u64 = Pacer::BYTES_PER_S;
 
     const MIB: usize = 1 << 20;
 

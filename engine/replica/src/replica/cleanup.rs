@@ -206,8 +206,8 @@ impl Replica {
     /// No data record is at or after this offset.
     fn data_end(&self) -> Offset {
         let end = self.raft.log_end_offset();
-        self.producers()
-            .map_or(end, |known| known.data_end().min(end))
+        self.derived_state()
+            .map_or(end, |known| known.data_end.min(end))
     }
 
     // ---- time ----------------------------------------------------------------------------------
@@ -323,7 +323,7 @@ impl Replica {
 
     /// The policy, unless a change of it is not committed yet.
     fn settled_policy(&self) -> Option<CleanupPolicy> {
-        let policy = self.snapshots.policy_before(self.raft.high_watermark()?);
+        let policy = self.derived.policies.before(self.raft.high_watermark()?);
         (policy == self.cleanup_policy()).then_some(policy)
     }
 
@@ -523,7 +523,9 @@ impl Replica {
             Some(told) => told.earliest,
             None if policy.cleanup != Cleanup::Delete => return None,
             // Before the present policy, the leader's log may begin later through compaction.
-            None if self.is_current(now) && leaders_start > self.snapshots.cleanup_since() => {
+            None if self.is_current(now)
+                && leaders_start > self.derived.policies.cleanup_since() =>
+            {
                 leaders_start
             }
             None => return None,

@@ -1,7 +1,7 @@
 //! Committed records for consumers: from memory, from the log, or from the snapshot that has the
 //! beginning of a compacted log.
 
-use super::{CONSUMER_READS_MAX, PendingRead, READS_MAX, ReadId, Replica};
+use super::{PendingRead, ReadId, Replica};
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
 use quorate_raft::{ErrorCode, Offset, Role};
@@ -44,12 +44,8 @@ impl Replica {
         self.compacted_end().min(last).max(start)
     }
 
-    /// Committed records for a consumer, from the first batch that holds `from` or comes later.
-    pub fn read_committed(&mut self, from: Offset, bytes_max: usize) -> CommittedRead {
-        self.read_below(from, bytes_max, self.raft.high_watermark())
-    }
-
-    /// The same up to `end`, which is the high watermark at most.
+    /// Records for a consumer, from the first batch that holds `from` or comes later. They end
+    /// before `end`, which is the high watermark at most.
     pub(crate) fn read_below(
         &mut self,
         from: Offset,
@@ -82,7 +78,7 @@ impl Replica {
             return CommittedRead::NotAvailable;
         }
         if from < self.segments_served_from() {
-            return match self.may_read_disk() && self.has_room_for_consumer() {
+            return match self.may_read_disk() && self.reads.has_room_for_consumer() {
                 true => {
                     let id = self.note_read(PendingRead::Consumer);
                     self.read_snapshot(id, from, bytes_max);
@@ -94,7 +90,9 @@ impl Replica {
         match self.tail.read(from, bytes_max, high_watermark) {
             Some(parts) if parts.is_empty() => CommittedRead::AtEnd,
             Some(parts) => CommittedRead::Records(parts),
-            None if !self.may_read_disk() || !self.has_room_for_consumer() => CommittedRead::Busy,
+            None if !self.may_read_disk() || !self.reads.has_room_for_consumer() => {
+                CommittedRead::Busy
+            }
             None => match self
                 .index
                 .plan_for_consumer(from, bytes_max, high_watermark)
@@ -105,21 +103,12 @@ impl Replica {
         }
     }
 
-    pub(super) fn has_room_for_consumer(&self) -> bool {
-        let reads = self.reads.values();
-        let is_consumers = |read: &PendingRead| {
-            matches!(read, PendingRead::Consumer | PendingRead::Compacted { .. })
-        };
-        let consumers = reads.filter(|(_, read)| is_consumers(read));
-        self.reads.len() < READS_MAX && consumers.count() < CONSUMER_READS_MAX
-    }
-
     /// Reads what the snapshot has of the records from `from` to the segments.
     fn read_snapshot(&mut self, id: ReadId, from: Offset, bytes_max: usize) {
         let snapshot = self.snapshots.newest().expect("it has what is asked for");
         let below = self.segments_served_from();
         let read = PendingRead::Compacted { below, bytes_max };
-        self.reads.insert(id, (self.raft.generation(), read));
+        self.reads.resume(id, self.raft.generation(), read);
         let read = SnapshotRead::records(self.index.dir(), snapshot, from, below, bytes_max);
         self.emit(Work::ReadSnapshot(id, read));
     }
@@ -149,8 +138,8 @@ impl Replica {
                     None if !self.may_read_disk() => Err(ErrorCode::KAFKA_STORAGE_ERROR),
                     None => match self.index.plan_for_consumer(start, bytes_max, end) {
                         Some(plan) => {
-                            let read = (self.raft.generation(), PendingRead::Consumer);
-                            self.reads.insert(id, read);
+                            self.reads
+                                .resume(id, self.raft.generation(), PendingRead::Consumer);
                             return self.emit(Work::Read(id, plan));
                         }
                         None => Ok(Bytes::new()),

@@ -1,7 +1,7 @@
 //! Responses to the Fetches of other replicas, with records from memory or from the disk.
 
 use super::catch_up::DiskRead;
-use super::{PendingRead, READS_MAX, Replica, end_of_batches};
+use super::{PendingRead, Replica, end_of_batches};
 use crate::work::Work;
 use bytes::Bytes;
 use quorate_raft::{
@@ -25,7 +25,7 @@ impl Replica {
             match self.tail.read(from, bytes_max, end) {
                 Some(parts) => records = parts,
                 // An error makes the replica ask again after its backoff.
-                None if !self.may_read_disk() || self.reads.len() >= READS_MAX => {
+                None if !self.may_read_disk() || !self.reads.has_room() => {
                     response.error = ErrorCode::UNKNOWN_SERVER_ERROR;
                 }
                 None => {

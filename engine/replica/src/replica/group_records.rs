@@ -58,7 +58,7 @@ impl Replica {
         group: &str,
         members: &[u8],
     ) -> Result<bool, ErrorCode> {
-        let stored = self.producers.states().members();
+        let stored = &self.derived.replay.state().group_members;
         let is_stored = stored.get(group) == members;
         if is_stored {
             return Ok(true);
@@ -92,7 +92,7 @@ impl Replica {
 
     /// Bytes of the records of groups from `start` on. It may say a little less.
     pub(super) fn group_bytes_from(&self, start: Offset) -> u64 {
-        self.producers.states().group_bytes_from(start)
+        self.derived.replay.state().group_bytes_from(start)
     }
 
     fn group_log_bytes_max(&self) -> Option<u64> {
@@ -108,13 +108,13 @@ impl Replica {
     #[doc(hidden)]
     #[must_use]
     pub fn group_report(&self) -> GroupReport {
-        let states = self.producers.states();
+        let states = self.derived.replay.state();
         let latest = self
             .latest_offset()
             .filter(|_| self.raft.role() == Role::Leader);
         GroupReport {
-            offsets: states.groups().clone(),
-            members_bytes: states.members().bytes(),
+            offsets: states.group_offsets.clone(),
+            members_bytes: states.group_members.bytes(),
             log_bytes: self.group_bytes_from(self.counted_from()),
             log_bytes_max: self.group_log_bytes_max(),
             range: latest.map(|latest| (self.listed_earliest_offset(latest), latest)),

@@ -2,23 +2,58 @@
 //! stores.
 
 use super::catch_up::DiskRead;
-use super::snapshots::{LOADED_MS, PRESENT_MS};
-use super::{PendingRead, READS_MAX, Replica, voters_record};
+use super::snapshots::PRESENT_MS;
+use super::{PendingRead, Replica, voters_record};
 use crate::now::Now;
 use crate::work::Work;
 use crate::work::snapshot_tasks::{FileWork, Piece, SnapshotTask, Store, WholeSnapshot};
 use bytes::Bytes;
 use quorate_raft::{
-    ErrorCode, FetchSnapshotResponse, Generation, OffsetAndEpoch, RequestToken, Response,
+    ErrorCode, FetchSnapshotResponse, Generation, Instant, OffsetAndEpoch, RequestToken, Response,
 };
 use quorate_storage::{Download, DownloadError, LogCommand, ReadError, SnapshotRead};
+
+/// A replica that has loaded a snapshot goes on from its end within this time.
+const LOADED_MS: u64 = 1_000;
+
+/// The snapshot that this replica sends, and the one that it loads.
+#[derive(Debug, Default)]
+pub(super) struct Loading {
+    /// The newest snapshot that was sent, and until when it and the log behind it stay.
+    served: Option<(OffsetAndEpoch, Instant)>,
+    /// The bytes of the response that is being handled.
+    piece: Bytes,
+    download: Option<Download>,
+    /// Counts the pieces, so that only the result of the newest one counts.
+    pieces: u64,
+    /// An unfinished download may be on the disk.
+    has_file: bool,
+    /// The snapshot that was loaded last, until it has replaced the log.
+    loaded: Option<WholeSnapshot>,
+}
+
+impl Loading {
+    pub(super) fn on_piece(&mut self, piece: Bytes) {
+        self.piece = piece;
+    }
+
+    pub(super) fn has_file(&self) -> bool {
+        self.has_file
+    }
+
+    /// The snapshot that other replicas load now.
+    pub(super) fn served(&self, now: Now) -> Option<OffsetAndEpoch> {
+        let (id, _) = self.served.filter(|(_, until)| now.instant < *until)?;
+        Some(id)
+    }
+}
 
 impl Replica {
     /// Removes the file of a download that the core has given up.
     pub(super) fn remove_abandoned_download(&mut self) {
-        if self.space.has_download && self.raft.loading_snapshot().is_none() {
-            self.space.has_download = false;
-            self.snapshots.download = None;
+        if self.loading.has_file && self.raft.loading_snapshot().is_none() {
+            self.loading.has_file = false;
+            self.loading.download = None;
             let dir = self.index.dir().to_path_buf();
             self.work_on_files(FileWork::RemoveDownload(dir));
         }
@@ -32,10 +67,10 @@ impl Replica {
         response: FetchSnapshotResponse,
         max_bytes: i32,
     ) {
-        let mut stored = self.snapshots.stored.iter();
+        let mut stored = self.snapshots.stored().iter();
         let info = stored.find(|info| info.id == response.id);
         let info = info.expect("the core knows what is stored");
-        if self.reads.len() >= READS_MAX {
+        if !self.reads.has_room() {
             return self.respond_without_piece(token, response, ErrorCode::UNKNOWN_SERVER_ERROR);
         }
         let bytes_max = usize::try_from(max_bytes).unwrap_or(0).max(1);
@@ -43,7 +78,7 @@ impl Replica {
         let position = u64::try_from(response.position).unwrap_or(0);
         let is_last = position + bytes_max as u64 >= info.bytes;
         let until_ms = if is_last { LOADED_MS } else { PRESENT_MS };
-        self.snapshots.served = Some((info.id, now.instant.plus_ms(until_ms)));
+        self.loading.served = Some((info.id, now.instant.plus_ms(until_ms)));
         let read = SnapshotRead::part(self.index.dir(), info, position, bytes_max);
         let id = self.note_read(PendingRead::Piece { token, response });
         self.read_in_turn(now.instant, id, DiskRead::Snapshot(read));
@@ -87,8 +122,7 @@ impl Replica {
 
     /// Has the piece stored that has just come.
     pub(super) fn store_piece(&mut self, id: OffsetAndEpoch, position: u64, size: u64) {
-        let snapshots = &mut self.snapshots;
-        let begun = snapshots.download.take();
+        let begun = self.loading.download.take();
         let download = match begun.filter(|one| one.id() == id && one.stored() == position) {
             Some(download) => download,
             None if position == 0 => Download::new(self.index.dir(), id),
@@ -101,16 +135,16 @@ impl Replica {
                 "loading a snapshot from the leader"
             );
         }
-        snapshots.downloads += 1;
-        self.space.has_download = true;
+        self.loading.pieces += 1;
+        self.loading.has_file = true;
         self.space.on_room_taken();
         let store = Store {
-            number: snapshots.downloads,
+            number: self.loading.pieces,
             download,
-            bytes: std::mem::take(&mut self.piece),
+            bytes: std::mem::take(&mut self.loading.piece),
             size,
             dir: self.index.dir().to_path_buf(),
-            limits: snapshots.limits,
+            limits: self.snapshots.limits,
         };
         let piece = Piece(FileWork::Store(Box::new(store)));
         self.emit(Work::Snapshot(SnapshotTask::Store(piece)));
@@ -124,13 +158,13 @@ impl Replica {
         result: Result<Option<Box<WholeSnapshot>>, DownloadError>,
     ) {
         // Another leader has begun to send one meanwhile.
-        if number != self.snapshots.downloads {
+        if number != self.loading.pieces {
             return;
         }
         let (at, id, stored) = (now.instant, download.id(), download.stored());
         match result {
             Ok(None) => {
-                self.snapshots.download = Some(download);
+                self.loading.download = Some(download);
                 let out = &mut self.outputs;
                 self.raft.on_snapshot_stored(at, id, stored, out);
             }
@@ -153,7 +187,7 @@ impl Replica {
         let set = whole.info.voters.clone();
         let set = set.filter(|set| !set.voters.is_only_policy());
         let voters = set.as_ref().map(|set| {
-            let listener = self.voters_listener();
+            let listener = &self.derived.voters.listener;
             voters_record(listener, set)
         });
         let said = whole.info.cluster_id.as_deref();
@@ -171,10 +205,10 @@ impl Replica {
             return self.raft.on_snapshot_refused(now.instant, id, out);
         }
         tracing::info!(end_offset = %id.offset, "loaded the snapshot of the leader");
-        self.space.has_download = false;
+        self.loading.has_file = false;
         self.forget_snapshot_failures(now);
         self.before_loaded_snapshot(now, id);
-        self.snapshots.loaded = Some(whole.clone());
+        self.loading.loaded = Some(whole.clone());
         self.adopt_snapshot(whole);
         let out = &mut self.outputs;
         self.raft
@@ -189,16 +223,15 @@ impl Replica {
         generation: Generation,
         names_voters: bool,
     ) {
-        let loaded = self.snapshots.loaded.take();
+        let loaded = self.loading.loaded.take();
         let loaded = loaded.filter(|whole| whole.info.id == at);
         let WholeSnapshot { info, producers } = loaded.expect("it was just loaded");
         self.tail.reset(at.offset);
-        self.producers.restart(now, at.offset, producers);
+        self.derived
+            .on_replace(now, at.offset, producers, info.voters.as_ref());
         self.snapshots.on_replace(at.offset);
         self.tell_core_of_snapshots();
-        if let Some(set) = info.voters {
-            self.note_set(&set);
-        }
+
         self.emit(Work::Log(LogCommand::Replace {
             at,
             generation,

@@ -2,7 +2,7 @@
 
 use crate::work::snapshot_tasks::WholeSnapshot;
 use quorate_raft::Offset;
-use quorate_storage::{LoggedSet, ProducerLimits, ProducerStates, SegmentIndex};
+use quorate_storage::{DerivedState, LoggedSet, ProducerLimits, SegmentIndex};
 
 /// The settings of a replica.
 #[derive(Clone, Debug)]
@@ -34,7 +34,7 @@ impl Default for ReplicaOptions {
             // As in Kafka.
             snapshot_interval_bytes: 20 << 20,
             log_bytes_max: None,
-            catch_up_bytes_per_s: 32 << 20,
+            catch_up_bytes_per_s: quorate_raft::Pacer::BYTES_PER_S,
         }
     }
 }
@@ -45,9 +45,9 @@ pub struct StoredLog {
     /// The segments.
     pub index: SegmentIndex,
     /// The producers at the end of the log.
-    pub producers: ProducerStates,
+    pub producers: DerivedState,
     /// The same at an earlier offset, for a truncation.
-    pub earlier_producers: Option<(Offset, ProducerStates)>,
+    pub earlier_producers: Option<(Offset, DerivedState)>,
     /// The records that name the voters, ascending.
     pub voters: Vec<LoggedSet>,
     /// The newest snapshot.
@@ -57,7 +57,7 @@ pub struct StoredLog {
 impl StoredLog {
     /// A log with fixed voters and without a snapshot.
     #[must_use]
-    pub fn plain(index: SegmentIndex, producers: ProducerStates) -> Self {
+    pub fn plain(index: SegmentIndex, producers: DerivedState) -> Self {
         Self {
             index,
             producers,

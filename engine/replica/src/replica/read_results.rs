@@ -1,6 +1,6 @@
 //! Passes the result of a read of the disk to the part that has asked for it.
 
-use super::{PendingRead, ReadId, Replica, told_of};
+use super::{PendingRead, ReadId, Replica, error_code_of};
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
@@ -10,7 +10,7 @@ impl Replica {
     /// A read of the disk ended. If the log was cut meanwhile, whatever came of it, the requester
     /// asks again; else an error is a fault of the log.
     pub fn on_read(&mut self, id: ReadId, result: Result<Bytes, ReadError>) {
-        let Some((generation, read)) = self.reads.remove(&id) else {
+        let Some((generation, read)) = self.reads.end(id) else {
             return;
         };
         let read = match read {
@@ -33,7 +33,7 @@ impl Replica {
                 // A sound voter is about to lead: whoever asked looks for it and asks again.
                 let code = match unreadable.is_some() && self.raft.has_sounder_voter() {
                     true => ErrorCode::KAFKA_STORAGE_ERROR,
-                    false => told_of(&error),
+                    false => error_code_of(&error),
                 };
                 damaged = unreadable;
                 self.unreadable = self.unreadable.or(unreadable);
@@ -45,7 +45,7 @@ impl Replica {
         match read {
             PendingRead::Consumer => self.emitted.push(Emitted::ConsumerRead(id, records)),
             PendingRead::Scrub => self.on_scrubbed(records.as_ref().ok(), damaged),
-            PendingRead::Producers => self.producers.on_read(id, records.ok()),
+            PendingRead::Replay => self.derived.replay.on_read(id, records.ok()),
             PendingRead::Compacted { .. }
             | PendingRead::Piece { .. }
             | PendingRead::SnapshotCheck => {

@@ -1,4 +1,4 @@
-//! Damaged records: found by whoever reads them, or by a slow look at the whole log in the
+//! Damaged records: found by whoever reads them, or by a scrub of the whole log in the
 //! background, and taken from another voter while this replica goes on. `snapshot_repair.rs`
 //! does the same for snapshots.
 
@@ -10,11 +10,11 @@ use quorate_raft::{Endpoint, ErrorCode, Instant, Offset, OffsetRange};
 use quorate_storage::{ReadPlan, Repaired, SegmentRepair, StorageError};
 use std::collections::BTreeMap;
 
-/// The log is looked at in pieces of this size, with a pause after each.
+/// The log is scrubbed in pieces of this size, with a pause after each.
 pub(super) const SCRUB_BYTES: usize = 1024 * 1024;
 pub(super) const SCRUB_PAUSE_MS: u64 = 250;
 
-/// After a look at the whole log comes a longer one.
+/// After a scrub of the whole log comes a longer one.
 pub(super) const SCRUB_AGAIN_MS: u64 = 24 * 3600 * 1000;
 
 /// Before a repair is tried again for which nobody had the records: twice as long each time, up to
@@ -51,14 +51,14 @@ impl Tries {
     }
 }
 
-/// What is known of damaged records, and of the look for them.
+/// What is known of damaged records, and of the scrub.
 #[derive(Debug, Default)]
 pub(super) struct Damage {
     /// The damaged records of each segment, by its base offset.
     known: BTreeMap<Offset, OffsetRange>,
     is_repairing: bool,
     tries: Tries,
-    /// The next offset to be looked at.
+    /// The next offset to scrub.
     scrub_next: Offset,
     scrub_at: Instant,
     is_scrubbing: bool,
@@ -71,7 +71,7 @@ pub enum RepairState {
     Sound,
     /// They are being taken from another voter, or soon will be.
     Repairing,
-    /// No other voter that answers has them.
+    /// No other voter that responds has them.
     Lacking,
 }
 
@@ -107,7 +107,7 @@ impl Replica {
     ) -> Result<ReadId, ErrorCode> {
         let bytes_max = bytes_max.min(SCRUB_BYTES);
         let plan = self.index.plan(from, bytes_max, self.index.flushed_end());
-        let plan = plan.filter(|_| self.may_read_disk() && self.has_room_for_consumer());
+        let plan = plan.filter(|_| self.may_read_disk() && self.reads.has_room_for_consumer());
         let plan = plan.ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
         Ok(self.start_read(plan, PendingRead::Consumer))
     }
@@ -193,6 +193,10 @@ impl Replica {
 
     /// A piece of the log was read, or not.
     pub(super) fn on_scrubbed(&mut self, records: Option<&Bytes>, damaged: Option<OffsetRange>) {
+        assert!(
+            self.damage.is_scrubbing,
+            "a scrub has ended that never began"
+        );
         self.damage.is_scrubbing = false;
         let end = records.and_then(|bytes| end_of_batches(bytes));
         let next = end.or(damaged.map(|range| range.end));
@@ -206,6 +210,10 @@ impl Replica {
         repair: &SegmentRepair,
         result: Result<Repaired, StorageError>,
     ) {
+        assert!(
+            self.damage.is_repairing,
+            "a repair has ended that never began"
+        );
         self.damage.is_repairing = false;
         match result {
             Ok(Repaired::Whole { batches }) => {

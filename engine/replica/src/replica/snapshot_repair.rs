@@ -106,7 +106,7 @@ impl Replica {
         // A sound voter is about to lead: whoever asked looks for it and asks again.
         let code = match self.raft.has_sounder_voter() {
             true => ErrorCode::KAFKA_STORAGE_ERROR,
-            false => super::told_of(&error),
+            false => super::error_code_of(&error),
         };
         self.emit(Work::ReadFault(error));
         code
@@ -142,7 +142,7 @@ impl Replica {
         if self.snapshot_check.repair.is_none() {
             return self.check_snapshot(now);
         }
-        let older = self.snapshots.stored.iter().rev().nth(1);
+        let older = self.snapshots.stored().iter().rev().nth(1);
         let older = older.map(|older| older.id);
         let covered = older.map_or(Offset(0), |older| older.offset);
         if covered >= self.next_log_start() {
@@ -228,9 +228,7 @@ impl Replica {
             end_offset = %damaged.offset,
             "repaired the log: its damaged snapshot is replaced, or the log has its records"
         );
-        let stored = &mut self.snapshots.stored;
-        let at = stored.iter().position(|info| info.id == damaged);
-        let info = at.map(|at| stored.remove(at));
+        let info = self.snapshots.remove(damaged);
         if let Some(info) = info.filter(|_| next != before) {
             self.work_on_files(FileWork::Discard(info.path(self.index.dir())));
         }

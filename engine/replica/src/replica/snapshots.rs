@@ -11,23 +11,18 @@ use crate::work::Work;
 use crate::work::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
 use quorate_format::{Cleanup, CleanupPolicy};
 use quorate_raft::{Epoch, Instant, Offset, OffsetAndEpoch, Role, StoredSnapshot};
-use quorate_storage::{
-    Download, LogCommand, LoggedSet, ProducerLimits, ReadError, SnapshotError, SnapshotInfo,
-};
+use quorate_storage::{LogCommand, ProducerLimits, ReadError, SnapshotError, SnapshotInfo};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Between two looks whether there is anything to do.
-const LOOK_MS: u64 = 250;
+/// Between two checks whether there is anything to do.
+const CHECK_MS: u64 = 250;
 
 /// A follower asks so often for a newer snapshot of a leader that has shortened its log.
-const LEADER_LOOK_MS: u64 = 60_000;
+const ASK_LEADER_MS: u64 = 60_000;
 
 /// A replica that asked for something so long ago is not there any more.
 pub(super) const PRESENT_MS: u64 = 10_000;
-
-/// A replica that has loaded a snapshot goes on from its end within this time.
-pub(super) const LOADED_MS: u64 = 1_000;
 
 /// The log may be so many times as large as it is when a snapshot is due, for replicas that read
 /// it.
@@ -53,69 +48,61 @@ pub struct LogKeeping {
 }
 
 /// What a replica knows of snapshots.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Snapshots {
     /// Those on the disk, ascending.
-    pub(super) stored: Vec<SnapshotInfo>,
-    /// What the log says of itself, and where, ascending.
-    policies: Vec<(Offset, CleanupPolicy)>,
-    /// For the next record that says it.
-    pub(super) wanted: Option<CleanupPolicy>,
-    pub(super) limits: ProducerLimits,
+    stored: Vec<SnapshotInfo>,
+    pub(crate) limits: ProducerLimits,
     pub(crate) interval_bytes: u64,
-    pub(super) look_at: Instant,
+    check_at: Instant,
     ask_leader_at: Instant,
     /// Bytes that were read for the snapshot that is being made, and about how many there are.
-    pub(super) making: Option<(Arc<AtomicU64>, u64)>,
+    making: Option<(Arc<AtomicU64>, u64)>,
     /// Where the log will begin once the trim under way is done.
-    pub(super) trimming_to: Option<Offset>,
-    /// The segment in which it was last noted what need not be read.
-    proven: Offset,
-    /// The newest snapshot that was sent, and until when it and the log behind it stay.
-    pub(super) served: Option<(OffsetAndEpoch, Instant)>,
-    pub(super) download: Option<Download>,
-    pub(super) downloads: u64,
-    /// The snapshot that was loaded last, until it has replaced the log.
-    pub(super) loaded: Option<WholeSnapshot>,
-}
-
-impl Default for Snapshots {
-    fn default() -> Self {
-        Self {
-            stored: Vec::new(),
-            policies: Vec::new(),
-            wanted: None,
-            limits: ProducerLimits::default(),
-            interval_bytes: 0,
-            look_at: Instant(0),
-            ask_leader_at: Instant(0),
-            making: None,
-            trimming_to: None,
-            proven: Offset(0),
-            served: None,
-            download: None,
-            downloads: 0,
-            loaded: None,
-        }
-    }
+    trimming_to: Option<Offset>,
+    /// The segment of the last recovery point.
+    recovery_segment: Offset,
 }
 
 impl Snapshots {
-    /// What counts before `end`.
-    pub(super) fn policy_before(&self, end: Offset) -> CleanupPolicy {
-        let count = self.policies.partition_point(|(offset, _)| *offset < end);
-        let newest = count.checked_sub(1).map(|at| self.policies[at].1);
-        newest.unwrap_or_default()
+    pub(super) fn new(limits: ProducerLimits, interval_bytes: u64) -> Self {
+        Self {
+            limits,
+            interval_bytes,
+            ..Self::default()
+        }
     }
 
-    /// `cleanup.policy` has had its present value at least since this offset.
-    pub(super) fn cleanup_since(&self) -> Offset {
-        let present = self.policy_before(Offset(i64::MAX)).cleanup;
-        // The first one may be a snapshot's. After a start, those right after it are not known.
-        let unsure = usize::from(self.policies.len() > 1);
-        let newest_first = self.policies.iter().skip(unsure).rev();
-        let same = newest_first.take_while(|(_, policy)| policy.cleanup == present);
-        same.last().map_or(Offset(i64::MAX), |(offset, _)| *offset)
+    pub(super) fn stored(&self) -> &[SnapshotInfo] {
+        &self.stored
+    }
+
+    fn add(&mut self, info: SnapshotInfo) {
+        self.stored.retain(|other| other.id != info.id);
+        self.stored.push(info);
+        self.stored.sort_by_key(|info| info.id.offset);
+    }
+
+    pub(super) fn remove(&mut self, id: OffsetAndEpoch) -> Option<SnapshotInfo> {
+        let at = self.stored.iter().position(|info| info.id == id)?;
+        Some(self.stored.remove(at))
+    }
+
+    pub(super) fn remove_below(&mut self, below: Offset) {
+        self.stored.retain(|info| info.id.offset >= below);
+    }
+
+    pub(super) fn is_making(&self) -> bool {
+        self.making.is_some()
+    }
+
+    pub(super) fn is_trimming(&self) -> bool {
+        self.trimming_to.is_some()
+    }
+
+    /// The next turn checks whether there is something to do.
+    pub(super) fn check_soon(&mut self, now: Now) {
+        self.check_at = now.instant;
     }
 
     /// After so many bytes of new log a snapshot is due. A larger state is written less often.
@@ -124,76 +111,45 @@ impl Snapshots {
         self.interval_bytes.max(state / 2)
     }
 
-    /// Whether any replica may have removed records. After a start only the newest policies are
-    /// known, so each one counts.
-    pub(super) fn may_have_lost_records(&self) -> bool {
-        !self.stored.is_empty() || !self.policies.is_empty()
-    }
-
     pub(super) fn newest(&self) -> Option<&SnapshotInfo> {
         self.stored.last()
     }
 
-    /// For the next record that names the voters.
-    pub(super) fn policy_to_write(&self) -> Option<CleanupPolicy> {
-        let newest = self.policies.last().map(|(_, policy)| *policy);
-        self.wanted.or(newest)
-    }
-
-    pub(super) fn note_policy(&mut self, set: &LoggedSet) {
-        if let Some(policy) = set.voters.policy
-            && self.policies.last().is_none_or(|(at, _)| *at < set.offset)
-        {
-            self.policies.push((set.offset, policy));
-        }
-    }
-
-    /// The log was cut to `end`.
-    pub(super) fn on_truncate(&mut self, end: Offset) {
-        self.policies.retain(|(offset, _)| *offset < end);
-    }
-
     /// A snapshot that ends at `end` has replaced the log. Later ones are of no use without it.
     pub(super) fn on_replace(&mut self, end: Offset) {
-        self.policies.clear();
         self.stored.retain(|info| info.id.offset <= end);
     }
 }
 
 impl Replica {
-    /// Says which snapshot is the newest, with its producers, and what is to be remembered of
-    /// producers. To be called before the first turn.
-    pub(crate) fn take_snapshot(
-        &mut self,
-        snapshot: Option<WholeSnapshot>,
-        limits: ProducerLimits,
-    ) {
-        self.snapshots.limits = limits;
-        if let Some(WholeSnapshot { info, producers }) = snapshot {
-            self.producers.set_floor(info.id.offset, producers);
-            if let Some(set) = info
-                .voters
-                .as_ref()
-                .filter(|set| set.voters.is_only_policy())
-            {
-                self.snapshots.note_policy(set);
-            }
-            self.cleaner.on_start(&info);
-            self.snapshots.stored = vec![info];
-            self.tell_core_of_snapshots();
+    /// The log begins with this snapshot.
+    pub(crate) fn start_with_snapshot(&mut self, whole: WholeSnapshot) {
+        if let Some(set) = whole
+            .info
+            .voters
+            .as_ref()
+            .filter(|set| set.voters.is_only_policy())
+        {
+            self.derived.policies.note(set);
         }
+        self.cleaner.on_start(&whole.info);
+        self.adopt_snapshot(whole);
     }
 
     /// How much of the log is kept, as the newest record says it, committed or not.
     #[must_use]
     pub fn cleanup_policy(&self) -> CleanupPolicy {
-        self.snapshots.policy_before(Offset(i64::MAX))
+        self.derived.policies.newest().unwrap_or_default()
+    }
+
+    pub(crate) fn needs_keys(&self) -> bool {
+        self.cleanup_policy().cleanup == Cleanup::Compact
     }
 
     /// The newest committed policy. Without a high watermark, the newest one in the log.
     pub(crate) fn committed_policy(&self) -> CleanupPolicy {
         let committed = self.raft.high_watermark().unwrap_or(Offset(i64::MAX));
-        self.snapshots.policy_before(committed)
+        self.derived.policies.before(committed)
     }
 
     /// The newest snapshot on the disk.
@@ -231,14 +187,12 @@ impl Replica {
         now: Now,
         policy: CleanupPolicy,
     ) -> Result<Offset, quorate_raft::VoterChangeError> {
-        self.snapshots.wanted = Some(policy);
         // All voters have said before that they load snapshots, if records are removed already.
         let loses_records =
             policy.cleanup != Cleanup::Keep && self.cleanup_policy().cleanup == Cleanup::Keep;
         let raft = &mut self.raft;
         let written = raft.repeat_voters(now.instant, loses_records, &mut self.outputs);
-        self.carry_out(now);
-        self.snapshots.wanted = None;
+        self.carry_out_with(now, Some(policy));
         written
     }
 
@@ -254,7 +208,7 @@ impl Replica {
     }
 
     pub(super) fn snapshots_deadline(&self) -> Option<Instant> {
-        (self.has_cleanup() || self.has_longer_log()).then_some(self.snapshots.look_at)
+        (self.has_cleanup() || self.has_longer_log()).then_some(self.snapshots.check_at)
     }
 
     /// Whether the leader has shortened its log, and this observer could follow it. Its own policy
@@ -265,33 +219,33 @@ impl Replica {
         keeps && !raft.is_voter() && raft.leader_log_start() > raft.log_start_offset()
     }
 
-    /// Looks once in a while whether a snapshot is due, or the log can begin later.
+    /// Checks once in a while whether a snapshot is due, or the log can begin later.
     pub(super) fn care_for_snapshots(&mut self, now: Now) {
-        if self.snapshots.look_at > now.instant {
+        if self.snapshots.check_at > now.instant {
             return;
         }
-        self.snapshots.look_at = now.instant.plus_ms(LOOK_MS);
+        self.snapshots.check_at = now.instant.plus_ms(CHECK_MS);
         if !self.may_read_disk() || self.raft.role() == Role::Resigned {
             return;
         }
-        self.prove_log();
+        self.note_recovery_point();
         self.shorten_log(now);
         self.care_for_space(now);
         self.make_snapshot(now);
         if self.has_longer_log() && self.snapshots.ask_leader_at <= now.instant {
-            self.snapshots.ask_leader_at = now.instant.plus_ms(LEADER_LOOK_MS);
+            self.snapshots.ask_leader_at = now.instant.plus_ms(ASK_LEADER_MS);
             self.raft.look_for_snapshot();
         }
     }
 
     /// Once in each segment, says what a start after a kill need not read.
-    fn prove_log(&mut self) {
-        if let Some((at, states)) = self.producers.known_at()
+    fn note_recovery_point(&mut self) {
+        if let Some((at, states)) = self.derived.replay.known_at()
             && let Some(base) = self.index.segment_of(at)
-            && base > self.snapshots.proven
+            && base > self.snapshots.recovery_segment
         {
-            self.snapshots.proven = base;
-            let producers = quorate_storage::ProducerSnapshot::shared(Arc::clone(states), at);
+            self.snapshots.recovery_segment = base;
+            let producers = quorate_storage::StateAt::shared(Arc::clone(states), at);
             self.emit(Work::Log(LogCommand::Prove(producers)));
         }
     }
@@ -334,7 +288,8 @@ impl Replica {
         now: Now,
         made: Result<Option<Box<WholeSnapshot>>, SnapshotError>,
     ) {
-        self.snapshots.making = None;
+        let making = self.snapshots.making.take();
+        assert!(making.is_some(), "a snapshot was made that nobody ordered");
         self.note_snapshot(now, made.as_ref().map(Option::is_some));
         match made {
             Ok(Some(whole)) => {
@@ -345,7 +300,7 @@ impl Replica {
                     "made a snapshot of the log"
                 );
                 self.adopt_snapshot(*whole);
-                self.snapshots.look_at = now.instant;
+                self.snapshots.check_at = now.instant;
             }
             Err(SnapshotError::Read(error)) if self.was_removed(&error) => {}
             Err(SnapshotError::Read(error)) if self.index.unreadable(&error).is_some() => {
@@ -360,20 +315,10 @@ impl Replica {
         let WholeSnapshot { info, producers } = whole;
         let newest = self.snapshots.newest().map(|newest| newest.id.offset);
         if newest.is_none_or(|newest| newest < info.id.offset) {
-            self.producers.set_floor(info.id.offset, producers);
+            self.derived.replay.set_floor(info.id.offset, producers);
         }
-        let stored = &mut self.snapshots.stored;
-        stored.retain(|other| other.id != info.id);
-        stored.push(info);
-        stored.sort_by_key(|info| info.id.offset);
+        self.snapshots.add(info);
         self.tell_core_of_snapshots();
-    }
-
-    /// The snapshot that replicas load now.
-    pub(super) fn loaded_snapshot(&self, now: Now) -> Option<OffsetAndEpoch> {
-        let served = self.snapshots.served.as_ref();
-        let (id, _) = served.filter(|(_, until)| now.instant < *until)?;
-        Some(*id)
     }
 
     /// Lets the log begin as late as the newest snapshot and the replicas that read it allow.
@@ -409,10 +354,7 @@ impl Replica {
         let epoch = self.index.epoch_before(base).unwrap_or(Epoch(0));
         self.snapshots.trimming_to = Some(base);
         self.emit(Work::Log(LogCommand::Trim {
-            start: OffsetAndEpoch {
-                offset: base,
-                epoch,
-            },
+            start: OffsetAndEpoch::new(base, epoch),
         }));
     }
 
@@ -425,7 +367,7 @@ impl Replica {
         let is_present = |at: Instant| now.instant.ms_since(at) < PRESENT_MS;
         let present = replicas.filter(|one| one.last_fetch.is_some_and(is_present));
         let ends = present.filter_map(|one| one.log_end_offset);
-        let loaded = self.loaded_snapshot(now).map(|id| id.offset);
+        let loaded = self.loading.served(now).map(|id| id.offset);
         let reads = ends.chain(loaded).filter(|offset| *offset >= start);
         reads.min().unwrap_or(Offset(i64::MAX))
     }

@@ -36,11 +36,9 @@ pub struct SnapshotFailures {
     pub reason: Option<String>,
 }
 
-/// See the module.
+/// The room that is kept, and the snapshots that have failed.
 #[derive(Debug, Default)]
 pub(super) struct Space {
-    /// An unfinished download may be on the disk.
-    pub(super) has_download: bool,
     /// The log writer finds no room.
     pub(super) is_log_full: bool,
     /// Tasks under way that end with `SnapshotDone::Removed`.
@@ -120,11 +118,15 @@ impl Replica {
 
     pub(super) fn on_files_done(&mut self, now: Now) {
         let space = &mut self.space;
-        space.pending = space.pending.saturating_sub(1);
+        assert!(
+            space.pending > 0,
+            "work on files has ended that never began"
+        );
+        space.pending -= 1;
         if space.pending > 0 {
             return;
         }
-        self.snapshots.look_at = now.instant;
+        self.snapshots.check_soon(now);
         let Some(asked) = space.asked.take() else {
             return;
         };
@@ -173,8 +175,7 @@ impl Replica {
             Cleanup::Keep => true,
             // A snapshot that is still due would have been tried again by now.
             Cleanup::Delete => {
-                self.snapshots.making.is_none()
-                    && self.space.make_at.plus_ms(RETRY_MS) <= now.instant
+                !self.snapshots.is_making() && self.space.make_at.plus_ms(RETRY_MS) <= now.instant
             }
             Cleanup::Compact => false,
         };
@@ -184,8 +185,8 @@ impl Replica {
         }
         let (space, snapshots) = (&self.space, &self.snapshots);
         // Each of them holds room for a moment.
-        let is_busy = space.pending > 0 || space.has_download || snapshots.trimming_to.is_some();
-        if is_busy || snapshots.making.is_some() || space.ask_at > now.instant {
+        let is_busy = space.pending > 0 || self.loading.has_file() || snapshots.is_trimming();
+        if is_busy || snapshots.is_making() || space.ask_at > now.instant {
             return;
         }
         let (least, enough) = match cleanup {
@@ -221,17 +222,17 @@ impl Replica {
         // One that is ahead of the log does not replace an older one yet.
         let reached = self.raft.high_watermark().unwrap_or_default();
         let reached = reached.min(self.index.flushed_end());
-        let ends = self.snapshots.stored.iter().map(|info| info.id.offset);
+        let ends = self.snapshots.stored().iter().map(|info| info.id.offset);
         let newest = ends.rev().find(|end| *end <= reached);
         let Some(newest) = newest.filter(|_| !self.is_snapshot_damaged()) else {
             return;
         };
-        let loaded = self.loaded_snapshot(now);
+        let loaded = self.loading.served(now);
         let below = loaded.map_or(newest, |loaded| loaded.offset.min(newest));
         if std::mem::replace(&mut self.space.removed_below, below) >= below {
             return;
         }
-        self.snapshots.stored.retain(|info| info.id.offset >= below);
+        self.snapshots.remove_below(below);
         self.tell_core_of_snapshots();
         self.space.pending += 1;
         let dir = self.index.dir().to_path_buf();
@@ -273,7 +274,10 @@ impl Replica {
                     delete_retention_ms: i64::MAX,
                     ..policy
                 };
-                let wanted = wanted.filter(|_| self.snapshots.may_have_lost_records());
+                // After a start only the newest policies are known, so each one counts.
+                let may_have_lost_records =
+                    self.snapshots.newest().is_some() || self.derived.policies.newest().is_some();
+                let wanted = wanted.filter(|_| may_have_lost_records);
                 let hidden = Some(self.cleaner.hidden_by_voters()).filter(is_possible);
                 wanted.max(hidden).map(|wanted| (wanted, compact))
             }

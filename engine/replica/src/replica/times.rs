@@ -15,6 +15,7 @@ pub(super) struct Times {
 impl Replica {
     /// Starts a search. [`Self::take_found`] gives its result, before the next one may start.
     pub(crate) fn search_by_time(&mut self, query: TimeQuery) {
+        assert!(self.times.found.is_none(), "the last search has no taker");
         let Some(end) = self.visible_end().filter(|_| self.may_read_disk()) else {
             self.times.found = Some(Err(ErrorCode::OFFSET_NOT_AVAILABLE));
             return;

@@ -1,29 +1,13 @@
 //! Voters in the log: reads the records that name them, and writes those of a leader.
-//!
-//! The core knows one address of a voter. A record may say more of it: other listeners, and what it
-//! supports. That is kept here and written again.
 
 use super::Replica;
 use crate::now::Now;
-use quorate_format::{LoggedVoter, LoggedVoters, VoterListener, voters_batch};
+use quorate_format::{CleanupPolicy, LoggedVoter, LoggedVoters, VoterListener, voters_batch};
 use quorate_raft::{
     Endpoint, Epoch, NodeId, Offset, Reassignment, ReplicaKey, Voter, VoterChange,
     VoterChangeError, VoterSet, VotersRecord,
 };
 use quorate_storage::{LoggedSet, StampedBatch};
-use quorate_wire::KRAFT_VERSIONS;
-
-/// What is known of voters beyond their address.
-#[derive(Debug, Default)]
-pub(super) struct VoterDetails {
-    /// Name of the listener at which voters reach each other.
-    listener: String,
-    known: Vec<LoggedVoter>,
-    /// The id of the cluster, for the records that name voters: as the newest of them says it.
-    cluster_id: Option<String>,
-    /// Where the log says it.
-    cluster_at: Option<Offset>,
-}
 
 /// What a record says, for the core. `listener`: the name of the listener at which voters reach
 /// each other. `None` if a voter has no address, or an id stands there twice.
@@ -54,59 +38,23 @@ pub fn voters_record(listener: &str, set: &LoggedSet) -> Option<VotersRecord> {
 }
 
 impl Replica {
-    /// Says at which listener voters reach each other, and what the log says of them. To be called
-    /// before the first turn.
-    pub(crate) fn take_voters(&mut self, listener: &str, sets: &[LoggedSet]) {
-        listener.clone_into(&mut self.voter_details.listener);
-        for set in sets {
-            self.note_set(set);
-        }
-    }
-
-    /// Says the id that the cluster is to have if the log does not name one.
-    pub(crate) fn take_cluster_id(&mut self, id: &str) {
-        let known = &mut self.voter_details.cluster_id;
-        known.get_or_insert_with(|| id.to_owned());
-    }
-
     /// The quorum has agreed on this id. It takes the place of a proposed one.
     #[doc(hidden)]
     pub fn adopt_cluster_id(&mut self, id: &str) {
-        self.voter_details.cluster_id = Some(id.to_owned());
+        self.derived.voters.cluster_id = Some(id.to_owned());
     }
 
     /// The id of the cluster, once the quorum has agreed on it.
     #[must_use]
     pub fn cluster_id(&self) -> Option<&str> {
-        let details = &self.voter_details;
-        let is_committed = details.cluster_at < self.raft.high_watermark();
-        let id = details.cluster_id.as_deref();
-        id.filter(|_| details.cluster_at.is_some() && is_committed)
-    }
-
-    /// Name of the listener at which voters reach each other.
-    pub(super) fn voters_listener(&self) -> &str {
-        &self.voter_details.listener
-    }
-
-    pub(super) fn note_set(&mut self, set: &LoggedSet) {
-        self.snapshots.note_policy(set);
-        self.note_voters(&set.voters.voters);
-        if let Some(id) = &set.voters.cluster_id {
-            self.voter_details.cluster_id = Some(id.clone());
-            self.voter_details.cluster_at = Some(set.offset);
-        }
+        self.derived
+            .voters
+            .agreed_cluster_id(self.raft.high_watermark())
     }
 
     /// Keeps what is known of voters, for the next record that names them.
     pub fn note_voters(&mut self, voters: &[LoggedVoter]) {
-        let known = &mut self.voter_details.known;
-        known.retain(|old| voters.iter().all(|new| new.key != old.key));
-        known.extend_from_slice(voters);
-        // Those of long ago are not asked for any more.
-        const KNOWN_MAX: usize = 1000;
-        let surplus = known.len().saturating_sub(KNOWN_MAX);
-        known.drain(..surplus);
+        self.derived.voters.note_voters(voters);
     }
 
     /// As [`Raft::on_change_requested`](quorate_raft::Raft::on_change_requested).
@@ -177,7 +125,7 @@ impl Replica {
                 ..Default::default()
             },
         };
-        let record = voters_record(&self.voter_details.listener, &set);
+        let record = voters_record(&self.derived.voters.listener, &set);
         let Some(voter) = record.and_then(|record| record.voters.voters().first().cloned()) else {
             return;
         };
@@ -199,33 +147,13 @@ impl Replica {
         self.raft.on_address_hint(now.instant, id, endpoint);
     }
 
-    fn describe_voter(&self, voter: &Voter) -> LoggedVoter {
-        let details = &self.voter_details;
-        let has_moved = |known: &LoggedVoter| {
-            let mut listeners = known.listeners.iter();
-            listeners.all(|listener| listener.endpoint != voter.endpoint)
-        };
-        let known = details.known.iter().find(|known| known.key == voter.key);
-        if let Some(known) = known.filter(|known| !has_moved(known)) {
-            return known.clone();
-        }
-        let listener = VoterListener {
-            name: details.listener.clone(),
-            endpoint: voter.endpoint.clone(),
-        };
-        LoggedVoter {
-            key: voter.key,
-            listeners: vec![listener],
-            versions: (*KRAFT_VERSIONS.start(), *KRAFT_VERSIONS.end()),
-        }
-    }
-
     pub(super) fn append_voters(
         &mut self,
         now: Now,
         base_offset: Offset,
         epoch: Epoch,
         record: &VotersRecord,
+        policy: Option<CleanupPolicy>,
     ) {
         let reassignment = record.reassignment.clone();
         let (target, original) = reassignment
@@ -234,19 +162,17 @@ impl Replica {
         let voters = record.order.iter();
         let voters = voters.filter_map(|id| record.voters.get(*id));
         let logged = LoggedVoters {
-            voters: voters.map(|voter| self.describe_voter(voter)).collect(),
+            voters: voters
+                .map(|voter| self.derived.voters.describe(voter))
+                .collect(),
             target,
             original,
-            cluster_id: self.voter_details.cluster_id.clone(),
-            policy: self.snapshots.policy_to_write(),
+            cluster_id: self.derived.voters.cluster_id.clone(),
+            policy: policy.or(self.derived.policies.newest()),
         };
         assert_eq!(logged.voters.len(), record.voters.len(), "{record:?}");
         let begins = base_offset < record.offset;
         let bytes = voters_batch(base_offset, epoch, now.wall_ms, begins, &logged).into();
-        self.note_set(&LoggedSet {
-            offset: record.offset,
-            voters: logged,
-        });
         let batch = StampedBatch {
             bytes,
             base_offset,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorate_raft::Offset;
 use quorate_storage::{
-    Disk, Download, DownloadError, Pace, ProducerLimits, ProducerStates, ReadError, SnapshotError,
+    DerivedState, Disk, Download, DownloadError, Pace, ProducerLimits, ReadError, SnapshotError,
     SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord, keep_snapshot_room,
     remove_older_snapshots, remove_snapshot, snapshot_producers,
 };
@@ -79,7 +79,7 @@ pub struct WholeSnapshot {
     /// The snapshot.
     pub info: SnapshotInfo,
     /// The producers at its end.
-    pub producers: ProducerStates,
+    pub producers: DerivedState,
 }
 
 /// What came of a [`SnapshotTask`].

@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::buffer::AlignedBuf;
-use crate::completion::CompletionKind;
-use crate::completion::Wait;
+use crate::completion::{CompletionKind, Wait};
 use crate::op;
 use crate::setup::Engine;
 use std::fs::File;

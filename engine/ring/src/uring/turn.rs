@@ -2,8 +2,7 @@
 //! last turn of all, when a ring is dropped.
 
 use super::{Pending, Uring};
-use crate::completion::Wait;
-use crate::completion::{Completion, CompletionKind};
+use crate::completion::{Completion, CompletionKind, Wait};
 use crate::op::{self, Op};
 use crate::slots::Key;
 use io_uring::{EnterFlags, cqueue, squeue, types};

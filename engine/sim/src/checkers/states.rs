@@ -4,7 +4,7 @@
 use super::{LogCopy, SameMap, Violation};
 use quorate_format::{BatchHeader, CommittedOffset, Decompressor, batches, group_offset_in};
 use quorate_raft::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
-use quorate_storage::{GroupOffsets, ProducerBatch, ProducerStates, SequenceCheck};
+use quorate_storage::{DerivedState, GroupOffsets, ProducerBatch, SequenceCheck};
 use std::collections::BTreeMap;
 
 /// A record without its place: its key, and a sum of its value. `None` deletes the key.
@@ -214,7 +214,7 @@ impl States {
         &self,
         node: NodeId,
         end: Offset,
-        producers: &ProducerStates,
+        producers: &DerivedState,
     ) -> Result<(), Violation> {
         let mut producers = producers.clone();
         let before = self.numbered.iter().filter(|(at, _)| *at <= end);

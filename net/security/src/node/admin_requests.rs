@@ -115,7 +115,7 @@ pub fn answer_without_security(request: &ApiRequest) -> ApiResponse {
 impl Guard {
     /// The response to a request about users or rules; `None` for all others. That to a change
     /// holds only if the change is written. `is_private`: the sender has a name, and TLS.
-    pub(super) fn answer(
+    pub(super) fn respond(
         &self,
         request: &ApiRequest,
         is_private: bool,

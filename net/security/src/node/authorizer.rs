@@ -5,7 +5,7 @@ use crate::node::rules::Rights;
 use quorate_raft::NodeId;
 use quorate_wire::describe_configs::TOPIC_RESOURCE;
 use quorate_wire::right::{Operation, Resource, Right};
-use quorate_wire::{ApiKey, ApiRequest, ListenerKind, RequestSender};
+use quorate_wire::{ApiKey, ApiRequest, ListenerKind};
 
 /// The right that a request to node `own` needs, if it needs one.
 fn need_of(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Right> {
@@ -61,16 +61,6 @@ pub(super) fn missing_right(
             needs.find(is_missing)
         }
         _ => need_of(kind, request, own).filter(is_missing),
-    }
-}
-
-/// The sender's place in a request that nodes pass on to the leader.
-pub(super) fn sender_in(request: &mut ApiRequest) -> Option<&mut Vec<RequestSender>> {
-    match request {
-        ApiRequest::AddRaftVoter(request) => Some(&mut request.sender),
-        ApiRequest::RemoveRaftVoter(request) => Some(&mut request.sender),
-        ApiRequest::IncrementalAlterConfigs(request) => Some(&mut request.sender),
-        _ => None,
     }
 }
 

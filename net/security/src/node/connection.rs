@@ -1,20 +1,18 @@
-//! Whoever is at the other end of an accepted connection: how his bytes come, who he is, and what
-//! he may do.
+//! The security of an accepted connection: how its bytes come, who its principal is, and what that
+//! principal may do.
 
-use super::authorizer::{missing_right, sender_in};
+use super::authorizer::missing_right;
 use super::guard::Gate;
 use super::reloader::Written;
-use crate::SecurityError;
 use crate::login::Login;
 use crate::node::principal::{ANONYMOUS, Principal};
 use crate::node::rules::Rights;
 use crate::tls::channel::Channel;
-use quorate_raft::{ErrorCode, Instant, NodeId};
+use crate::{Access, SecurityError};
+use quorate_raft::{Instant, NodeId};
 use quorate_wire::apis::refusals;
-use quorate_wire::metadata::{MetadataRequest, MetadataTopicRequest};
 use quorate_wire::right::{Operation, Resource};
-use quorate_wire::{ApiRequest, ApiResponse, ListenerKind, RequestSender, Uuid};
-use std::borrow::Cow;
+use quorate_wire::{ApiRequest, ApiResponse, ListenerKind, RequestSender};
 use std::net::IpAddr;
 
 /// What becomes of a request.
@@ -28,33 +26,34 @@ pub enum Verdict {
     HangUp(Option<SecurityError>),
 }
 
-/// See the head of this file. By default nothing is encrypted, and everybody may do everything.
+/// The security of one connection. By default nothing is encrypted, and everybody may do
+/// everything.
 #[derive(Default)]
 pub struct ConnectionSecurity {
-    /// His bytes.
+    /// Its bytes.
     pub channel: Channel,
     known: Option<Box<Known>>,
 }
 
-/// What is known of somebody behind a gate.
+/// What is known of a connection to a guarded listener.
 struct Known {
     gate: Gate,
     host: IpAddr,
     principal: Option<Principal>,
     rights: Rights,
-    /// The generation of the rules that gave him these rights.
+    /// The generation of the rules that gave these rights.
     generation: u64,
     /// The node behind the connection.
     node: Option<NodeId>,
-    /// When he must log in again.
+    /// When the client must log in again.
     until: Option<Instant>,
     logins: u32,
-    /// Of the change that was judged last.
+    /// Of the change that was authorized last.
     written: Option<Written>,
 }
 
 impl ConnectionSecurity {
-    /// Somebody from `host` comes in, and has to log in if the listener asks for it.
+    /// A client connects from `host`, and has to log in if the listener asks for it.
     ///
     /// # Errors
     /// TLS cannot be set up.
@@ -76,19 +75,74 @@ impl ConnectionSecurity {
     }
 
     /// Whether a request may be served.
-    pub fn judge(
+    #[doc(hidden)]
+    pub fn authorize(
         &mut self,
         now: Instant,
         login: Option<&Login>,
-        request: &mut ApiRequest,
+        request: &ApiRequest,
         version: i16,
     ) -> Verdict {
         match &mut self.known {
             None => Verdict::Pass,
             Some(known) => known
-                .judge(now, &self.channel, login, request, version)
+                .authorize(now, &self.channel, login, request, version)
                 .unwrap_or_else(|error| Verdict::HangUp(Some(error))),
         }
+    }
+
+    /// The listener and the rights, as of the last request.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn access(&self) -> Access {
+        self.known
+            .as_ref()
+            .map_or_else(Access::default, |known| Access {
+                further_listener: known.gate.further_listener(),
+                hides_topics: known.is_client()
+                    && !known.rights.has(Resource::Topic, Operation::Describe),
+                is_node: known.node.is_some() && known.speaks_for_node(),
+            })
+    }
+
+    /// Whether the other end may say which node it is.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn speaks_for_node(&self) -> bool {
+        self.known.as_deref().is_none_or(Known::speaks_for_node)
+    }
+
+    /// The principal of a client, for a request that is passed on to the leader.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sender(&self) -> Option<RequestSender> {
+        let known = self.known.as_ref().filter(|known| known.is_client())?;
+        let Principal { name, former } = known.principal.clone()?;
+        Some(RequestSender {
+            principal: name,
+            former_principal: former,
+            host: known.host.to_string(),
+        })
+    }
+
+    /// Whether a client may not read by the rules of now. Its Fetch may have waited for long.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_lost_read(&self) -> bool {
+        self.known.as_ref().is_some_and(|known| {
+            let guard = &known.gate.guard;
+            let rights = match &known.principal {
+                Some(principal) if known.generation != guard.generation() => {
+                    guard.rights_of(principal, known.host)
+                }
+                _ => known.rights,
+            };
+            known.is_client() && !rights.has(Resource::Topic, Operation::Read)
+        })
+    }
+
+    pub(crate) fn gate(&self) -> Option<&Gate> {
+        Some(&self.known.as_ref()?.gate)
     }
 
     /// The last [`Verdict::Answer`] must wait for this, if it is about a change.
@@ -111,7 +165,7 @@ impl ConnectionSecurity {
         }
     }
 
-    /// Whether he need not log in, since he has come without encryption and may still do so.
+    /// Whether the peer need not log in, since it has come without encryption and may still do so.
     #[must_use]
     pub fn is_excused(&self) -> bool {
         let known = self.known.as_ref();
@@ -119,48 +173,23 @@ impl ConnectionSecurity {
             && self.channel.is_open()
             && !self.channel.is_encrypted()
     }
-
-    /// The response as he may see it.
-    #[must_use]
-    pub fn edit<'a>(&self, response: &'a ApiResponse) -> Cow<'a, ApiResponse> {
-        match &self.known {
-            None => Cow::Borrowed(response),
-            Some(known) => known.edit(response),
-        }
-    }
-}
-
-/// No topic has this name.
-const NO_TOPIC: &str = "\0";
-
-/// No topic has this id.
-const NO_ID: Uuid = Uuid([0xff; 16]);
-
-/// Has the response name no topic that the request does not name.
-fn hide_topics(request: &mut MetadataRequest, version: i16) {
-    let no_topic = MetadataTopicRequest {
-        name: Some(NO_TOPIC.to_owned()),
-        ..Default::default()
-    };
-    let topics = request.topics.get_or_insert_default();
-    for topic in &mut *topics {
-        if topic.name.is_none() {
-            topic.topic_id = NO_ID;
-        }
-    }
-    if version == 0 && topics.is_empty() {
-        // Here an empty list means all topics.
-        topics.push(no_topic);
-    }
 }
 
 impl Known {
-    fn judge(
+    fn is_client(&self) -> bool {
+        self.gate.listener().kind == ListenerKind::Client
+    }
+
+    fn speaks_for_node(&self) -> bool {
+        !self.is_client() && self.rights.has(Resource::Cluster, Operation::ClusterAction)
+    }
+
+    fn authorize(
         &mut self,
         now: Instant,
         channel: &Channel,
         login: Option<&Login>,
-        request: &mut ApiRequest,
+        request: &ApiRequest,
         version: i16,
     ) -> Result<Verdict, SecurityError> {
         self.note_login(now, login);
@@ -174,13 +203,8 @@ impl Known {
         let (guard, kind) = (&self.gate.guard, self.gate.listener().kind);
         match request {
             ApiRequest::ApiVersions(request) => {
-                let is_node = self.rights.has(Resource::Cluster, Operation::ClusterAction);
-                if !is_node || kind == ListenerKind::Client {
-                    // Only nodes say who they are, and only their word counts.
-                    request.process.clear();
-                }
-                if let (Some(process), Some(principal)) =
-                    (request.process.first(), self.principal.as_ref())
+                if let (Some(process), Some(principal)) = (request.process.first(), &self.principal)
+                    && self.speaks_for_node()
                 {
                     self.node = Some(process.node_id);
                     guard.note_node(process.node_id, principal, self.host);
@@ -188,7 +212,7 @@ impl Known {
                 }
             }
             // Clients need the addresses to see the error.
-            ApiRequest::Metadata(request) if !is_allowed => hide_topics(request, version),
+            ApiRequest::Metadata(_) => {}
             _ if !is_allowed => {
                 let refusal = refusals::denied(kind, request, version);
                 return Ok(match refusal {
@@ -210,7 +234,7 @@ impl Known {
                 let has_name = |user: &Principal| user.name != ANONYMOUS;
                 let is_private =
                     channel.is_encrypted() && self.principal.as_ref().is_some_and(has_name);
-                if let Some((response, written)) = guard.answer(request, is_private) {
+                if let Some((response, written)) = guard.respond(request, is_private) {
                     self.written = written;
                     return Ok(Verdict::Answer(Box::new(response)));
                 }
@@ -220,7 +244,7 @@ impl Known {
     }
 
     /// Checks the rights of this connection, and those of the client that a node speaks for.
-    fn is_allowed(&self, now: Instant, request: &mut ApiRequest) -> bool {
+    fn is_allowed(&self, now: Instant, request: &ApiRequest) -> bool {
         let (guard, kind) = (&self.gate.guard, self.gate.listener().kind);
         let Some(principal) = &self.principal else {
             return matches!(request, ApiRequest::ApiVersions(_));
@@ -238,21 +262,10 @@ impl Known {
         if !check(request, kind, (principal, self.host), self.rights) {
             return false;
         }
-        let Some(sender) = sender_in(request) else {
+        let Some(sender) = request.sender().last().filter(|_| !self.is_client()) else {
             return true;
         };
-        if kind == ListenerKind::Client {
-            *sender = vec![RequestSender {
-                principal: principal.name.clone(),
-                former_principal: principal.former.clone(),
-                host: self.host.to_string(),
-            }];
-            return true;
-        }
-        let Some(sender) = sender.pop() else {
-            return true;
-        };
-        let (name, former) = (sender.principal, sender.former_principal);
+        let (name, former) = (sender.principal.clone(), sender.former_principal.clone());
         let principal = Principal { name, former };
         sender.host.parse().is_ok_and(|host| {
             let rights = guard.rights_of(&principal, host);
@@ -270,7 +283,7 @@ impl Known {
         }
     }
 
-    /// Finds out who it is, and what he may do by the rules of now.
+    /// Finds out who the principal is, and what it may do by the rules of now.
     fn learn_who(&mut self, channel: &Channel, login: Option<&Login>) -> Result<(), SecurityError> {
         let guard = &self.gate.guard;
         if self.principal.is_none() {
@@ -304,78 +317,5 @@ impl Known {
             let text = format!("no rule of ssl.principal.mapping.rules matches {subject:?}");
             SecurityError::new(text)
         })
-    }
-
-    /// Whether a client may not read by the rules of now. Its Fetch may have waited for long.
-    fn has_lost_read(&self) -> bool {
-        let guard = &self.gate.guard;
-        let rights = match &self.principal {
-            Some(principal) if self.generation != guard.generation() => {
-                guard.rights_of(principal, self.host)
-            }
-            _ => self.rights,
-        };
-        self.gate.listener().kind == ListenerKind::Client
-            && !rights.has(Resource::Topic, Operation::Read)
-    }
-
-    fn edit<'a>(&self, response: &'a ApiResponse) -> Cow<'a, ApiResponse> {
-        let mut response = Cow::Borrowed(response);
-        let guard = &self.gate.guard;
-        match &*response {
-            ApiResponse::Metadata(_)
-                if !self.rights.has(Resource::Topic, Operation::Describe)
-                    && self.gate.listener().kind == ListenerKind::Client =>
-            {
-                let ApiResponse::Metadata(metadata) = response.to_mut() else {
-                    unreachable!("it was one")
-                };
-                let is_hidden = |name: &Option<String>| name.as_deref() == Some(NO_TOPIC);
-                metadata.topics.retain(|topic| !is_hidden(&topic.name));
-                for topic in &mut metadata.topics {
-                    topic.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
-                    topic.topic_id = Uuid::ZERO;
-                    topic.partitions.clear();
-                }
-            }
-            ApiResponse::Fetch(_) if self.has_lost_read() => {
-                let ApiResponse::Fetch(fetch) = response.to_mut() else {
-                    unreachable!("it was one")
-                };
-                let topics = fetch.responses.iter_mut();
-                for partition in topics.flat_map(|topic| &mut topic.partitions) {
-                    if !partition.records.is_empty() {
-                        partition.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
-                        partition.records.clear();
-                    }
-                }
-            }
-            ApiResponse::DescribeCluster(_) if self.node.is_some() => {
-                let ApiResponse::DescribeCluster(cluster) = response.to_mut() else {
-                    unreachable!("it was one")
-                };
-                cluster.security_checksum = guard.checksum();
-                cluster.authorizer_checksum = guard.authorizer_checksum;
-                cluster.security_files = guard.reported_files();
-                for node in &mut cluster.brokers {
-                    node.listeners = guard.listeners_of(node.broker_id);
-                }
-            }
-            ApiResponse::ApiVersions(versions) if !versions.process.is_empty() => {
-                let ApiResponse::ApiVersions(versions) = response.to_mut() else {
-                    unreachable!("it was one")
-                };
-                for process in &mut versions.process {
-                    process.client_listeners = guard.own_listeners();
-                    process.security_files = guard.reported_files();
-                }
-            }
-            _ => {}
-        }
-        if self.gate.is_further() {
-            let name = &self.gate.listener().name;
-            return guard.with_addresses(|known| known.translate(name, response));
-        }
-        response
     }
 }

@@ -19,7 +19,7 @@ use crate::settings::{ListenerSettings, NodeSettings};
 use crate::tls::channel::Channel;
 use crate::tls::stores::now_s;
 use quorate_problems::{Problem, ProblemKind, Problems};
-use quorate_raft::{Instant, NodeId, Peer};
+use quorate_raft::{Endpoint, Instant, NodeId, Peer};
 use quorate_wire::api_versions::PeerProcess;
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::{LeaderEndpoint, ListenerKind};
@@ -249,8 +249,12 @@ impl Guard {
         }
     }
 
-    pub(super) fn with_addresses<T>(&self, look: impl FnOnce(&Addresses) -> T) -> T {
-        look(&self.seen().addresses)
+    /// Where `node` has the listener with the name of this node's listener number `listener`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn address_of(&self, node: NodeId, listener: u16) -> Option<Endpoint> {
+        let name = &self.settings.listeners.get(usize::from(listener))?.name;
+        self.seen().addresses.find(node, name)
     }
 
     /// Takes the voters of now. Rules must not stop them.
@@ -300,12 +304,8 @@ impl Guard {
             .collect()
     }
 
-    /// Another node told its checksum. A difference that lasts becomes a problem.
-    pub fn compare(&self, now: Instant, node: NodeId, address: &str, checksum: i64) {
-        self.compare_both(now, node, address, (checksum, 0));
-    }
-
-    /// The same with the checksum of its authorizer's settings.
+    /// Another node has told the checksums of its files and of its authorizer's settings. A
+    /// difference that lasts becomes a problem.
     #[doc(hidden)]
     pub fn compare_both(
         &self,
@@ -338,12 +338,7 @@ impl Guard {
             };
             self.problems.report(
                 now,
-                Problem {
-                    kind: ProblemKind::DifferentRights,
-                    id: node,
-                    address: address.to_owned(),
-                    text: text.to_owned(),
-                },
+                Problem::new(ProblemKind::DifferentRights, node, address, text),
             );
         }
     }
@@ -370,11 +365,12 @@ impl Gate {
         settings.takes_plain_peers && self.listener().kind == ListenerKind::Controller
     }
 
-    /// Whether clients are sent to other addresses than those of the first client listener.
-    pub(super) fn is_further(&self) -> bool {
-        let mut listeners = self.guard.settings.listeners.iter();
-        let first = listeners.position(|one| one.kind == ListenerKind::Client);
-        self.listener().kind == ListenerKind::Client && first != Some(self.index)
+    /// The number of this listener, if it is for clients and not the first such one.
+    pub(super) fn further_listener(&self) -> Option<u16> {
+        let mut before = self.guard.settings.listeners[..self.index].iter();
+        let is_client = |one: &ListenerSettings| one.kind == ListenerKind::Client;
+        (is_client(self.listener()) && before.any(is_client))
+            .then(|| self.index.try_into().expect("each listener has a port"))
     }
 
     /// This end of a new connection, and the login that it asks for.

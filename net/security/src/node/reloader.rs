@@ -8,17 +8,15 @@ use super::state::State;
 use crate::SecurityError;
 use crate::files::Contents;
 use crate::tls::stores::now_s;
-use std::sync::Mutex;
-use std::sync::mpsc::TryRecvError;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
-use std::sync::{Arc, PoisonError};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError, sync_channel};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// The longest turn. SIGHUP and the note of a lock wait so long at most.
 const TURN: Duration = Duration::from_millis(200);
 
 /// Turns between two looks at the files.
-const LOOK_TURNS: u32 = 10;
+const CHECK_TURNS: u32 = 10;
 
 /// What was wrong is tried again, although no file has changed: a certificate may count by now.
 const RETRY_S: i64 = 30;
@@ -51,7 +49,7 @@ impl Written {
     }
 }
 
-/// See the head of this file.
+/// Reads changed files again, and writes changes.
 pub struct Reloader {
     guard: Arc<Guard>,
     changes: Receiver<Order>,
@@ -97,7 +95,7 @@ impl Reloader {
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {
                 let must_load = must_load();
                 self.idle_turns += 1;
-                if must_load || self.idle_turns == LOOK_TURNS {
+                if must_load || self.idle_turns == CHECK_TURNS {
                     self.idle_turns = 0;
                     self.look(must_load);
                 }

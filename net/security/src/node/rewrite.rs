@@ -7,10 +7,11 @@ use crate::login::users::{UserChange, Users, changed_users};
 use crate::node::rules::{changed_rules, parse_rules};
 use crate::settings::NodeSettings;
 use quorate_properties::text_of;
+use quorate_storage::{FileDisk, replace_file};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 /// How often and how soon a folder is tried that another process has locked.
@@ -120,7 +121,7 @@ fn folder_of(path: &Path) -> &Path {
 }
 
 /// The lock is on the folder, because each change puts another file in the place of the old one.
-#[allow(clippy::disallowed_methods)] // a command, or the keeper's own thread
+#[allow(clippy::disallowed_methods)] // a command, or the reloader's own thread
 fn lock(folder: &Path) -> io::Result<File> {
     let opened = File::open(folder)?;
     for _ in 0..LOCK_TRIES {
@@ -142,26 +143,23 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         rights => Some(rights?),
     };
-    let mut name = path.to_owned().into_os_string();
-    name.push(".new");
-    let new = PathBuf::from(name);
-    let mut options = File::options();
-    let mut file = options
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&new)?;
-    file.write_all(text.as_bytes())?;
-    if let Some(rights) = &rights {
-        file.set_permissions(fs::Permissions::from_mode(rights.mode()))?;
-    }
-    // A new file belongs to the owner of its folder. Only root may give a file away.
-    let owner = rights.map_or_else(|| fs::metadata(folder_of(path)), Ok)?;
-    let _ = std::os::unix::fs::fchown(&file, Some(owner.uid()), Some(owner.gid()));
-    file.sync_all()?;
-    fs::rename(&new, path)?;
-    File::open(folder_of(path))?.sync_all()
+    replace_file(&FileDisk, path, |new| {
+        let mut options = File::options();
+        let mut file = options
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(new)?;
+        file.write_all(text.as_bytes())?;
+        if let Some(rights) = &rights {
+            file.set_permissions(fs::Permissions::from_mode(rights.mode()))?;
+        }
+        // A new file belongs to the owner of its folder. Only root may give a file away.
+        let owner = rights.map_or_else(|| fs::metadata(folder_of(path)), Ok)?;
+        let _ = std::os::unix::fs::fchown(&file, Some(owner.uid()), Some(owner.gid()));
+        file.sync_all()
+    })
 }
 
 /// Has the node of a restored data directory wait for its file of rules, if it would be open

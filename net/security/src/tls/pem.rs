@@ -2,52 +2,41 @@
 
 use super::encrypted_key::{CONVERT_KEY, decrypt};
 use crate::SecurityError;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{
     CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer,
 };
 
-const BEGIN: &str = "-----BEGIN ";
-
-struct Block {
-    label: String,
-    der: Vec<u8>,
-}
-
-/// The blocks of a text. What stands between them has no meaning.
-fn blocks(text: &str) -> Result<Vec<Block>, SecurityError> {
-    let mut blocks = Vec::new();
-    let mut rest = text;
-    while let Some(at) = rest.find(BEGIN) {
+/// Each block of a text with its label. What stands between the blocks has no meaning.
+///
+/// rustls knows few labels, and wants the markers on lines of their own. So each block gets the
+/// form of a certificate for it.
+fn blocks(text: &str) -> impl Iterator<Item = Result<(&str, Vec<u8>), SecurityError>> {
+    text.split("-----BEGIN ").skip(1).map(|block| {
         let cut = || SecurityError::new("the PEM text ends before an END line");
-        let (label, after) = rest[at + BEGIN.len()..]
-            .split_once("-----")
+        let (label, rest) = block.split_once("-----").ok_or_else(cut)?;
+        let (body, _) = rest
+            .split_once(&format!("-----END {label}-----"))
             .ok_or_else(cut)?;
-        let end = format!("-----END {label}-----");
-        let (body, after) = after.split_once(&end).ok_or_else(cut)?;
         if body.contains("Proc-Type") {
             let text = format!("the private key is encrypted in an old format. {CONVERT_KEY}");
             return Err(SecurityError::new(text));
         }
-        let digits: String = body.chars().filter(|c| !c.is_whitespace()).collect();
-        let der = STANDARD.decode(digits);
-        blocks.push(Block {
-            label: label.to_owned(),
-            der: der.map_err(|_| SecurityError::new(format!("{label} is not valid base64")))?,
-        });
-        rest = after;
-    }
-    Ok(blocks)
+        let body: String = body.split_whitespace().collect();
+        let pem = format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n");
+        let der = CertificateDer::from_pem_slice(pem.as_bytes());
+        let der = der.map_err(|_| SecurityError::new(format!("{label} is not valid base64")))?;
+        Ok((label, der.to_vec()))
+    })
 }
 
 /// All certificates of a text, in their order.
 pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
     let mut found = Vec::new();
-    for Block { label, der } in blocks(text)? {
+    for (label, der) in blocks(text).collect::<Result<Vec<_>, _>>()? {
         let has_more =
             x509_parser::parse_x509_certificate(&der).is_ok_and(|(rest, _)| !rest.is_empty());
-        let fault = match label.as_str() {
+        let fault = match label {
             "TRUSTED CERTIFICATE" if has_more => {
                 "it has a TRUSTED CERTIFICATE with OpenSSL's trust settings, which would not \
                  count. Convert it: openssl x509 -in OLD -out NEW"
@@ -69,8 +58,8 @@ pub(crate) fn private_key(
     text: &str,
     password: Option<&str>,
 ) -> Result<PrivateKeyDer<'static>, SecurityError> {
-    for Block { label, der } in blocks(text)? {
-        return match label.as_str() {
+    for (label, der) in blocks(text).collect::<Result<Vec<_>, _>>()? {
+        return match label {
             "PRIVATE KEY" => Ok(PrivatePkcs8KeyDer::from(der).into()),
             "RSA PRIVATE KEY" => Ok(PrivatePkcs1KeyDer::from(der).into()),
             "EC PRIVATE KEY" => Ok(PrivateSec1KeyDer::from(der).into()),

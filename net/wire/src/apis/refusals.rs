@@ -48,3 +48,20 @@ pub fn with_error(
         })),
     }
 }
+
+/// The response in the place of `response`, whose reader has lost its right while it waited.
+#[doc(hidden)]
+#[must_use]
+pub fn denied_records(response: &FetchResponse) -> ApiResponse {
+    let mut denied = response.clone();
+    for partition in denied
+        .responses
+        .iter_mut()
+        .flat_map(|topic| &mut topic.partitions)
+    {
+        if !std::mem::take(&mut partition.records).is_empty() {
+            partition.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+        }
+    }
+    denied.into()
+}

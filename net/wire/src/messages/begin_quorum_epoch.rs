@@ -51,7 +51,7 @@ message! {
         leader_epoch: Epoch [0 +];
     }
 
-    /// Answer to a BeginQuorumEpoch.
+    /// Response to a BeginQuorumEpoch.
     pub struct BeginQuorumEpochResponse {
         /// NONE, 42 or 104; then nothing else counts.
         error_code: ErrorCode [0 +];

@@ -4,7 +4,7 @@ use crate::codec::message::message;
 use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
 
 message! {
-    /// Where a node's controller listener is, in answers of the raft APIs.
+    /// Where a node's controller listener is, in responses of the raft APIs.
     pub struct NodeEndpoint {
         /// The node.
         node_id: NodeId [0 +];
@@ -57,7 +57,7 @@ message! {
         is_locked: bool [0 +] [tag 0] [ignorable];
     }
 
-    /// Where a node serves clients, in answers to Fetch and Produce.
+    /// Where a node serves clients, in responses to Fetch and Produce.
     pub struct BrokerEndpoint {
         /// The node.
         node_id: NodeId [0 +];
@@ -87,7 +87,7 @@ message! {
         error_code: ErrorCode [0 +];
     }
 
-    /// The leader as whoever answers knows it.
+    /// The leader as whoever responds knows it.
     pub struct LeaderIdAndEpoch {
         /// The leader; -1 if unknown.
         leader_id: NodeId [0 +] [default -1];

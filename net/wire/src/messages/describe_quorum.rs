@@ -125,3 +125,29 @@ message! {
         port: u16 [2 +];
     }
 }
+
+impl DescribeQuorumRequest {
+    /// Asks about the log of `topic`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of(topic: &str) -> Self {
+        let partitions = vec![DescribeQuorumPartition::default()];
+        Self {
+            topics: vec![DescribeQuorumTopic {
+                topic_name: topic.to_owned(),
+                partitions,
+            }],
+        }
+    }
+}
+
+impl DescribeQuorumResponse {
+    /// The description of the log, if a leader has given it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn leaders_view(&self) -> Option<&DescribeQuorumPartitionResponse> {
+        let mut partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
+        let led = partitions.find(|one| one.error_code.is_none() && one.leader_id >= 0);
+        led.filter(|_| self.error_code.is_none())
+    }
+}

@@ -49,7 +49,7 @@ message! {
         candidate_directory_id: DirectoryId [1 +];
     }
 
-    /// Answer to an EndQuorumEpoch.
+    /// Response to an EndQuorumEpoch.
     pub struct EndQuorumEpochResponse {
         /// NONE, 42 or 104; then nothing else counts.
         error_code: ErrorCode [0 +];

@@ -118,7 +118,7 @@ message! {
         /// The session that a pipelined Fetch belongs to; 0: none. Quorate's own as well. (Tags
         /// 10001 and 10002 were those of sessions that said less.)
         pipeline_session: i64 [12 +] [tag 10004] [ignorable];
-        /// Answers that the replica has had in that session; 0: this Fetch opens it.
+        /// Responses that the replica has had in that session; 0: this Fetch opens it.
         session_answers: i64 [12 +] [tag 10005] [ignorable];
         /// The replica's disk has no room for new records. Quorate's own as well.
         is_disk_full: bool [12 +] [tag 10006] [ignorable];
@@ -146,7 +146,7 @@ message! {
         partitions: Vec<i32> [7 +];
     }
 
-    /// Answer to a Fetch.
+    /// Response to a Fetch.
     pub struct FetchResponse {
         /// How long the client was held back, in ms.
         throttle_time_ms: i32 [1 +] [ignorable];

@@ -43,7 +43,7 @@ message! {
         replica_directory_id: DirectoryId [1 +] [tag 0] [ignorable];
     }
 
-    /// Answer to a FetchSnapshot.
+    /// Response to a FetchSnapshot.
     pub struct FetchSnapshotResponse {
         /// How long the client was held back, in ms.
         throttle_time_ms: i32 [0 +] [ignorable];

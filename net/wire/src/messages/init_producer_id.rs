@@ -20,7 +20,7 @@ message! {
         keep_prepared_txn: bool [6 +];
     }
 
-    /// Answer to an InitProducerId.
+    /// Response to an InitProducerId.
     pub struct InitProducerIdResponse {
         /// How long the client was held back, in ms.
         throttle_time_ms: i32 [0 +] [ignorable];

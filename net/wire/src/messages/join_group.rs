@@ -37,7 +37,7 @@ message! {
         metadata: Option<Bytes> [0 +] [default Some(Bytes::new())];
     }
 
-    /// Answer to a JoinGroup.
+    /// Response to a JoinGroup.
     pub struct JoinGroupResponse {
         /// How long the client was held back, in ms.
         throttle_time_ms: i32 [2 +] [ignorable];

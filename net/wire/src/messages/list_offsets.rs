@@ -50,7 +50,7 @@ message! {
         timestamp: i64 [0 +];
     }
 
-    /// Answer to a ListOffsets.
+    /// Response to a ListOffsets.
     pub struct ListOffsetsResponse {
         /// How long the client was held back, in ms.
         throttle_time_ms: i32 [2 +] [ignorable];

@@ -41,7 +41,7 @@ message! {
         committed_metadata: Option<String> [0 +] [nullable 0] [default Some(String::new())];
     }
 
-    /// Answer to an OffsetCommit.
+    /// Response to an OffsetCommit.
     pub struct OffsetCommitResponse {
         /// How long the client was held back, in ms.
         throttle_time_ms: i32 [3 +] [ignorable];

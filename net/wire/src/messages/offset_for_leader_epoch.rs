@@ -32,7 +32,7 @@ message! {
         leader_epoch: Epoch [0 +];
     }
 
-    /// Answer to an OffsetForLeaderEpoch.
+    /// Response to an OffsetForLeaderEpoch.
     pub struct OffsetForLeaderEpochResponse {
         /// How long the client was held back, in ms.
         throttle_time_ms: i32 [2 +] [ignorable];

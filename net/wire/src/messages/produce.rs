@@ -51,7 +51,7 @@ message! {
     pub struct ProduceRequest {
         /// Of a transactional producer; Quorate has no transactions.
         transactional_id: Option<String> [3 +] [nullable 3];
-        /// -1: answer when committed; 0: do not answer; 1: from Quorate the same as -1.
+        /// -1: respond when committed; 0: do not respond; 1: from Quorate the same as -1.
         acks: i16 [0 +];
         /// How long the client waits, in ms.
         timeout_ms: i32 [0 +];
@@ -77,7 +77,7 @@ message! {
         records: Option<Bytes> [0 +] [nullable 0];
     }
 
-    /// Answer to a Produce.
+    /// Response to a Produce.
     pub struct ProduceResponse {
         /// As in the request.
         responses: Few<ProduceTopicResponse> [0 +];

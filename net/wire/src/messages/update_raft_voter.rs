@@ -30,13 +30,13 @@ message! {
         max_supported_version: i16 [0 +];
     }
 
-    /// Answer to an UpdateRaftVoter.
+    /// Response to an UpdateRaftVoter.
     pub struct UpdateRaftVoterResponse {
         /// How long the client was held back, in ms.
         throttle_time_ms: i32 [0 +];
         /// NONE, or why the voter is none.
         error_code: ErrorCode [0 +];
-        /// The leader as whoever answers knows it.
+        /// The leader as whoever responds knows it.
         current_leader: VoterUpdateLeader [0 +] [tag 0];
     }
 

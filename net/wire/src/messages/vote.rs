@@ -45,7 +45,7 @@ message! {
         pre_vote: bool [2 +];
     }
 
-    /// Answer to a Vote.
+    /// Response to a Vote.
     pub struct VoteResponse {
         /// NONE, 35, 42 or 104; then nothing else counts.
         error_code: ErrorCode [0 +];

@@ -1,7 +1,4 @@
 //! The committed offset of each consumer group, as the log says it up to some offset.
-//!
-//! It is part of [`ProducerStates`](crate::log::producers::ProducerStates), because both follow the
-//! log in the same way: through snapshots, starts and truncations.
 
 use quorate_format::{CommittedOffset, put_group_offset, take_group_offset};
 use std::collections::BTreeMap;

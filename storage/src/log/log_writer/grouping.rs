@@ -5,14 +5,14 @@
 //! for the mark. This is the only copy that the writer makes of them, and nothing is allocated for
 //! it.
 
-use super::{End, Entry, InFlight, LogWriter, Sent, Waiting};
+use super::{Entry, InFlight, LogWriter, Sent, Waiting};
 use crate::disk::Disk;
 use crate::log::index_file::IndexBuilder;
 use crate::log::seal::{SealAt, Spare};
 use crate::log::write_group::{GroupEnd, GroupIo, GroupLocation};
 use crate::segment::{BLOCK_BYTES, Layout, block_floor};
 use quorate_format::{GroupSums, MARK_BYTES, Mark, RunningSums};
-use quorate_raft::Offset;
+use quorate_raft::{Offset, OffsetAndEpoch};
 use quorate_ring::AlignedBuf;
 use std::mem;
 use std::sync::Arc;
@@ -124,7 +124,6 @@ impl<D: Disk> LogWriter<D> {
         let sequence = self.active.sequence;
         let end_position = start + bytes as u64;
         self.active.advance(end_position, &data);
-        self.queued_bytes -= bytes;
         let group = Sent { sequence, bytes };
         self.in_flight = match self.in_flight {
             InFlight::Group { group: first, .. } => InFlight::TwoGroups(first, group),
@@ -163,7 +162,7 @@ impl<D: Disk> LogWriter<D> {
         if matches!(self.in_flight, InFlight::Checkpoint | InFlight::Job) {
             return;
         }
-        let Some(epoch) = self.epochs.last().map(|last| last.epoch) else {
+        let Some(epoch) = self.epochs.last() else {
             return;
         };
         while let Some(Entry::Batch(batch)) = self.queue.get(self.filling.batches) {
@@ -203,25 +202,22 @@ impl<D: Disk> LogWriter<D> {
     }
 
     /// Removes the first `count` batches from the queue and indexes them. Returns where they end.
-    fn take_from_queue(&mut self, count: usize) -> End {
+    fn take_from_queue(&mut self, count: usize) -> OffsetAndEpoch {
         let mut position = self.active.position;
         let mut end = self.grouped;
-        for entry in self.queue.drain(..count) {
-            let Entry::Batch(batch) = entry else {
+        for _ in 0..count {
+            let Some(Entry::Batch(batch)) = self.queue.pop_front() else {
                 unreachable!("only batches were copied")
             };
             self.active.indexes.add(&batch.header, position);
             position += batch.bytes.len() as u64;
-            end = End {
-                offset: batch.end_offset,
-                epoch: batch.epoch,
-            };
+            end = OffsetAndEpoch::new(batch.end_offset, batch.epoch);
         }
         end
     }
 
     /// Of the group that ends there and with `data`.
-    fn mark(&mut self, data: &[u8], end: End) -> AlignedBuf {
+    fn mark(&mut self, data: &[u8], end: OffsetAndEpoch) -> AlignedBuf {
         let mut block = self.buffers.marks.pop().expect("two groups at a time");
         let active = &self.active;
         let mark = Mark {

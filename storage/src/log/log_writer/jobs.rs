@@ -1,12 +1,12 @@
 //! What the writer does when a job comes back.
 
-use super::{End, InFlight, LogWriter, NoRoom, SpareState, State};
+use super::{Chore, Epochs, InFlight, LogWriter, NoRoom, SpareState, State};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::events::LogEvent;
 use crate::log::job::{Done, JobDone, Undone};
 use crate::log::seal::Spare;
-use quorate_raft::{Generation, Offset};
+use quorate_raft::{Generation, Offset, OffsetAndEpoch};
 
 impl<D: Disk> LogWriter<D> {
     /// Takes back a job that was run.
@@ -22,21 +22,21 @@ impl<D: Disk> LogWriter<D> {
             }
         };
         match done {
-            Done::SpareStep(spare) => self.spare = SpareState::Preparing(spare),
-            Done::SpareReady(spare) => self.spare = SpareState::Ready(spare),
-            Done::SegmentFinished => self.is_finishing = false,
+            Done::SpareStep(spare) => self.on_spare_step(SpareState::Preparing(spare)),
+            Done::SpareReady(spare) => self.on_spare_step(SpareState::Ready(spare)),
+            Done::SegmentFinished => self.upkeep.end(Chore::Finish),
             Done::Trimmed(start) => {
-                self.is_trimming = false;
+                self.upkeep.end(Chore::Trim);
                 self.on_trimmed(start);
                 return Ok(Some(LogEvent::Trimmed { start }));
             }
             Done::EndNoted | Done::Proved => {
-                self.is_noting = false;
+                self.upkeep.end(Chore::Note);
                 return Ok(None);
             }
             Done::Rolled => {
                 self.is_naming = false;
-                self.noted_end = self.active.base;
+                self.upkeep.noted_end = self.active.base;
                 let unnamed = self.unnamed.take();
                 return Ok(unnamed.map(|io| self.on_group_durable(io)));
             }
@@ -46,16 +46,21 @@ impl<D: Disk> LogWriter<D> {
         Ok(self.has_found_room())
     }
 
+    fn on_spare_step(&mut self, spare: SpareState<D>) {
+        self.upkeep.end(Chore::Spare);
+        self.spare = spare;
+    }
+
     fn on_no_room(&mut self, why: StorageError, undone: Undone<D>) -> Option<LogEvent> {
         match undone {
             Undone::EpochCheckpoint => self.in_flight = InFlight::Nothing,
             Undone::Trim(start) => {
-                self.is_trimming = false;
-                self.wanted_start.get_or_insert(start);
+                self.upkeep.end(Chore::Trim);
+                self.upkeep.start.get_or_insert(start);
             }
-            Undone::Spare(spare) => self.spare = SpareState::Preparing(spare),
+            Undone::Spare(spare) => self.on_spare_step(SpareState::Preparing(spare)),
             Undone::Segment(segment) => {
-                self.is_finishing = false;
+                self.upkeep.end(Chore::Finish);
                 self.unfinished = Some(segment);
             }
         }
@@ -69,7 +74,9 @@ impl<D: Disk> LogWriter<D> {
 
     /// There is room once nothing waits for it any more.
     fn has_found_room(&mut self) -> Option<LogEvent> {
-        let is_done = self.has_spare() && self.unfinished.is_none() && !self.is_finishing;
+        let is_done = self.has_spare()
+            && self.unfinished.is_none()
+            && self.upkeep.running() != Some(Chore::Finish);
         if !is_done
             || !self
                 .no_room
@@ -90,8 +97,7 @@ impl<D: Disk> LogWriter<D> {
         self.in_flight = InFlight::Nothing;
         match done {
             Done::EpochCheckpointWritten(epochs) => {
-                self.epochs = epochs;
-                self.is_checkpoint_stale = false;
+                self.epochs = Epochs::stored(epochs);
                 self.has_found_room()
             }
             Done::NamesVoters => {
@@ -136,21 +142,17 @@ impl<D: Disk> LogWriter<D> {
         generation: Generation,
         active: Option<Spare<D::File>>,
     ) -> LogEvent {
-        let known = self.epochs.len();
-        self.epochs.retain(|entry| entry.start_offset < end_offset);
-        self.is_checkpoint_stale |= self.epochs.len() < known;
+        self.epochs.truncate(end_offset);
         self.generation = generation;
         self.stats.truncations += 1;
         if let Some(spare) = active {
             self.segments.retain(|base| *base < end_offset);
             self.segments.push(end_offset);
             self.active = self.begin_active(end_offset, spare);
-            self.noted_end = end_offset;
+            self.upkeep.noted_end = end_offset;
         }
-        self.flushed = End {
-            offset: end_offset,
-            epoch: (self.epochs.last()).map_or(self.start.epoch, |entry| entry.epoch),
-        };
+        self.flushed =
+            OffsetAndEpoch::new(end_offset, self.epochs.last().unwrap_or(self.start.epoch));
         self.grouped = self.flushed;
         LogEvent::Truncated {
             generation,

@@ -1,7 +1,7 @@
 //! What the writer starts next: a group, or the job that must come before it. Never waits for
 //! anything itself.
 
-use super::{Entry, InFlight, Io, LogWriter, SpareState, State, Waiting};
+use super::{Chore, Entry, InFlight, Io, LogWriter, SpareState, State, Waiting};
 use crate::disk::Disk;
 use crate::log::job::{Close, Job, Kind, Truncate};
 use crate::log::known_end::KnownEnd;
@@ -24,11 +24,11 @@ impl<D: Disk> LogWriter<D> {
             Some(Entry::Truncate { .. }) => self.start_truncate(),
             Some(Entry::Replace { .. }) => self.start_replace(),
             Some(Entry::Batch(batch)) => {
-                if !self.knows_epoch(batch.epoch) {
+                if !self.epochs.knows(batch.epoch) {
                     let start = (batch.epoch, batch.header.base_offset);
                     (!self.waits_for_room()).then(|| self.start_epoch(start.0, start.1))
-                } else if self.is_checkpoint_stale {
-                    let epochs = self.epochs.clone();
+                } else if self.epochs.is_stale() {
+                    let epochs = self.epochs.to_vec();
                     (!self.waits_for_room()).then(|| self.write_checkpoint(epochs))
                 } else if !self.may_write(batch) {
                     (!self.waits_for_room()).then(|| self.name_voters())
@@ -47,13 +47,13 @@ impl<D: Disk> LogWriter<D> {
     /// Whether the next group should be written while the one before is flushed: if it is full. A
     /// smaller one is better off waiting, as more batches then share its flush.
     pub(super) fn is_worth_overlapping(&self) -> bool {
-        self.queued_bytes >= self.config.group_bytes_max
+        self.queue.bytes() >= self.config.group_bytes_max
     }
 
     /// What can be done while the active segment gets its name or a group is flushed: a group,
     /// which is about as long on its way.
     pub(super) fn next_group(&mut self) -> Option<Io<D>> {
-        let epoch = self.epochs.last()?.epoch;
+        let epoch = self.epochs.last()?;
         match self.queue.front() {
             Some(Entry::Batch(batch))
                 if batch.epoch <= epoch && self.may_write(batch) && self.active.fits(batch, 0) =>
@@ -84,7 +84,7 @@ impl<D: Disk> LogWriter<D> {
         if is_busy || self.is_preparing() {
             return None;
         }
-        if mem::take(&mut self.wants_note) && self.has_unnoted_end() {
+        if mem::take(&mut self.upkeep.wants_note) && self.has_unnoted_end() {
             return Some(self.start_note());
         }
         if let Some(point) = self.start_recovery_point() {
@@ -103,10 +103,10 @@ impl<D: Disk> LogWriter<D> {
             return None;
         }
         if let Some(segment) = self.unfinished.take() {
-            self.is_finishing = true;
+            self.upkeep.begin(Chore::Finish);
             return Some(self.side_job(Kind::FinishSegment(segment)));
         }
-        if self.state == State::Closing && self.queue.is_empty() {
+        if self.state == State::Closing && self.queue.front().is_none() {
             return None;
         }
         match mem::replace(&mut self.spare, SpareState::InFlight) {
@@ -115,6 +115,7 @@ impl<D: Disk> LogWriter<D> {
                     true => STEP_BYTES_MAX,
                     false => spare.step_bytes(self.active.position, self.active.room()),
                 };
+                self.upkeep.begin(Chore::Spare);
                 Some(self.side_job(Kind::PrepareSpare(spare, bytes)))
             }
             other => {
@@ -128,18 +129,15 @@ impl<D: Disk> LogWriter<D> {
     /// give that room.
     fn trim_without_roll(&mut self) {
         let offset = self.active.base;
-        let last = self.epochs.iter().rfind(|one| one.start_offset < offset);
-        if let Some(last) = last.filter(|_| self.segments.len() > 1)
-            && let Some(wanted) = &mut self.wanted_start
+        if let Some(epoch) = self
+            .epochs
+            .before(offset)
+            .filter(|_| self.segments.len() > 1)
+            && let Some(wanted) = &mut self.upkeep.start
             && wanted.offset > offset
         {
-            (wanted.offset, wanted.epoch) = (offset, last.epoch);
+            (wanted.offset, wanted.epoch) = (offset, epoch);
         }
-    }
-
-    /// Whether the checkpoint on disk says where `epoch` begins.
-    fn knows_epoch(&self, epoch: Epoch) -> bool {
-        self.epochs.last().is_some_and(|last| last.epoch >= epoch)
     }
 
     /// Whether the log's identity says what this batch makes true.
@@ -175,13 +173,12 @@ impl<D: Disk> LogWriter<D> {
     fn give_up_waiting(&mut self) {
         let needs_file = match self.queue.front() {
             Some(Entry::Batch(batch)) => {
-                self.is_checkpoint_stale || !self.knows_epoch(batch.epoch) || !self.may_write(batch)
+                self.epochs.is_stale() || !self.epochs.knows(batch.epoch) || !self.may_write(batch)
             }
             _ => false,
         };
         if needs_file || (self.needs_spare() && !self.has_spare()) {
             self.queue.clear();
-            self.queued_bytes = 0;
             self.refill_if_cut();
             self.appended = self.flushed;
             self.voter_sets.truncate_to(self.flushed.offset);
@@ -191,8 +188,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     pub(super) fn is_preparing(&self) -> bool {
-        let is_busy = self.is_finishing || self.is_noting || self.is_trimming;
-        is_busy || matches!(self.spare, SpareState::InFlight)
+        self.upkeep.running().is_some()
     }
 
     /// The job that notes what the next start need not read, once all of that is sealed.
@@ -200,7 +196,8 @@ impl<D: Disk> LogWriter<D> {
         let flushed = self.flushed.offset;
         let is_ready = self.unfinished.is_none() && !self.waits_for_room();
         let producers = self
-            .wanted_recovery_point
+            .upkeep
+            .recovery_point
             .take_if(|wanted| is_ready && wanted.end <= flushed)?;
         let holder = self
             .segments
@@ -208,7 +205,7 @@ impl<D: Disk> LogWriter<D> {
             .checked_sub(1)?;
         let mut voters = self.voter_sets.clone();
         voters.truncate_to(self.segments[holder]);
-        self.is_noting = true;
+        self.upkeep.begin(Chore::Note);
         let plan = RecoveryPointPlan {
             segments: self.segments[..holder].to_vec(),
             voters: voters.encode(),
@@ -219,8 +216,8 @@ impl<D: Disk> LogWriter<D> {
 
     /// Like preparation: a truncation must not be followed by the note of an end before it.
     fn start_note(&mut self) -> Io<D> {
-        self.is_noting = true;
-        self.noted_end = self.flushed.offset;
+        self.upkeep.begin(Chore::Note);
+        self.upkeep.noted_end = self.flushed.offset;
         self.side_job(Kind::NoteEnd(KnownEnd::writing(
             self.flushed.offset,
             self.active.base,
@@ -228,7 +225,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     pub(super) fn start_epoch(&mut self, epoch: Epoch, start_offset: Offset) -> Io<D> {
-        let mut epochs = self.epochs.clone();
+        let mut epochs = self.epochs.to_vec();
         epochs.push(EpochStart {
             epoch,
             start_offset,
@@ -322,8 +319,8 @@ impl<D: Disk> LogWriter<D> {
             indexes: self.active.indexes.clone().finish(),
             end_offset: self.flushed.offset,
             epoch: self.flushed.epoch,
-            epochs: self.epochs.clone(),
-            is_checkpoint_stale: self.is_checkpoint_stale,
+            epochs: self.epochs.to_vec(),
+            is_checkpoint_stale: self.epochs.is_stale(),
             producers: self.producers.take(),
             voters: self.voter_sets.encode(),
             spare: self.spare_in_progress(),

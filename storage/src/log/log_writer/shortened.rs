@@ -1,20 +1,20 @@
 //! What the writer does when the log loses its beginning, or all of it, to a snapshot.
 
-use super::{End, Entry, Io, LogWriter, SpareState};
+use super::{Chore, Entry, Epochs, Io, LogWriter, SpareState};
 use crate::disk::Disk;
 use crate::log::events::LogEvent;
 use crate::log::job::Kind;
 use crate::log::seal::{Spare, SpareInProgress};
 use crate::log::shorten::{NextSegment, Replace, Trim};
 use crate::segment::Layout;
-use quorate_raft::{Generation, OffsetAndEpoch, epochs_from};
+use quorate_raft::{Generation, OffsetAndEpoch};
 use std::mem;
 
 impl<D: Disk> LogWriter<D> {
     /// Whether the log is to lose all its records. The active segment must end first.
     pub(super) fn rolls_for_trim(&self) -> bool {
         let is_end = |start: OffsetAndEpoch| start.offset == self.flushed.offset;
-        self.wanted_start.is_some_and(is_end)
+        self.upkeep.start.is_some_and(is_end)
             && self.appended.offset == self.flushed.offset
             && self.active.base < self.flushed.offset
     }
@@ -24,14 +24,14 @@ impl<D: Disk> LogWriter<D> {
         if self.rolls_for_trim() {
             return None;
         }
-        let wanted = self.wanted_start.take()?;
+        let wanted = self.upkeep.start.take()?;
         // Not the active one, nor the one before it while it is being finished.
         let (start, count) = match self.segments.binary_search(&wanted.offset) {
             Ok(count) => (wanted, count),
             // A batch came before the roll. The owner hears that the log begins where it did.
             Err(_) => (self.start, 0),
         };
-        self.is_trimming = true;
+        self.upkeep.begin(Chore::Trim);
         let segments = self.segments[..count].to_vec();
         Some(self.side_job(Kind::Trim(Trim { start, segments })))
     }
@@ -40,10 +40,11 @@ impl<D: Disk> LogWriter<D> {
         self.segments.retain(|base| *base >= start.offset);
         self.unfinished
             .take_if(|segment| segment.indexes.base < start.offset);
-        self.epochs = epochs_from(&self.epochs, start.offset, self.appended_end());
+
         // The next start passes over what the file has too much. A release that does not know how
         // to do that may still open a log whose voters are configured.
-        self.is_checkpoint_stale |= !self.names_voters;
+        self.epochs
+            .trim(start.offset, self.appended.offset, !self.names_voters);
         self.start = start;
     }
 
@@ -87,15 +88,11 @@ impl<D: Disk> LogWriter<D> {
     ) -> LogEvent {
         self.segments = vec![at.offset];
         self.active = self.begin_active(at.offset, active);
-        self.epochs.clear();
-        self.is_checkpoint_stale = false;
+        self.epochs = Epochs::stored(Vec::new());
         self.generation = generation;
         self.start = at;
-        self.noted_end = at.offset;
-        self.flushed = End {
-            offset: at.offset,
-            epoch: at.epoch,
-        };
+        self.upkeep.noted_end = at.offset;
+        self.flushed = at;
         self.grouped = self.flushed;
         LogEvent::Replaced { generation, at }
     }

@@ -1,6 +1,7 @@
 //! Producer states against a twin that remembers every batch and looks through all of them.
 
 use super::*;
+use crate::log::derived::DerivedState;
 use proptest::prelude::*;
 use quorate_format::{BatchBuilder, NewRecord};
 
@@ -42,14 +43,14 @@ fn header(batch: &ProducerBatch, base: i64) -> BatchHeader {
 
 /// A log with what it says of its producers.
 struct Log {
-    states: ProducerStates,
+    states: DerivedState,
     end: i64,
 }
 
 impl Log {
     fn new(limits: ProducerLimits) -> Self {
         Self {
-            states: ProducerStates::new(limits, Offset(0)),
+            states: DerivedState::new(limits, Offset(0)),
             end: 0,
         }
     }
@@ -60,13 +61,15 @@ impl Log {
 
     fn append_at(&mut self, ms: u64, batch: ProducerBatch) -> i64 {
         let base = self.end;
-        self.states.observe(at_ms(ms), &header(&batch, base));
+        self.states
+            .producers
+            .observe(at_ms(ms), &header(&batch, base));
         self.end += batch.count();
         base
     }
 
     fn check(&mut self, batch: ProducerBatch) -> Result<SequenceCheck, SequenceError> {
-        self.states.check(at_ms(0), &batch)
+        self.states.producers.check(at_ms(0), &batch)
     }
 
     fn code(&mut self, batch: ProducerBatch) -> ErrorCode {
@@ -179,12 +182,12 @@ fn what_lies_ahead_is_never_taken_for_known_however_much_is_known() {
 fn the_producer_whose_last_batch_is_oldest_is_forgotten_and_may_go_on() {
     let mut log = Log::new(LIMITS);
     for id in [1, 2, 3, 1] {
-        let first = if log.states.knows(id) { 1 } else { 0 };
+        let first = if log.states.producers.knows(id) { 1 } else { 0 };
         log.append(batch(id, 0, first, 1));
     }
     log.append(batch(4, 0, 0, 1));
-    assert_eq!(log.states.len(), 3);
-    assert!(!log.states.knows(2) && log.states.knows(1));
+    assert_eq!(log.states.producers.count(), 3);
+    assert!(!log.states.producers.knows(2) && log.states.producers.knows(1));
     assert_eq!(log.check(batch(2, 0, 1, 1)), Ok(SequenceCheck::Next));
     assert_eq!(log.check(batch(9, 0, 44, 1)), Ok(SequenceCheck::Next));
 }
@@ -195,11 +198,22 @@ fn a_silent_producer_is_forgotten_after_its_time_and_may_go_on() {
     log.append_at(10, batch(1, 0, 0, 1));
     log.append_at(60, batch(2, 0, 0, 1));
     let gap = batch(1, 0, 5, 1);
-    assert!(log.states.check(at_ms(110), &gap).is_err(), "not yet");
-    assert_eq!(log.states.check(at_ms(111), &gap), Ok(SequenceCheck::Next));
-    assert!(log.states.knows(2));
-    log.states.seen_all(at_ms(500));
-    assert!(log.states.check(at_ms(600), &batch(2, 0, 5, 1)).is_err());
+    assert!(
+        log.states.producers.check(at_ms(110), &gap).is_err(),
+        "not yet"
+    );
+    assert_eq!(
+        log.states.producers.check(at_ms(111), &gap),
+        Ok(SequenceCheck::Next)
+    );
+    assert!(log.states.producers.knows(2));
+    log.states.producers.seen_all(at_ms(500));
+    assert!(
+        log.states
+            .producers
+            .check(at_ms(600), &batch(2, 0, 5, 1))
+            .is_err()
+    );
 }
 
 #[test]
@@ -213,10 +227,10 @@ fn control_batches_and_plain_producers_leave_no_trace() {
         attributes: 0x30,
         ..header(&batch(1, 0, 0, 1), 0)
     };
-    log.states.observe(at_ms(0), &plain);
-    log.states.observe(at_ms(0), &marker);
+    log.states.producers.observe(at_ms(0), &plain);
+    log.states.producers.observe(at_ms(0), &marker);
     assert!(log.states.is_empty());
-    let cut_off = ProducerStates::new(LIMITS, Offset(9));
+    let cut_off = DerivedState::new(LIMITS, Offset(9));
     assert!(
         !cut_off.is_same(&log.states),
         "what was before is not known"
@@ -309,10 +323,10 @@ fn any_batch() -> impl Strategy<Value = ProducerBatch> {
 }
 
 /// What a producer sends next, most of the time.
-fn next_of(states: &ProducerStates, id: i64, count: i32) -> ProducerBatch {
-    let known = states.by_id.get(&id);
+fn next_of(states: &DerivedState, id: i64, count: i32) -> ProducerBatch {
+    let known = states.producers.by_id.get(&id);
     let (epoch, first) = known.map_or((0, 0), |&index| {
-        let producer = &states.slots[index as usize].producer;
+        let producer = &states.producers.slots[index as usize].producer;
         (producer.epoch, producer.next_sequence())
     });
     batch(id, epoch, first, count)
@@ -335,7 +349,7 @@ proptest! {
             twin.0.push((sent, base));
             let mut remembered = twin.remembered();
             remembered.reverse();
-            let ids: Vec<i64> = log.states.producers().map(|producer| producer.id).collect();
+            let ids: Vec<i64> = log.states.producers.iter().map(|producer| producer.id).collect();
             prop_assert_eq!(ids, remembered);
         }
         // Made anew from the same batches, it is the same.
@@ -347,14 +361,14 @@ proptest! {
         // Stored and restored, it is the same; with any byte changed or missing, it is nothing.
         let end = Offset(77);
         let content = log.states.snapshot(end).encode();
-        let restored = ProducerStates::restore(LIMITS, end, &content).expect("a whole file");
+        let restored = DerivedState::restore(LIMITS, end, &content).expect("a whole file");
         prop_assert!(restored.is_same(&log.states));
-        prop_assert!(ProducerStates::restore(LIMITS, Offset(78), &content).is_none());
+        prop_assert!(DerivedState::restore(LIMITS, Offset(78), &content).is_none());
         for index in 0..content.len() {
             let mut flipped = content.clone();
             flipped[index] ^= 0x10;
-            prop_assert!(ProducerStates::restore(LIMITS, end, &flipped).is_none());
-            prop_assert!(ProducerStates::restore(LIMITS, end, &content[..index]).is_none());
+            prop_assert!(DerivedState::restore(LIMITS, end, &flipped).is_none());
+            prop_assert!(DerivedState::restore(LIMITS, end, &content[..index]).is_none());
         }
     }
 }

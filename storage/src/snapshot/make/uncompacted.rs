@@ -101,10 +101,7 @@ mod tests {
     fn only_the_latest_record_of_each_key_is_read_however_few_keys_fit() {
         let (disk, dir, path) = (SimDisk::new(), Path::new("/log"), Path::new("/log/copy"));
         disk.create_dir_all(dir).unwrap();
-        let id = OffsetAndEpoch {
-            offset: Offset(1 << 50),
-            epoch: Epoch(1),
-        };
+        let id = OffsetAndEpoch::new(Offset(1 << 50), Epoch(1));
         let readable_from = Offset(0);
         let header = SnapshotHeader {
             place: Some(SnapshotPlace { id, readable_from }),

@@ -1,6 +1,7 @@
 //! The thread for large reads of consumers. It runs only on an idle CPU.
 
-use super::{Assignment, BackgroundCounts, Done, Mailbox, TASKS_MAX, Task, post};
+use super::threads::{Counted, STEPS_MAX, Thread, Threads, Worker};
+use super::{Done, Mailbox};
 use quorate_replica::replica::ReadId;
 use quorate_ring::run_only_when_idle;
 use quorate_storage::{FileDisk, IdleReads, ReadPlan, ReadState};
@@ -9,54 +10,62 @@ use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Instant;
 
-type Scan = (ReadId, ReadPlan, Instant, Arc<Mailbox<Done>>);
+type Scan = (ReadId, ReadPlan, Instant, Counted, Arc<Mailbox<Done>>);
 
 #[derive(Clone)]
 pub(super) struct Scans {
-    tasks: SyncSender<Scan>,
+    queue: SyncSender<Scan>,
     progress: Arc<IdleReads>,
+    threads: Threads,
+}
+
+fn read_at_once(threads: &Threads, id: ReadId, plan: ReadPlan, results: Arc<Mailbox<Done>>) {
+    let read = move |worker: &mut Worker| Done::Read {
+        id,
+        result: plan.run_with(&FileDisk, &mut worker.reads, &mut |_| true),
+    };
+    threads.run(Thread::Reads, results, Box::new(read));
 }
 
 impl Scans {
-    /// Reads that wait for this thread when it starves go on to `reads`.
-    pub(super) fn start(
-        counts: Arc<BackgroundCounts>,
-        reads: SyncSender<Assignment>,
-    ) -> io::Result<Self> {
-        let (tasks, receiver) = sync_channel::<Scan>(TASKS_MAX);
+    /// Reads that wait for this thread when it starves go on to the thread for reads.
+    pub(super) fn start(threads: Threads) -> io::Result<Self> {
+        let (queue, scans) = sync_channel::<Scan>(STEPS_MAX);
         let progress = Arc::new(IdleReads::default());
-        let idle = Arc::clone(&progress);
+        let (idle, others) = (Arc::clone(&progress), threads.clone());
         let run = move || {
             run_only_when_idle();
             let mut state = ReadState::default();
-            for (id, plan, since, results) in receiver {
+            for (id, plan, since, counted, results) in scans {
                 if idle.accept(&plan).is_some() {
                     let result = idle.run(&plan, since, &FileDisk, &mut state);
-                    post(&counts, &results, Done::Read { id, result });
-                } else if reads.send((Task::Read { id, plan }, results)).is_err() {
-                    return;
+                    counted.finish(&results, Done::Read { id, result });
+                } else {
+                    read_at_once(&others, id, plan, results);
                 }
             }
         };
         std::thread::Builder::new()
             .name("scans".into())
             .spawn(run)?;
-        Ok(Self { tasks, progress })
+        Ok(Self {
+            queue,
+            progress,
+            threads,
+        })
     }
 
-    /// Starts the task, or returns it if it belongs to another thread.
-    pub(super) fn offer(&self, task: Task, results: &Arc<Mailbox<Done>>) -> Option<Task> {
-        let Task::Read { id, plan } = task else {
-            return Some(task);
-        };
+    /// Starts a read of the log: a large one here, and others on the thread for reads.
+    pub(super) fn read(&self, id: ReadId, plan: ReadPlan, results: Arc<Mailbox<Done>>) {
         let Some(now) = self.progress.accept(&plan) else {
-            return Some(Task::Read { id, plan });
+            return read_at_once(&self.threads, id, plan, results);
         };
-        let sent = self.tasks.try_send((id, plan, now, Arc::clone(results)));
+        let sent = self
+            .queue
+            .try_send((id, plan, now, self.threads.count(Thread::Reads), results));
         assert!(
             sent.is_ok(),
             "the thread for scans has ended, or has too many tasks"
         );
-        None
     }
 }

@@ -15,7 +15,7 @@ impl ClusterRefusals {
     /// `voters` and no node ever took it.
     ///
     /// A single stray node cannot make others believe that they are in the wrong
-    /// place, not even if it is a bootstrap server as well, which answers by another id. An
+    /// place, not even if it is a bootstrap server as well, which responds by another id. An
     /// observer that knows no voters goes by its bootstrap servers.
     pub(super) fn on_answer(
         &mut self,

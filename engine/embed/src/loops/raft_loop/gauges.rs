@@ -35,5 +35,6 @@ impl RaftLoop {
         }
         let is_stopping = self.member.stage() != Stage::Running;
         observer.maybe_answer(now, replica, is_stopping);
+        self.ask_leader_for_page(now);
     }
 }

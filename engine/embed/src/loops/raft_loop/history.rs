@@ -6,12 +6,6 @@ use quorate_problems::rejected::history_name;
 use quorate_replica::Now;
 
 impl RaftLoop {
-    /// The loop of a replica that knows its history needs this thread.
-    pub(crate) fn with_history_writer(mut self, writer: HistoryWriter) -> Self {
-        self.history_writer = Some(writer);
-        self
-    }
-
     pub(super) fn take_history_result(&mut self, now: Now) {
         let writer = self.history_writer.as_ref();
         if let Some(result) = writer.and_then(HistoryWriter::next_result) {

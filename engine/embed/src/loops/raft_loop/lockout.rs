@@ -14,13 +14,16 @@ pub(super) struct Lockout {
     told: (Instant, Option<NodeId>),
 }
 
-impl RaftLoop {
-    pub(crate) fn with_guard(mut self, guard: Option<Arc<Guard>>) -> Self {
-        let told = (Instant(0), None);
-        self.lockout = guard.map(|guard| Lockout { guard, told });
-        self
+impl Lockout {
+    pub(super) fn new(guard: Arc<Guard>) -> Self {
+        Self {
+            guard,
+            told: (Instant(0), None),
+        }
     }
+}
 
+impl RaftLoop {
     pub(super) fn obey_guard(&mut self, now: Now) {
         let Some(Lockout { guard, told }) = &mut self.lockout else {
             return;

@@ -73,12 +73,7 @@ impl RaftLoop {
         for (id, endpoint) in raft.unreached_addresses() {
             let text = "the node advertises this controller address, but is not reached there, so \
                         the address is not used. Correct its advertised.listeners";
-            let problem = Problem {
-                kind: ProblemKind::Unreachable,
-                id,
-                address: endpoint.to_string(),
-                text: text.to_owned(),
-            };
+            let problem = Problem::new(ProblemKind::Unreachable, id, &endpoint, text);
             problems.report(now.instant, problem);
             reported.push(id);
         }
@@ -107,12 +102,7 @@ impl RaftLoop {
             let text = "the node is locked, so it cannot lead. It lacks users.txt, acls.txt or \
                         authorizer.class.name. Its log and its /readyz?verbose say which";
             let address = raft.endpoint_of(key).map(|endpoint| endpoint.to_string());
-            let problem = Problem {
-                kind,
-                id: key.id,
-                address: address.unwrap_or_default(),
-                text: text.to_owned(),
-            };
+            let problem = Problem::new(kind, key.id, address.unwrap_or_default(), text);
             problems.report(now.instant, problem);
             reported.push(key.id);
         }
@@ -123,12 +113,7 @@ impl RaftLoop {
         if response.error() == ErrorCode::INCONSISTENT_CLUSTER_ID
             && let Some(address) = self.member.replica.raft().address_of(from)
         {
-            let problem = Problem {
-                kind: ProblemKind::Refused,
-                id: from,
-                address: address.to_string(),
-                text: OTHER_CLUSTER.to_owned(),
-            };
+            let problem = Problem::new(ProblemKind::Refused, from, address, OTHER_CLUSTER);
             self.processes.problems.report(now.instant, problem);
         }
     }
@@ -161,12 +146,12 @@ impl RaftLoop {
             }
             _ => return,
         };
-        let problem = Problem {
-            kind: ProblemKind::Refused,
-            id: process.replica.id,
-            address: process.endpoint.to_string(),
-            text: text.to_owned(),
-        };
+        let problem = Problem::new(
+            ProblemKind::Refused,
+            process.replica.id,
+            &process.endpoint,
+            text,
+        );
         self.processes.problems.report(now.instant, problem);
     }
 

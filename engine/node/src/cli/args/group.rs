@@ -1,7 +1,6 @@
 //! The arguments of the commands for consumer groups.
 
-use super::quorum_address::{FROM_ENVIRONMENT, servers};
-use super::{Access, Addresses};
+use super::Quorum;
 use clap::{Args, Subcommand};
 use quorate_raft::Offset;
 
@@ -26,27 +25,6 @@ impl GroupCommand {
             Self::Delete(args) => &args.quorum,
         }
     }
-}
-
-/// Where the groups are.
-#[derive(Debug, Args)]
-pub(in super::super) struct Quorum {
-    /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
-    /// 127.0.0.1:9092]
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
-    #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
-    pub bootstrap_server: Addresses,
-    /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
-    /// listener]
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    pub topic: String,
-    #[command(flatten)]
-    pub access: Access,
 }
 
 #[derive(Debug, Args)]

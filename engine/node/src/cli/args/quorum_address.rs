@@ -39,19 +39,15 @@ pub(in crate::cli) struct Access {
     pub command_config: Option<PathBuf>,
 }
 
-/// Where to find a quorum: listeners of one kind.
+/// Where a client finds the log.
 #[derive(Debug, Args)]
 #[group(skip)]
-pub(in crate::cli) struct Bootstrap {
+pub(in crate::cli) struct Quorum {
     /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
     /// 127.0.0.1:9092]
     #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
     #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
     pub bootstrap_server: Addresses,
-    /// Controller listeners of any nodes, instead of client listeners
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
-    #[arg(conflicts_with = "bootstrap_server")]
-    pub bootstrap_controller: Option<Addresses>,
     /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
     /// listener]
     #[arg(
@@ -65,11 +61,23 @@ pub(in crate::cli) struct Bootstrap {
     pub access: Access,
 }
 
+/// Where to find a quorum: listeners of one kind.
+#[derive(Debug, Args)]
+#[group(skip)]
+pub(in crate::cli) struct Bootstrap {
+    #[command(flatten)]
+    pub quorum: Quorum,
+    /// Controller listeners of any nodes, instead of client listeners
+    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
+    #[arg(conflicts_with = "bootstrap_server")]
+    pub bootstrap_controller: Option<Addresses>,
+}
+
 impl Bootstrap {
     pub(in crate::cli) fn addresses(&self) -> (&Addresses, ListenerKind) {
         match &self.bootstrap_controller {
             Some(controllers) => (controllers, ListenerKind::Controller),
-            None => (&self.bootstrap_server, ListenerKind::Client),
+            None => (&self.quorum.bootstrap_server, ListenerKind::Client),
         }
     }
 }

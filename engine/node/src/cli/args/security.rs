@@ -1,7 +1,6 @@
 //! The arguments of the commands for users, rules and certificates.
 
-use super::Bootstrap;
-use super::{Access, Addresses, addresses};
+use super::{Access, Addresses, Bootstrap, addresses};
 use clap::{Args, Subcommand};
 use quorate_security::{Rule, parse_rules, user_name};
 use std::path::PathBuf;

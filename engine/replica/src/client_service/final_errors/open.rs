@@ -5,7 +5,7 @@
 
 use super::recent::Recent;
 use super::{Numbered, is_before, is_promise, is_retriable};
-use crate::client_service::LineId;
+use crate::client_service::context::LineId;
 use quorate_raft::{ErrorCode, Instant};
 
 /// Open batches of one producer on one connection. Clients have at most five in flight.

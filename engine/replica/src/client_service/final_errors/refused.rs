@@ -6,7 +6,7 @@
 
 use super::recent::Recent;
 use super::{Numbered, is_before};
-use crate::client_service::LineId;
+use crate::client_service::context::LineId;
 use quorate_raft::{Epoch, ErrorCode, Instant};
 use quorate_storage::{SequenceError, sequence_after};
 

@@ -6,7 +6,7 @@ use quorate_format::{
 };
 use quorate_raft::FetchResponse;
 
-/// A replaced leader may answer an old Fetch with a record that is never committed.
+/// A replaced leader may respond to an old Fetch with a record that is never committed.
 #[test]
 fn policy_in_a_dropped_response_does_not_count() {
     let mut driven = Driven::leader(3);

@@ -177,12 +177,7 @@ impl Guard {
         };
         let own = self.settings.raft_listener();
         let address = own.map_or_else(String::new, |own| own.advertised.to_string());
-        let problem = Problem {
-            kind,
-            id,
-            address,
-            text,
-        };
+        let problem = Problem::new(kind, id, address, text);
         self.problems.report(now, problem);
     }
 

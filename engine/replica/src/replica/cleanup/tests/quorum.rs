@@ -1,8 +1,9 @@
 //! Three replicas on simulated disks. Messages and disk operations take no time.
 
 use crate::now::Now;
-use crate::replica::{CommittedRead, Replica, SnapshotTask, WholeSnapshot, voters_record};
-use crate::replica::{ReplicaOptions, StoredLog};
+use crate::replica::{
+    CommittedRead, Replica, ReplicaOptions, SnapshotTask, StoredLog, WholeSnapshot, voters_record,
+};
 use crate::work::{Emitted, Work};
 use bytes::Bytes;
 use quorate_format::{
@@ -204,11 +205,10 @@ impl Quorum {
         self.pass(500);
         let (now, replica) = (self.now(leader), self.replica(leader));
         // These replicas do not introduce themselves, so `change_policy` would refuse.
-        replica.snapshots.wanted = Some(policy);
+
         let written = (replica.raft).repeat_voters(now.instant, false, &mut replica.outputs);
         written.unwrap();
-        replica.carry_out(now);
-        replica.snapshots.wanted = None;
+        replica.carry_out_with(now, Some(policy));
         self.pass(STEP_MS);
     }
 

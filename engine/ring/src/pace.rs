@@ -1,17 +1,12 @@
-//! How fast a snapshot is made. Commits wait for the same disk, so while clients append, its reads
-//! and writes are spread over time. It still gets on faster than the log grows.
+//! Lets the thread that makes a snapshot sleep as its [`Pacer`] says.
 
+use quorate_raft::Pacer;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// Beside clients' appends: so many bytes in a second, and so many times what is appended
-/// meanwhile.
-const BYTES_PER_S: f64 = (32 << 20) as f64;
+/// A snapshot reads the log twice and writes it once, and has to be faster than the log grows.
 const TIMES_APPENDED: u64 = 6;
-
-/// Clients are at it if one appended so short a time ago.
-const BUSY: Duration = Duration::from_millis(50);
 
 /// Bytes that were appended since the start of the node.
 #[derive(Clone, Debug, Default)]
@@ -32,8 +27,8 @@ impl Appended {
 pub struct SnapshotPace {
     appended: Appended,
     seen: u64,
-    seen_at: Instant,
-    is_busy: bool,
+    begun: Instant,
+    pacer: Pacer,
 }
 
 #[allow(clippy::disallowed_methods)] // a thread for nothing else
@@ -44,32 +39,27 @@ impl SnapshotPace {
         Self {
             seen: appended.get(),
             appended,
-            seen_at: Instant::now(),
-            is_busy: false,
+            begun: Instant::now(),
+            pacer: Pacer::new(Pacer::BYTES_PER_S, TIMES_APPENDED),
         }
     }
 
     /// So many bytes were read or written. Waits until it is the next one's turn.
     pub fn pass(&mut self, bytes: u64) {
-        let mut owed = bytes as f64;
+        let mut unspent = bytes;
         loop {
+            let now = quorate_raft::Instant(self.begun.elapsed().as_nanos() as u64);
             let appended = self.appended.get();
-            let passed = self.seen_at.elapsed();
-            let more = appended.saturating_sub(self.seen);
-            if more > 0 {
-                self.is_busy = true;
-            } else if passed >= BUSY {
-                self.is_busy = false;
+            if appended > self.seen {
+                self.pacer.on_append(now, appended - self.seen);
+                self.seen = appended;
             }
-            if !self.is_busy {
+            self.pacer.on_step(now);
+            self.pacer.spend(std::mem::take(&mut unspent));
+            if self.pacer.due() <= now {
                 return;
             }
-            owed -= (more * TIMES_APPENDED) as f64 + passed.as_secs_f64() * BYTES_PER_S;
-            (self.seen, self.seen_at) = (appended, Instant::now());
-            if owed <= 0.0 {
-                return;
-            }
-            std::thread::sleep(Duration::from_secs_f64(owed / BYTES_PER_S).min(BUSY));
+            std::thread::sleep(self.pacer.due().since(now));
         }
     }
 }
@@ -78,6 +68,7 @@ impl SnapshotPace {
 #[allow(clippy::disallowed_methods)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     #[test]
     fn work_is_spread_only_while_something_is_appended() {
@@ -91,7 +82,7 @@ mod tests {
         );
         appended.add(1);
         pace.pass(1 << 20);
-        assert!(pace.is_busy);
+
         assert!(
             begun.elapsed() >= Duration::from_millis(15),
             "1 MiB of 32 a second"

@@ -12,14 +12,14 @@ use std::os::fd::AsFd;
 const INTERVAL_MS: u64 = 10_000;
 
 /// What has been said lately.
-pub(super) struct Told {
+pub(super) struct Warnings {
     broken: Throttle,
     refused: Throttle,
     late: Throttle,
     entry: Throttle,
 }
 
-impl Default for Told {
+impl Default for Warnings {
     fn default() -> Self {
         Self {
             broken: Throttle::new(5, INTERVAL_MS),
@@ -30,7 +30,7 @@ impl Default for Told {
     }
 }
 
-impl Told {
+impl Warnings {
     /// A connection is closed for what it sent.
     pub(super) fn broken(&mut self, now: Instant, socket: impl AsFd, error: &ConnectionError) {
         match self.broken.admit(now) {

@@ -1,0 +1,119 @@
+//! The way of a Produce request: it may wait for a leader (`held.rs`), is checked (`checks.rs`),
+//! and is appended and waits for its commit (`produce.rs`).
+
+use super::broker::Broker;
+use super::checks::{Checks, Line};
+use super::context::{Context, Requester, Waits};
+use super::held::Held;
+use super::produce::Commits;
+use crate::replica::Replica;
+use crate::work::batch_check::{BatchCheck, BatchChecked, Verdicts};
+use crate::work::response::Answer;
+use quorate_raft::{Instant, Offset};
+use quorate_wire::produce::ProduceRequest;
+
+#[derive(Default)]
+pub(super) struct Appends {
+    held: Held,
+    checks: Checks,
+    commits: Commits,
+}
+
+impl Waits for Appends {
+    fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.held.forget(is_gone);
+        self.checks.forget(is_gone);
+        self.commits.forget(is_gone);
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        Instant::earliest([self.held.deadline(), self.commits.deadline()])
+    }
+
+    fn on_leadership_lost(
+        &mut self,
+        broker: &Broker,
+        replica: &Replica,
+        responses: &mut Vec<Answer>,
+    ) {
+        self.commits.on_leadership_lost(broker, replica, responses);
+    }
+}
+
+impl Appends {
+    pub(super) fn len(&self) -> usize {
+        self.commits.len() + self.held.len()
+    }
+
+    pub(super) fn has_uncommitted(&self) -> bool {
+        self.commits.len() > 0
+    }
+
+    /// A Produce came in: it is checked and appended, or gets in line, or waits for a leader.
+    pub(super) fn take(
+        &mut self,
+        cx: &mut Context,
+        requester: Requester,
+        mut request: ProduceRequest,
+    ) {
+        if let Some(line) = self.checks.line_of(requester) {
+            return line.push_back((requester, request));
+        }
+        if !cx.broker.refuses_appends && self.held.must_wait(cx.now.instant, cx.replica) {
+            return self.held.push(requester, request);
+        }
+        let rules = (cx.broker.options.rules, cx.replica.needs_keys());
+        // A node that does not lead refuses every batch, whatever is in it.
+        let verdicts = match cx.broker.takes_appends(cx.replica) {
+            true => self.checks.at_once(rules, &mut request),
+            false => Some(Verdicts::default()),
+        };
+        match verdicts {
+            Some(verdicts) => self.commits.produce(cx, requester, &request, &verdicts),
+            None => self.checks.hand_out(rules, requester, request),
+        }
+    }
+
+    pub(super) fn next_check(&mut self) -> Option<BatchCheck> {
+        self.checks.next()
+    }
+
+    pub(super) fn on_checked(&mut self, cx: &mut Context, checked: BatchChecked) {
+        let Some(Line { first, mut others }) = self.checks.finish(checked.id) else {
+            return;
+        };
+        match self.held.must_wait(cx.now.instant, cx.replica) {
+            true => self.held.push(first, checked.request),
+            false => self
+                .commits
+                .produce(cx, first, &checked.request, &checked.verdicts),
+        }
+        while let Some((requester, request)) = others.pop_front() {
+            self.take(cx, requester, request);
+            if let Some(line) = self.checks.line_of(first) {
+                *line = others;
+                return;
+            }
+        }
+    }
+
+    /// Serves the appends that waited, once it is known who leads. Call it in each turn.
+    pub(super) fn serve_held(&mut self, cx: &mut Context) {
+        let released = self
+            .held
+            .release(cx.now.instant, cx.replica, cx.broker.refuses_appends);
+        if let Some(requests) = released {
+            for (requester, request) in requests {
+                self.take(cx, requester, request);
+            }
+        }
+    }
+
+    pub(super) fn on_commit(&mut self, high_watermark: Offset, responses: &mut Vec<Answer>) {
+        self.commits.on_commit(high_watermark, responses);
+    }
+
+    pub(super) fn on_tick(&mut self, cx: &mut Context) {
+        self.commits.on_tick(cx);
+    }
+}

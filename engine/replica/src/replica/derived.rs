@@ -1,0 +1,71 @@
+//! All that a replica derives from its log: producers, consumer groups, voters and policy.
+//!
+//! Each change of the log passes through here, on leaders, followers and observers alike. A part
+//! that snapshots must keep belongs into [`DerivedState`]. Voters and policy count from their
+//! append on, so they follow a truncation at once.
+
+mod control_runs;
+mod policies;
+mod replay;
+mod voter_details;
+
+use crate::now::Now;
+use policies::Policies;
+use quorate_format::BatchHeader;
+use quorate_raft::Offset;
+use quorate_storage::{DerivedState, LoggedSet, voters_in};
+use replay::Replay;
+pub(super) use replay::STEP_BYTES;
+use voter_details::VoterDetails;
+
+pub(crate) struct Derived {
+    pub replay: Replay,
+    pub voters: VoterDetails,
+    pub policies: Policies,
+}
+
+impl Derived {
+    /// For a log that has `state` at its `end`. A copy is made every `copy_interval` bytes.
+    pub(super) fn new(now: Now, state: DerivedState, end: Offset, copy_interval: usize) -> Self {
+        Self {
+            replay: Replay::new(now, state, end, copy_interval),
+            voters: VoterDetails::default(),
+            policies: Policies::default(),
+        }
+    }
+
+    /// The log has this record of the voters.
+    pub(crate) fn note_set(&mut self, set: &LoggedSet) {
+        self.policies.note(set);
+        self.voters.note(set);
+    }
+
+    pub(super) fn on_append(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
+        if header.is_control()
+            && let Some(set) = voters_in(batch)
+        {
+            self.note_set(&set);
+        }
+        self.replay.on_append(now, header, batch);
+    }
+
+    pub(super) fn on_truncate(&mut self, log_start: Offset, end: Offset) {
+        self.policies.on_truncate(end);
+        self.replay.on_truncate(log_start, end);
+    }
+
+    /// A snapshot that ends at `end` has replaced the log.
+    pub(super) fn on_replace(
+        &mut self,
+        now: Now,
+        end: Offset,
+        state: DerivedState,
+        voters: Option<&LoggedSet>,
+    ) {
+        self.replay.restart(now, end, state);
+        self.policies = Policies::default();
+        if let Some(set) = voters {
+            self.note_set(set);
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Where the committed data ends, if control records follow it.
+
+use quorate_raft::Offset;
+use std::collections::VecDeque;
+use std::ops::Range;
+
+/// Runs of control records that are followed by data which is not committed yet, ascending.
+#[derive(Debug, Default)]
+pub(super) struct ControlRuns(VecDeque<Range<Offset>>);
+
+impl ControlRuns {
+    /// Data was appended at `base`. The data before it ended at `data_end`.
+    pub(super) fn on_data(&mut self, data_end: Offset, base: Offset, committed: Offset) {
+        if data_end < base {
+            while self.0.pop_front_if(|run| run.end < committed).is_some() {}
+            self.0.push_back(data_end..base);
+        }
+    }
+
+    /// The batches from `next` on will be seen again.
+    pub(super) fn forget_from(&mut self, next: Offset) {
+        while self.0.pop_back_if(|run| run.end >= next).is_some() {}
+    }
+
+    /// The end of the data before `committed`.
+    pub(super) fn data_before(&self, committed: Offset) -> Offset {
+        let next = self.0.partition_point(|run| run.end < committed);
+        self.0
+            .get(next)
+            .map_or(committed, |run| run.start.min(committed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_records_stay_hidden_until_the_data_after_them_is_committed() {
+        let mut runs = ControlRuns::default();
+        runs.on_data(Offset(3), Offset(5), Offset(0));
+        runs.on_data(Offset(7), Offset(7), Offset(0));
+        runs.on_data(Offset(8), Offset(9), Offset(0));
+        let ends =
+            |runs: &ControlRuns| [2, 4, 5, 7, 9, 10].map(|at| runs.data_before(Offset(at)).0);
+        assert_eq!(ends(&runs), [2, 3, 3, 7, 8, 10]);
+        runs.forget_from(Offset(9));
+        assert_eq!(ends(&runs), [2, 3, 3, 7, 9, 10]);
+    }
+}

@@ -1,0 +1,109 @@
+//! The one way to ask the leader: requests follow each other on a link of their own, without
+//! waiting for responses.
+//!
+//! Responses arrive in order, and the leader holds a change until it is committed. So nothing
+//! follows a change on its link, and the next request opens another one.
+
+use super::Peers;
+use super::link::Forwards;
+use quorate_raft::{Instant, Peer, RequestFailure};
+use quorate_ring::Ring;
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
+
+#[doc(hidden)]
+impl Peers {
+    /// Sends `request` to the leader. It is not sent after `deadline`. The sender keeps the time:
+    /// a leader that hangs gives no result.
+    pub fn forward(
+        &mut self,
+        ring: &mut Ring,
+        now: Instant,
+        leader: Peer,
+        (id, deadline): (u64, Instant),
+        request: ApiRequest,
+    ) {
+        self.now = now;
+        let found = self.link_to_leader(now, &leader);
+        let Some(index) = found.or_else(|| self.open(now, leader, Some(Forwards::default())))
+        else {
+            return self.forwarded.push((id, None));
+        };
+        let link = self.links[index].as_mut().expect("it was found or opened");
+        let forwards = link.forwards.as_mut().expect("it is for the leader");
+        forwards.is_held = request.api() != ApiKey::DescribeQuorum;
+        forwards.requests.push_back((id, deadline, Some(request)));
+        match found {
+            Some(_) => self.mark_dirty(index),
+            None => self.resolve(ring, index),
+        }
+    }
+
+    /// Takes the results since the last call, each with the id of its request.
+    pub fn take_forwarded(&mut self) -> Vec<(u64, Option<ApiResponse>)> {
+        std::mem::take(&mut self.forwarded)
+    }
+}
+
+impl Peers {
+    /// The link that takes a further request. Closes those that are of no more use.
+    fn link_to_leader(&mut self, now: Instant, leader: &Peer) -> Option<usize> {
+        let mut found = None;
+        for index in 0..self.links.len() {
+            let link = self.links[index].as_ref().filter(|link| !link.closing);
+            let Some((link, forwards)) = link.and_then(|one| Some((one, one.forwards.as_ref()?)))
+            else {
+                continue;
+            };
+            let fits = link.peer == *leader && !link.has_ended(now) && !forwards.is_held;
+            match forwards.requests.front() {
+                Some((_, deadline, _)) if *deadline > now => {
+                    found = found.or(fits.then_some(index))
+                }
+                None if fits => found = Some(index),
+                _ => self.fail(index, RequestFailure::Disconnected),
+            }
+        }
+        found
+    }
+
+    /// Encodes the requests that wait on a link whose versions are negotiated.
+    pub(super) fn enqueue_forwards(&mut self, now: Instant, index: usize) {
+        let link = self.links[index].as_mut().expect("checked by the caller");
+        if !std::mem::replace(&mut link.is_met, true) {
+            link.note_login(now);
+        }
+        let forwards = link.forwards.as_mut().expect("checked by the caller");
+        forwards.requests.retain_mut(|(id, deadline, request)| {
+            let Some(request) = request.take() else {
+                return true;
+            };
+            link.next_correlation = link.next_correlation.wrapping_add(1);
+            let is_sent = now < *deadline
+                && link
+                    .outbound
+                    .enqueue(&request, link.next_correlation)
+                    .is_ok();
+            match is_sent {
+                true => self.traffic.requests.add(1),
+                false => self.forwarded.push((*id, None)),
+            }
+            is_sent
+        });
+    }
+
+    /// Whether the link is still good.
+    pub(super) fn on_forward_response(&mut self, index: usize, response: ApiResponse) -> bool {
+        let link = self.links[index].as_mut().expect("checked by the caller");
+        let forwards = link.forwards.as_mut().expect("checked by the caller");
+        let (id, ..) = forwards
+            .requests
+            .pop_front()
+            .expect("the outbound side matches responses");
+        self.forwarded.push((id, Some(response)));
+        let is_used_up = forwards.is_held && forwards.requests.is_empty();
+        if is_used_up {
+            self.drop_link(index);
+        }
+        !is_used_up
+    }
+}

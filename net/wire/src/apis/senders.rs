@@ -1,0 +1,26 @@
+//! The sender's place in the requests that nodes pass on to the leader.
+
+use crate::{ApiRequest, RequestSender};
+
+#[doc(hidden)]
+impl ApiRequest {
+    /// The client that a node speaks for, if the request names one.
+    #[must_use]
+    pub fn sender(&self) -> &[RequestSender] {
+        match self {
+            Self::AddRaftVoter(request) => &request.sender,
+            Self::RemoveRaftVoter(request) => &request.sender,
+            Self::IncrementalAlterConfigs(request) => &request.sender,
+            _ => &[],
+        }
+    }
+
+    pub fn sender_mut(&mut self) -> Option<&mut Vec<RequestSender>> {
+        match self {
+            Self::AddRaftVoter(request) => Some(&mut request.sender),
+            Self::RemoveRaftVoter(request) => Some(&mut request.sender),
+            Self::IncrementalAlterConfigs(request) => Some(&mut request.sender),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! The state that is derived from the log: a pure function of its batches, observed in order.
+//!
+//! Recovery, snapshots and every replica keep the same one. A new part needs a field and a case
+//! in [`DerivedState::follow`] here, and its bytes in `derived/stored.rs`.
+
+mod stored;
+
+use crate::log::consumer_groups::bytes::GroupBytes;
+use crate::log::consumer_groups::members::GroupMembers;
+use crate::log::consumer_groups::offsets::GroupOffsets;
+use crate::log::producers::{ProducerLimits, Producers};
+use quorate_format::{BatchHeader, ends_memberships, group_members_in, group_offset_in};
+use quorate_raft::{Instant, Offset};
+pub(crate) use stored::PRODUCERS_FILE_BYTES_MAX;
+pub use stored::StateAt;
+
+/// What the batches of a log say, up to some offset. It cannot undo a batch.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct DerivedState {
+    /// The idempotent producers.
+    pub producers: Producers,
+    /// The committed offsets of consumer groups.
+    pub group_offsets: GroupOffsets,
+    /// The members of consumer groups.
+    pub group_members: GroupMembers,
+    group_bytes: GroupBytes,
+    /// No data record is at or after this offset.
+    pub data_end: Offset,
+}
+
+/// The end of the data if nothing is known of the records before `start`. The batch at `start`
+/// counts as data: it leads readers there, whatever came before it.
+fn data_end_before(start: Offset) -> Offset {
+    Offset(start.0.saturating_add(i64::from(start.0 > 0)))
+}
+impl DerivedState {
+    /// The state of a log that begins at `log_start` and has no batch yet. What was written before
+    /// a later start is not known.
+    ///
+    /// # Panics
+    /// If `limits` allow no producer at all.
+    #[must_use]
+    pub fn new(limits: ProducerLimits, log_start: Offset) -> Self {
+        Self {
+            producers: Producers::new(limits, log_start),
+            group_offsets: GroupOffsets::default(),
+            group_members: GroupMembers::default(),
+            group_bytes: GroupBytes::default(),
+            data_end: data_end_before(log_start),
+        }
+    }
+
+    /// The same limits for the same log, before its first batch.
+    pub fn clear(&mut self, log_start: Offset) {
+        *self = Self::new(self.producers.limits(), log_start);
+    }
+
+    /// Takes the next batch of the log. Only a control batch needs its bytes.
+    pub fn follow(&mut self, now: Instant, header: &BatchHeader, batch: &[u8]) {
+        if !header.is_control() {
+            self.data_end = header.end_offset();
+            self.producers.observe(now, header);
+        } else if let Some((group, offset)) = group_offset_in(batch) {
+            self.group_bytes.add(header.base_offset, header.size);
+            self.group_offsets.set(group, offset);
+        } else if let Some((group, members)) = group_members_in(batch) {
+            self.group_bytes.add(header.base_offset, header.size);
+            self.group_members.set(group, members);
+        } else if self.group_members.bytes() > 0 && ends_memberships(batch) {
+            self.group_members = GroupMembers::default();
+        }
+    }
+
+    /// Bytes of the records of consumer groups from `start` on. It may say a little less.
+    #[must_use]
+    pub fn group_bytes_from(&self, start: Offset) -> u64 {
+        self.group_bytes.from(start)
+    }
+
+    /// Whether both know the same, in the same order. Ages do not count.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        let Self {
+            producers,
+            group_offsets,
+            group_members,
+            group_bytes,
+            data_end,
+        } = self;
+        producers.is_same(&other.producers)
+            && *group_offsets == other.group_offsets
+            && *group_members == other.group_members
+            && *group_bytes == other.group_bytes
+            && *data_end == other.data_end
+    }
+}

@@ -1,0 +1,142 @@
+//! The derived state as a snapshot and the file `quorate-producers` have it, so that a start need
+//! not read the whole log for it. A pure codec.
+//!
+//! Kafka's own `.snapshot` holds a producer's last batch only; from it, an earlier one that comes
+//! again would not be known. `format/stored_states.rs` joins two parts. The first one, big-endian:
+//!
+//! ```text
+//! uint32 CRC-32C of the rest
+//! int16  version, 0
+//! int64  end offset of the log (exclusive)
+//! int8   1 if any producer was forgotten
+//! int32  producers, the one whose last batch is oldest first; of each:
+//!        int64 id, int16 epoch, int64 numbers known, int8 batches, oldest first; of each:
+//!              int32 first sequence number, int32 last, int64 base offset
+//! the committed offset of each consumer group, as in `format/group_offset.rs`, up to the end
+//! ```
+//!
+//! The second part:
+//!
+//! ```text
+//! int64  end of the last data record (exclusive)
+//! uint64 bytes of all records of groups
+//! uint16 marks; of each: int64 offset of such a record, uint64 bytes of those before it
+//! the members of each consumer group, as in `format/group_members.rs`, up to the end
+//! ```
+//!
+//! Release 0.2.0 ignores a file with both parts, and reads the log instead.
+
+use super::{DerivedState, data_end_before};
+use crate::log::consumer_groups::bytes::GroupBytes;
+use crate::log::consumer_groups::members::GroupMembers;
+use crate::log::consumer_groups::offsets::GroupOffsets;
+use crate::log::producers::{ProducerLimits, Producers};
+use bytes::{Buf, BufMut};
+use quorate_format::{crc32c, join_states, split_states};
+use quorate_raft::Offset;
+use std::sync::Arc;
+
+const VERSION: i16 = 0;
+
+/// Longest file that is read. The largest `producer.ids.max` needs 1.7 GB.
+pub(crate) const PRODUCERS_FILE_BYTES_MAX: usize = 1 << 31;
+
+/// Producers in a snapshot of the log, at most. They take 99 bytes each, and a batch holds 8 MiB.
+const IN_SNAPSHOT_MAX: usize = 65_536;
+
+/// The derived state at one offset, to be stored. The thread that writes the file encodes it,
+/// because that takes long for many producers.
+#[derive(Clone, Debug)]
+pub struct StateAt {
+    /// End of the log that it was taken at (exclusive).
+    pub(crate) end: Offset,
+    states: Arc<DerivedState>,
+}
+
+impl StateAt {
+    /// As [`DerivedState::snapshot`], without a copy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shared(states: Arc<DerivedState>, end: Offset) -> Self {
+        Self { end, states }
+    }
+
+    /// The file's content.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        self.states.encode(self.end)
+    }
+}
+
+impl PartialEq for StateAt {
+    fn eq(&self, other: &Self) -> bool {
+        self.end == other.end && self.states.is_same(&other.states)
+    }
+}
+
+impl Eq for StateAt {}
+
+impl DerivedState {
+    /// The states for a file, taken when the log ended at `end` (exclusive). Ages are not kept.
+    #[must_use]
+    pub fn snapshot(&self, end: Offset) -> StateAt {
+        StateAt::shared(Arc::new(self.clone()), end)
+    }
+
+    fn encode(&self, end: Offset) -> Vec<u8> {
+        self.encode_newest(end, usize::MAX)
+    }
+
+    /// The same with the `count` producers that wrote last.
+    fn encode_newest(&self, end: Offset, count: usize) -> Vec<u8> {
+        let mut content = vec![0; 4];
+        content.put_i16(VERSION);
+        content.put_i64(end.0);
+        self.producers.encode(&mut content, count);
+        self.group_offsets.encode(&mut content);
+        let sum = crc32c(&content[4..]);
+        content[..4].copy_from_slice(&sum.to_be_bytes());
+        let mut second = self.data_end.0.to_be_bytes().to_vec();
+        self.group_bytes.encode(&mut second);
+        self.group_members.encode(&mut second);
+        join_states(&content, &second)
+    }
+
+    /// The same, with no more producers than a snapshot of the log has room for: those that wrote
+    /// last.
+    pub(crate) fn snapshot_newest(&self, end: Offset) -> Vec<u8> {
+        self.encode_newest(end, IN_SNAPSHOT_MAX)
+    }
+
+    /// As [`Self::restore`], but `None` for a file of release 0.2.0. That lacks the members of
+    /// groups, which the log has.
+    pub(crate) fn restore_whole(
+        limits: ProducerLimits,
+        end: Offset,
+        content: &[u8],
+    ) -> Option<Self> {
+        split_states(content)
+            .1
+            .and(Self::restore(limits, end, content))
+    }
+
+    /// The states in a file's content; `None` unless it is whole and was taken at `end`.
+    pub(crate) fn restore(limits: ProducerLimits, end: Offset, content: &[u8]) -> Option<Self> {
+        let (mut rest, second) = split_states(content);
+        if rest.try_get_u32().ok()? != crc32c(rest)
+            || rest.try_get_i16().ok()? != VERSION
+            || rest.try_get_i64().ok()? != end.0
+        {
+            return None;
+        }
+        let mut states = Self::new(limits, Offset(0));
+        states.producers = Producers::decode(limits, &mut rest)?;
+        states.group_offsets = GroupOffsets::decode(rest)?;
+        states.data_end = data_end_before(end);
+        if let Some(mut rest) = second {
+            states.data_end = Offset(rest.try_get_i64().ok()?);
+            states.group_bytes = GroupBytes::decode(&mut rest)?;
+            states.group_members = GroupMembers::decode(rest)?;
+        }
+        Some(states)
+    }
+}

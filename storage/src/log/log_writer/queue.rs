@@ -1,0 +1,106 @@
+//! The batches and cuts that wait for the disk, in their order.
+
+use bytes::Bytes;
+use quorate_format::BatchHeader;
+use quorate_raft::{Epoch, Generation, Offset, OffsetAndEpoch};
+use std::collections::VecDeque;
+
+/// A batch in the queue.
+#[derive(Debug)]
+pub(super) struct Waiting {
+    pub bytes: Bytes,
+    pub header: BatchHeader,
+    pub end_offset: Offset,
+    pub epoch: Epoch,
+    pub names_voters: bool,
+}
+
+#[derive(Debug)]
+pub(super) enum Entry {
+    Batch(Waiting),
+    Truncate {
+        end_offset: Offset,
+        generation: Generation,
+    },
+    /// A snapshot replaces all before.
+    Replace {
+        at: OffsetAndEpoch,
+        generation: Generation,
+        names_voters: bool,
+    },
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    entries: VecDeque<Entry>,
+    /// Of the batches.
+    bytes: usize,
+}
+
+impl Entry {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Batch(batch) => batch.bytes.len(),
+            Self::Truncate { .. } | Self::Replace { .. } => 0,
+        }
+    }
+}
+
+impl Queue {
+    pub(super) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn get(&self, index: usize) -> Option<&Entry> {
+        self.entries.get(index)
+    }
+
+    pub(super) fn front(&self) -> Option<&Entry> {
+        self.entries.front()
+    }
+
+    pub(super) fn push(&mut self, entry: Entry) {
+        self.bytes += entry.bytes();
+        self.entries.push_back(entry);
+    }
+
+    pub(super) fn pop_front(&mut self) -> Option<Entry> {
+        let entry = self.entries.pop_front()?;
+        self.bytes -= entry.bytes();
+        Some(entry)
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.entries.clear();
+        self.bytes = 0;
+    }
+
+    /// Drops the batches after `end`, and the cuts that a cut at `end` makes needless.
+    pub(super) fn drop_from(&mut self, end: Offset) {
+        let is_after = |entry: &mut Entry| match entry {
+            Entry::Batch(batch) => batch.end_offset > end,
+            Entry::Truncate { end_offset, .. } => *end_offset >= end,
+            Entry::Replace { .. } => false,
+        };
+        while let Some(entry) = self.entries.pop_back_if(is_after) {
+            self.bytes -= entry.bytes();
+        }
+        assert!(
+            self.bytes == 0 || !self.entries.is_empty(),
+            "bytes without a batch"
+        );
+    }
+
+    /// The epoch at the end of the queue, if it has a batch or a snapshot.
+    pub(super) fn last_epoch(&self) -> Option<Epoch> {
+        self.entries.iter().rev().find_map(|entry| match entry {
+            Entry::Batch(batch) => Some(batch.epoch),
+            Entry::Truncate { .. } => None,
+            Entry::Replace { at, .. } => Some(at.epoch),
+        })
+    }
+}
