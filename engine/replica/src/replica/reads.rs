@@ -70,8 +70,10 @@ impl Reads {
 
     /// The connection of this request of a peer is gone.
     pub(super) fn forget(&mut self, gone: RequestToken) {
-        use PendingRead::{Piece, Replica};
-        self.pending.retain(|_, (_, read)| !matches!(read, Replica { token, .. } | Piece { token, .. } if *token == gone));
+        self.pending.retain(|_, (_, read)| match read {
+            PendingRead::Replica { token, .. } | PendingRead::Piece { token, .. } => *token != gone,
+            _ => true,
+        });
     }
 
     pub(super) fn has_room(&self) -> bool {

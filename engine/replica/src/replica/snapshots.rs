@@ -289,7 +289,7 @@ impl Replica {
         made: Result<Option<Box<WholeSnapshot>>, SnapshotError>,
     ) {
         let making = self.snapshots.making.take();
-        assert!(making.is_some(), "a snapshot was made that nobody ordered");
+        assert!(making.is_some(), "a snapshot was made without an order");
         self.note_snapshot(now, made.as_ref().map(Option::is_some));
         match made {
             Ok(Some(whole)) => {
