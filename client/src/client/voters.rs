@@ -15,7 +15,7 @@ use quorate_wire::update_features::{FeatureUpdate, UpdateFeaturesRequest, Update
 use quorate_wire::{ApiKey, KRAFT_VERSION_FEATURE};
 use std::time::Duration;
 
-/// The leader responds this much before the client gives the connection up.
+/// The leader responds this long before the client gives the connection up.
 const MARGIN: Duration = Duration::from_millis(500);
 
 impl Client {

@@ -370,7 +370,7 @@ impl Raft {
         }
     }
 
-    /// The process at the address of `peer` introduced itself. What `peer` responds from now on
+    /// The process at the address of `peer` introduced itself. Each response of `peer` from now on
     /// comes from that process.
     pub fn on_introduced(&mut self, now: Instant, peer: NodeId, introduction: &Introduction) {
         let has_other_voters = self.has_other_voters(introduction);

@@ -47,7 +47,7 @@ pub enum PeerEvent {
         /// By node.
         endpoints: Vec<(NodeId, Endpoint)>,
     },
-    /// The name of an endpoint has to be looked up; respond with
+    /// The name of an endpoint has to be looked up. Pass the result to
     /// [`Peers::on_resolved`](super::Peers::on_resolved).
     Resolve {
         /// The endpoint.

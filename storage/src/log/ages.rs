@@ -69,7 +69,7 @@ impl Timeline {
     }
 }
 
-/// See the module.
+/// How long ago offsets were committed and compacted, in running time.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

@@ -25,7 +25,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A piece of blocking work. See the module.
+/// A piece of blocking work.
 #[derive(Debug)]
 pub struct Job<D: Disk> {
     pub(crate) disk: D,

@@ -18,7 +18,7 @@ use std::path::Path;
 pub(crate) const LOG_START_NAME: &str = "quorate-log-start";
 const BYTES_MAX: usize = 4096;
 
-/// See the module.
+/// Where a shortened log begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogStart {
     /// The first offset, and the epoch of the record before it.

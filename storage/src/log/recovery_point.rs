@@ -33,7 +33,7 @@ const VERSION: u32 = 1;
 /// A larger file is not read.
 const BYTES_MAX: usize = PRODUCERS_FILE_BYTES_MAX + 64 * 1024 * 1024;
 
-/// See the module.
+/// What a start after a kill need not read again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RecoveryPoint {
     pub at: Offset,

@@ -45,7 +45,7 @@ pub fn voters_in(batch: &[u8]) -> Option<LoggedSet> {
     named.last()
 }
 
-/// See the module.
+/// The newest batches that name the voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VoterSets {
     /// Ascending, at most [`KEPT`].

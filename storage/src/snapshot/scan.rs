@@ -67,7 +67,7 @@ impl Parts {
     }
 }
 
-/// See the module.
+/// Reads the batches of a snapshot in their order.
 pub(crate) struct SnapshotScanner<'a, F> {
     scanner: Scanner<&'a F>,
     parts: Parts,

@@ -47,7 +47,7 @@ pub enum LoneLogError {
     Os(#[from] io::Error),
 }
 
-/// A log and what drives it. See the module.
+/// A log and what drives it.
 pub struct LoneLog {
     ring: Ring,
     clock: Clock,

@@ -15,7 +15,7 @@ use std::io;
 
 /// How long the leader may hold a response: never, as only committed records are asked for.
 const WAIT_MS: i32 = 0;
-/// Records per response.
+/// Records in each response.
 const BYTES_MAX: i32 = 1 << 20;
 
 /// Writes the file and prints its path.

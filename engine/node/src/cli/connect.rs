@@ -22,7 +22,7 @@ const TELL_AFTER: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs a command that speaks to a quorum. Without a leader it says after a second what it waits
-/// for, and at the end what each address responded.
+/// for, and at the end the result of each address.
 pub(super) fn run<T>(work: impl AsyncFnOnce(Search) -> Result<T, CliError>) -> Result<T, CliError> {
     let search = Search::default();
     let watched = search.clone();

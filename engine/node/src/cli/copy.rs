@@ -9,7 +9,7 @@ use quorate_terminal::progress::Meter;
 
 /// How long the leader may hold a response. It does so only if it lacks committed records.
 const WAIT_MS: i32 = 500;
-/// Records per response.
+/// Records in each response.
 const BYTES_MAX: i32 = 4 << 20;
 /// Responses in a row without a new record, after which the copy fails.
 const EMPTY_RESPONSES_MAX: u32 = 30;

@@ -16,7 +16,7 @@ use std::io;
 
 /// How long the leader may hold a response without records. It only says how often we ask in vain.
 const WAIT_MS: i32 = 5000;
-/// Records per response.
+/// Records in each response.
 const BYTES_MAX: i32 = 1 << 20;
 
 /// Prints from where the arguments say.

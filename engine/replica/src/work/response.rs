@@ -31,7 +31,7 @@ pub struct Answer {
 pub enum Reply {
     /// This.
     Response(ApiResponse),
-    /// Nothing: done, and as the protocol has it without a response (acks=0).
+    /// Nothing: the request is done, and wants no response (acks=0).
     Silence,
     /// The connection is closed: the only way to tell who wants no response (acks=0) that a batch
     /// was refused, with this error. It looks for the leader then, as it does with Kafka.

@@ -73,7 +73,7 @@ impl RaftLoop {
         for (id, endpoint) in raft.unreached_addresses() {
             let text = "the node advertises this controller address, but is not reached there, so \
                         the address is not used. Correct its advertised.listeners";
-            let problem = Problem::new(ProblemKind::Unreachable, id, &endpoint, text);
+            let problem = Problem::new(ProblemKind::Unreachable, id, endpoint, text);
             problems.report(now.instant, problem);
             reported.push(id);
         }
