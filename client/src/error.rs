@@ -183,7 +183,7 @@ fn protocol_fault(address: &Address, error: &OutboundError) -> String {
 
 fn detail(error: &ErrorCode, message: &Option<String>) -> String {
     if *error == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
-        return ": the server has no such topic. Check the topic name".to_owned();
+        return ": the server has no such topic. Check the topic name (--topic)".to_owned();
     }
     if *error == ErrorCode::LEADER_NOT_AVAILABLE && message.is_none() {
         return ": the server knows no leader".to_owned();

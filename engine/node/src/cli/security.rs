@@ -7,6 +7,7 @@ use super::args::{AclCommand, Addresses, CertsArgs, CopyArgs, Place, UserCommand
 use super::connect::{connect, options, run as run_on_quorum, security};
 use super::node::unix_s;
 use super::output::Output;
+use quorate_client::ClientError;
 use quorate_client::access::{
     Listed, ask, change_node, exactly, fetch_files, list_rules, list_users, listed, listed_user,
 };
@@ -171,8 +172,8 @@ fn read_password() -> Result<String, CliError> {
 /// A node, and where it is if somebody knows it.
 type Node = (NodeId, Option<(String, u16)>);
 
-/// All nodes of the quorum, and the id of its leader.
-fn nodes(place: &Place) -> Result<(Vec<Node>, NodeId), CliError> {
+/// The nodes of the quorum, the leader first. With an error, some may be missing.
+fn nodes(place: &Place) -> Result<(Vec<Node>, Option<ClientError>), CliError> {
     let (Addresses(addresses), kind) = place.bootstrap.addresses();
     run_on_quorum(async |search| {
         let mut client = connect(
@@ -185,7 +186,8 @@ fn nodes(place: &Place) -> Result<(Vec<Node>, NodeId), CliError> {
         let cluster = client.describe_cluster().await?;
         let mut nodes = BTreeMap::new();
         // The leader leaves out those that it does not hear.
-        if let Ok(quorum) = client.quorum_info().await {
+        let quorum = client.quorum_info().await;
+        if let Ok(quorum) = &quorum {
             let all = quorum.voters.iter().chain(&quorum.observers);
             nodes.extend(all.map(|node| (node.id, None)));
         }
@@ -193,16 +195,16 @@ fn nodes(place: &Place) -> Result<(Vec<Node>, NodeId), CliError> {
             let port = u16::try_from(node.port).unwrap_or_default();
             nodes.insert(node.broker_id, Some((node.host, port)));
         }
-        Ok((nodes.into_iter().collect(), cluster.controller_id))
+        let mut nodes: Vec<Node> = nodes.into_iter().collect();
+        nodes.sort_by_key(|(id, _)| *id != cluster.controller_id);
+        Ok((nodes, quorum.err()))
     })
 }
 
 /// The response of the leader, or else of the first node that gives one.
 fn ask_any(place: &Place, request: &ApiRequest) -> Result<Listed, CliError> {
     let mut fault = SecurityError::new("no node responds");
-    let (mut nodes, leader) = nodes(place)?;
-    nodes.sort_by_key(|(id, _)| *id != leader);
-    for (_, address) in nodes {
+    for (_, address) in nodes(place)?.0 {
         match address.map(|address| ask(&address, request, &security()).and_then(listed)) {
             Some(Ok(found)) => return Ok(found),
             Some(Err(error)) => fault = error,
@@ -257,13 +259,16 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
         change_node(&address, &security(), request, &list, is_done).map(|()| true)
     };
     let (mut lines, mut faults) = (Vec::new(), Vec::new());
-    for (id, address) in nodes(place)?.0 {
+    let (mut nodes, unlisted) = nodes(place)?;
+    nodes.sort();
+    for (id, address) in nodes {
         match change_one(address) {
             Ok(true) => lines.push(format!("changed node {id}")),
             Ok(false) => lines.push(format!("node {id} has no such {what}")),
             Err(error) => faults.push(format!("node {id} ({error})")),
         }
     }
+    faults.extend(unlisted.map(|error| format!("those that only the leader can list ({error})")));
     print(&lines)?;
     if !faults.is_empty() {
         let nodes = faults.join(", ");

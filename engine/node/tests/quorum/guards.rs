@@ -403,3 +403,38 @@ fn list_shows_the_rules_of_the_leader() -> TestResult {
     assert!(listed.contains(rule), "{listed}");
     Ok(())
 }
+
+/// Without the name of the topic, the leader does not list its observers.
+#[test]
+fn change_of_rules_that_may_have_missed_a_node_fails() -> TestResult {
+    let secured = Secured::start(1)?;
+    let add = |topic| {
+        secured
+            .voters
+            .client(&["acl", "add", "allow READ topic * bob", "--topic", topic])
+    };
+    let failed = run(add("other"), "", s(40));
+    assert_eq!(failed.status.code(), Some(1));
+    assert_eq!(failed.stdout, "changed node 1\n");
+    assert!(failed.stderr.contains("--topic"), "{}", failed.stderr);
+    run(add("__cluster_metadata"), "", s(40)).expect_success();
+    Ok(())
+}
+
+#[test]
+fn request_passed_on_to_a_hung_leader_ends_with_the_next_election() -> TestResult {
+    let secured = Secured::start(3)?;
+    let leader = secured.voters.leader()?.leader_id;
+    let follower = secured.voters.others(leader)[0];
+    secured.voters.wait_until_caught_up(follower)?;
+    set_rules(&secured, follower, "allow ALTER cluster * alice\n")?;
+    let mut client = connect(&secured, follower, &secured.security(PLAIN)?)?;
+    secured.voters.pause(leader)?;
+    // The client gives up sooner than the link to the leader.
+    let response = client.ask(&RemoveRaftVoterRequest::default().into())?;
+    let ApiResponse::RemoveRaftVoter(response) = response else {
+        panic!("{response:?}");
+    };
+    assert_eq!(response.error_code, ErrorCode::NOT_CONTROLLER);
+    Ok(())
+}

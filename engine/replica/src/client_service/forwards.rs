@@ -5,7 +5,7 @@ use super::context::{Context, Requester, Waits};
 use super::refusals::{Refusal, not_leader};
 use crate::work::forward::Forward;
 use crate::work::response::{Answer, Lane};
-use quorate_raft::{Instant, Role};
+use quorate_raft::{Instant, NodeId, Role};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::VecDeque;
 
@@ -17,6 +17,8 @@ const DESCRIBES_MAX: usize = 64;
 struct Forwarded {
     id: u64,
     requester: Requester,
+    /// The leader that was asked.
+    leader: Option<NodeId>,
     /// The response if the leader gives none.
     own: ApiResponse,
     deadline: Instant,
@@ -80,12 +82,14 @@ impl Forwards {
             }
         };
         self.last_id += 1;
-        let forward = Forward::new(self.last_id, cx.replica.raft().leader_info(), request);
-        let forward = forward.expect("the leader is known");
+        let info = cx.replica.raft().leader_info();
+        let leader = info.leader_id;
+        let forward = Forward::new(self.last_id, info, request).expect("the leader is known");
         let deadline = cx.now.instant.plus_ms(forward.timeout_ms());
         self.waiting.push(Forwarded {
             id: forward.id,
             requester,
+            leader,
             own,
             deadline,
         });
@@ -106,9 +110,15 @@ impl Forwards {
         Some(requester.answer(response.filter(is_of_use).unwrap_or(own)))
     }
 
+    /// A leader that was replaced may hang, so its response is not waited for.
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
-        let now = cx.now.instant;
-        for late in self.waiting.extract_if(.., |one| one.deadline <= now) {
+        if self.waiting.is_empty() {
+            return;
+        }
+        let (now, leader) = (cx.now.instant, cx.replica.raft().leader_info().leader_id);
+        let is_late =
+            |one: &mut Forwarded| one.deadline <= now || (leader.is_some() && leader != one.leader);
+        for late in self.waiting.extract_if(.., is_late) {
             cx.respond(late.requester, late.own);
         }
     }

@@ -10,7 +10,7 @@ use quorate_properties::text_of;
 use quorate_storage::{FileDisk, replace_file};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 use std::time::Duration;
 
@@ -144,20 +144,18 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
         rights => Some(rights?),
     };
     replace_file(&FileDisk, path, |new| {
+        // What a killed process left may be readable for others, or be a link.
+        let _ = fs::remove_file(new);
         let mut options = File::options();
-        let mut file = options
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(new)?;
+        let mut file = options.write(true).create_new(true).mode(0o600).open(new)?;
         file.write_all(text.as_bytes())?;
         if let Some(rights) = &rights {
             file.set_permissions(fs::Permissions::from_mode(rights.mode()))?;
         }
         // A new file belongs to the owner of its folder. Only root may give a file away.
         let owner = rights.map_or_else(|| fs::metadata(folder_of(path)), Ok)?;
-        let _ = std::os::unix::fs::fchown(&file, Some(owner.uid()), Some(owner.gid()));
+        let _ = fchown(&file, None, Some(owner.gid()));
+        let _ = fchown(&file, Some(owner.uid()), None);
         file.sync_all()
     })
 }

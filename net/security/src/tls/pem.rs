@@ -7,27 +7,40 @@ use rustls::pki_types::{
     CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer,
 };
 
-/// Each block of a text with its label. What stands between the blocks has no meaning.
+/// Each block of a text with its label. What stands between the blocks has no meaning, but a
+/// block whose first line is a comment does not count.
 ///
 /// rustls knows few labels, and wants the markers on lines of their own. So each block gets the
 /// form of a certificate for it.
 fn blocks(text: &str) -> impl Iterator<Item = Result<(&str, Vec<u8>), SecurityError>> {
-    text.split("-----BEGIN ").skip(1).map(|block| {
-        let cut = || SecurityError::new("the PEM text ends before an END line");
-        let (label, rest) = block.split_once("-----").ok_or_else(cut)?;
-        let (body, _) = rest
-            .split_once(&format!("-----END {label}-----"))
-            .ok_or_else(cut)?;
-        if body.contains("Proc-Type") {
-            let text = format!("the private key is encrypted in an old format. {CONVERT_KEY}");
-            return Err(SecurityError::new(text));
-        }
-        let body: String = body.split_whitespace().collect();
-        let pem = format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n");
-        let der = CertificateDer::from_pem_slice(pem.as_bytes());
-        let der = der.map_err(|_| SecurityError::new(format!("{label} is not valid base64")))?;
-        Ok((label, der.to_vec()))
-    })
+    let parts = text.split("-----BEGIN ");
+    let blocks = parts.clone().zip(parts.skip(1));
+    blocks
+        .filter(|(before, _)| !ends_in_comment(before))
+        .map(|(_, block)| {
+            let cut = || SecurityError::new("the PEM text ends before an END line");
+            let (label, rest) = block.split_once("-----").ok_or_else(cut)?;
+            let (body, _) = rest
+                .split_once(&format!("-----END {label}-----"))
+                .ok_or_else(cut)?;
+            if body.contains("Proc-Type") {
+                let text = format!("the private key is encrypted in an old format. {CONVERT_KEY}");
+                return Err(SecurityError::new(text));
+            }
+            let body: String = body.split_whitespace().collect();
+            let pem = format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n");
+            let der = CertificateDer::from_pem_slice(pem.as_bytes());
+            let der =
+                der.map_err(|_| SecurityError::new(format!("{label} is not valid base64")))?;
+            Ok((label, der.to_vec()))
+        })
+}
+
+/// Whether the last line of a text begins or ends with the mark of a comment.
+fn ends_in_comment(text: &str) -> bool {
+    let line = text.rsplit(['\n', '\r']).next().unwrap_or(text).trim();
+    let marks = ["#", ";", "//"];
+    (marks.iter()).any(|mark| line.starts_with(mark) || line.ends_with(mark))
 }
 
 /// All certificates of a text, in their order.
@@ -84,6 +97,20 @@ mod tests {
         for text in [lines, &line] {
             let found = certificates(text).unwrap();
             assert_eq!(found, [CertificateDer::from(vec![1, 2, 3, 4, 5, 6])]);
+        }
+    }
+
+    #[test]
+    fn a_block_behind_the_mark_of_a_comment_does_not_count() {
+        let block =
+            |body| format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----");
+        for mark in ["#", "# ", "  # old: ", ";", "// "] {
+            let first_line = format!("{mark}{}", block("AQID"));
+            let all_lines = first_line.replace('\n', &format!("\n{mark}"));
+            for old in [first_line, all_lines] {
+                let found = certificates(&format!("{old}\n# new\n{}\n{old}", block("BAUG")));
+                assert_eq!(found.unwrap(), [CertificateDer::from(vec![4, 5, 6])]);
+            }
         }
     }
 

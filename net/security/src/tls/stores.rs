@@ -149,13 +149,14 @@ fn read_versions(
 
 fn read_identity(get: &Lookup<'_>, files: &Files) -> Result<Option<Identity>, SecurityError> {
     let store = store_text("keystore", get, files)?;
-    let (chain, key, place) = match (store, get("ssl.keystore.certificate.chain")) {
-        (Some((text, path)), None) => (text.clone(), text, path),
+    let (chain, key, place, key_place) = match (store, get("ssl.keystore.certificate.chain")) {
+        (Some((text, path)), None) => (text.clone(), text, path.clone(), path),
         (None, Some(chain)) => {
             let key = get("ssl.keystore.key").ok_or_else(|| {
                 SecurityError::new("ssl.keystore.certificate.chain needs ssl.keystore.key")
             })?;
-            (chain, key, "ssl.keystore.certificate.chain".to_owned())
+            let place = |key: &str| format!("ssl.keystore.{key}");
+            (chain, key, place("certificate.chain"), place("key"))
         }
         (None, None) => return Ok(None),
         (Some(_), Some(_)) => {
@@ -166,8 +167,8 @@ fn read_identity(get: &Lookup<'_>, files: &Files) -> Result<Option<Identity>, Se
         }
     };
     let password = get("ssl.key.password");
+    let key = pem::private_key(&key, password.as_deref()).map_err(|error| error.at(key_place))?;
     let read = || {
-        let key = pem::private_key(&key, password.as_deref())?;
         let chain = pem::certificates(&chain)?;
         let details = check_chain(&chain)?;
         if !details.is_version_3 {

@@ -28,9 +28,10 @@ pub enum LoopError {
     Ring(io::Error),
     /// A majority of the voters belongs to another cluster.
     #[error(
-        "this node belongs to cluster {cluster_id:?}, but voters {voters:?} belong to another \
-         cluster. Correct log.dirs (its meta.properties has the cluster id) or \
-         controller.quorum.voters"
+        "this node belongs to cluster {cluster_id:?}, but {} belong to another cluster. Correct \
+         log.dirs (its meta.properties has the cluster id), controller.quorum.voters or \
+         controller.quorum.bootstrap.servers",
+        named(voters)
     )]
     WrongCluster {
         /// `cluster.id` of this node.
@@ -38,6 +39,14 @@ pub enum LoopError {
         /// Who refused it.
         voters: BTreeSet<NodeId>,
     },
+}
+
+/// A bootstrap server has a negative id until it has told its own.
+fn named(voters: &BTreeSet<NodeId>) -> String {
+    match voters.iter().any(|id| *id < 0) {
+        true => "its bootstrap servers".to_owned(),
+        false => format!("voters {voters:?}"),
+    }
 }
 
 impl LoopError {
