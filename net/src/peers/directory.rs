@@ -71,8 +71,14 @@ impl Directory {
         }
     }
 
-    /// Takes note of the nodes that the leader lists: the others are not there now.
+    /// Takes note of the nodes that the leader lists: the others are not there now. Followers do not
+    /// talk to each other, so only the leader knows where one has moved.
     pub fn learn_presence(&mut self, leader: NodeId, listed: &[(NodeId, Endpoint)]) {
+        for (id, endpoint) in listed {
+            if let Some(known) = self.learnt.get_mut(id) {
+                known.clone_from(endpoint);
+            }
+        }
         let is_listed = |id: &NodeId| listed.iter().any(|(listed, _)| listed == id);
         let absent = self
             .learnt
@@ -147,6 +153,8 @@ mod tests {
             Some(&endpoint(9999)),
             "2 knows it from before"
         );
+        directory.learn_presence(2, &[(3, endpoint(7777))]);
+        assert_eq!(directory.get(3), Some(&endpoint(7777)), "2 leads");
     }
 
     #[test]

@@ -93,12 +93,18 @@ impl Broker {
         !self.refuses_appends && replica.raft().role() == Role::Leader
     }
 
-    /// Where the client of `origin` finds a node: at the listener with the name of its own.
+    /// Where the client of `origin` finds a node: at the listener with the name of its own. First
+    /// listeners also match if their names differ.
     pub(super) fn endpoint_for(&self, origin: Origin, id: NodeId) -> Option<Endpoint> {
         let first = self.directory.get(id)?;
+        let guard = self.options.guard.as_ref();
         match origin.slot.access().further_listener {
-            None => Some(first.clone()),
-            Some(listener) => self.options.guard.as_ref()?.address_of(id, listener),
+            None => {
+                let guard = guard.filter(|_| !origin.slot.access().is_node);
+                let further = guard.and_then(|guard| guard.further_address_of(id));
+                further.or_else(|| Some(first.clone()))
+            }
+            Some(listener) => guard?.address_of(id, listener),
         }
     }
 

@@ -57,8 +57,7 @@ impl Broker {
             true => self.host(&replica.raft().leader_info()).unwrap_or(-1),
             false => self.identity.node_id,
         };
-        let first = || self.directory.get(node_id).cloned();
-        match (key_type, self.endpoint_for(origin, node_id).or_else(first)) {
+        match (key_type, self.endpoint_for(origin, node_id)) {
             (KEY_TYPE_GROUP, Some(endpoint)) => Coordinator {
                 node_id,
                 host: endpoint.host.to_string(),
@@ -68,7 +67,7 @@ impl Broker {
             },
             (KEY_TYPE_GROUP, None) => refused(
                 ErrorCode::COORDINATOR_NOT_AVAILABLE,
-                "this node knows no leader. Try again",
+                "this node knows no leader with a listener of this name. Try again",
             ),
             (KEY_TYPE_TRANSACTION, _) => refused(
                 ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,

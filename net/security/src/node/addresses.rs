@@ -29,10 +29,18 @@ impl Addresses {
     }
 
     pub(super) fn find(&self, node: NodeId, listener: &str) -> Option<Endpoint> {
-        let mut listeners = self.get(node).iter();
-        let found = listeners.find(|one| one.name.eq_ignore_ascii_case(listener))?;
-        Some(Endpoint::new(&found.host, found.port))
+        find(self.get(node), listener)
     }
+
+    /// Looks behind the first listener of `node` for the name of the first listener of `own`.
+    pub(super) fn find_further(&self, node: NodeId, own: NodeId) -> Option<Endpoint> {
+        find(self.get(node).get(1..)?, &self.get(own).first()?.name)
+    }
+}
+
+fn find(listeners: &[LeaderEndpoint], name: &str) -> Option<Endpoint> {
+    let found = (listeners.iter()).find(|one| one.name.eq_ignore_ascii_case(name))?;
+    Some(Endpoint::new(&found.host, found.port))
 }
 
 #[cfg(test)]
@@ -51,5 +59,8 @@ mod tests {
         addresses.hear(1, &[listener("SECURE", 9)]);
         let port = |node| addresses.find(node, "secure").map(|found| found.port);
         assert_eq!((port(1), port(2)), (Some(2), None));
+        addresses.learn(3, &[listener("SECURE", 3)]);
+        let port = |node, own| addresses.find_further(node, own).map(|found| found.port);
+        assert_eq!((port(1, 3), port(3, 1)), (Some(2), None));
     }
 }

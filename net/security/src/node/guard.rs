@@ -257,6 +257,15 @@ impl Guard {
         self.seen().addresses.find(node, name)
     }
 
+    /// Where `node` has a further listener with the name of this node's first one for clients.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn further_address_of(&self, node: NodeId) -> Option<Endpoint> {
+        self.seen()
+            .addresses
+            .find_further(node, self.settings.node_id)
+    }
+
     /// Takes the voters of now. Rules must not stop them.
     pub fn know_voters(&self, voters: impl Iterator<Item = NodeId>) {
         let mut seen = self.seen();
@@ -290,7 +299,9 @@ impl Guard {
             self.on_checksum_reported(now, peer.id, (response.security_files, checksum));
         }
         for node in &response.brokers {
-            self.learn(node.broker_id, &node.listeners, node.broker_id == peer.id);
+            // All nodes introduce themselves to the leader.
+            let knows_best = [node.broker_id, response.controller_id].contains(&peer.id);
+            self.learn(node.broker_id, &node.listeners, knows_best);
         }
     }
 
