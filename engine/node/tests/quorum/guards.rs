@@ -408,14 +408,18 @@ fn list_shows_the_rules_of_the_leader() -> TestResult {
 #[test]
 fn change_of_rules_that_may_have_missed_a_node_fails() -> TestResult {
     let secured = Secured::start(1)?;
+    let settings = secured.settings_file(Way::Certificate)?;
+    set_rules(&secured, 1, "allow ALTER cluster * alice\n")?;
     let add = |topic| {
-        secured
-            .voters
-            .client(&["acl", "add", "allow READ topic * bob", "--topic", topic])
+        let mut add = Command::new(QUORATE);
+        add.args(["acl", "add", "allow READ topic * bob", "--topic", topic]);
+        add.args(["--bootstrap-controller", &secured.voters.peer_address(1)]);
+        add.arg("--command-config").arg(&settings);
+        add
     };
     let failed = run(add("other"), "", s(40));
     assert_eq!(failed.status.code(), Some(1));
-    assert_eq!(failed.stdout, "changed node 1\n");
+    assert_eq!(failed.stdout, "changed node 1\n", "{}", failed.stderr);
     assert!(failed.stderr.contains("--topic"), "{}", failed.stderr);
     run(add("__cluster_metadata"), "", s(40)).expect_success();
     Ok(())
