@@ -71,8 +71,8 @@ impl Directory {
         }
     }
 
-    /// Takes note of the nodes that the leader lists: the others are not there now. Followers do not
-    /// talk to each other, so only the leader knows where one has moved.
+    /// Takes note of the nodes that the leader lists: the others are not there now. Followers do
+    /// not talk to each other, so only the leader knows where one has moved.
     pub fn learn_presence(&mut self, leader: NodeId, listed: &[(NodeId, Endpoint)]) {
         for (id, endpoint) in listed {
             if let Some(known) = self.learnt.get_mut(id) {

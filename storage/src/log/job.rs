@@ -9,7 +9,7 @@ use crate::log::clean_shutdown::{CleanShutdown, manifest, write_clean_shutdown};
 use crate::log::derived::StateAt;
 use crate::log::index_file::{IndexBuilder, IndexFiles};
 use crate::log::known_end::KnownEnd;
-use crate::log::recovery_point::{RecoveryPointPlan, segment_lengths};
+use crate::log::recovery_point::{RecoveryPointPlan, lengths_if_all_there};
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::seal::{
     STEP_BYTES_MAX, SealAt, Spare, SpareInProgress, Unfinished, activate, seal, unlink_behind,
@@ -414,8 +414,7 @@ impl<D: Disk> Close<D> {
             write_file_atomically(disk, dir, VOTER_SETS_NAME, &self.voters)
                 .during(Operation::WriteStateFile, &path)?;
         }
-        let segments = segment_lengths(disk, dir, &self.segments)?;
-        let epochs = &self.epochs;
-        Ok(Some(manifest(&segments, epochs, producers, &self.voters)))
+        let segments = lengths_if_all_there(disk, dir, &self.segments)?;
+        Ok(segments.map(|segments| manifest(&segments, &self.epochs, producers, &self.voters)))
     }
 }

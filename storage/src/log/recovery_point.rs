@@ -54,9 +54,12 @@ pub(crate) struct RecoveryPointPlan {
 impl RecoveryPointPlan {
     /// Writes the file, durably. Without room for it the next start takes longer, that is all.
     pub(crate) fn run<D: Disk>(&self, disk: &D, dir: &Path) -> Result<(), StorageError> {
+        let Some(segments) = lengths_if_all_there(disk, dir, &self.segments)? else {
+            return Ok(());
+        };
         let point = RecoveryPoint {
             at: self.producers.end,
-            segments: segment_lengths(disk, dir, &self.segments)?,
+            segments,
             voters: self.voters.clone(),
             producers: self.producers.encode(),
         };
@@ -140,9 +143,34 @@ pub(crate) fn segment_lengths<D: Disk>(
     segments.iter().map(length).collect()
 }
 
+/// `None` if a segment is missing. That stops no node: it gets the segment from another voter.
+pub(crate) fn lengths_if_all_there<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    segments: &[Offset],
+) -> Result<Option<Vec<(Offset, u64)>>, StorageError> {
+    match segment_lengths(disk, dir, segments) {
+        Err(error) if error.source.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        lengths => lengths.map(Some),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn missing_segment_gives_no_recovery_point_and_no_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = crate::DerivedState::new(crate::ProducerLimits::default(), Offset(0));
+        let plan = RecoveryPointPlan {
+            segments: vec![Offset(0)],
+            voters: Vec::new(),
+            producers: state.snapshot(Offset(9)),
+        };
+        plan.run(&crate::FileDisk, dir.path()).unwrap();
+        assert_eq!(RecoveryPoint::read(&crate::FileDisk, dir.path()), None);
+    }
 
     #[test]
     fn recovery_point_comes_back_and_a_damaged_one_is_none() {

@@ -287,7 +287,14 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
 
 #[test]
 fn client_without_rights_gets_addresses_but_no_topic_and_no_records() -> TestResult {
-    let secured = Secured::start(3)?;
+    let mut secured = Secured::start(3)?;
+    secured.voters.stop_all()?;
+    for id in 1..=3 {
+        secured.voters.set(id, "super.users=User:localhost")?;
+        let rules = "allow ALL topic * User:*\nallow ALL cluster * User:*\n";
+        fs::write(secured.voters.data_dir(id).join("acls.txt"), rules)?;
+    }
+    secured.voters.start_all()?;
     let (leader, servers) = (
         secured.voters.leader()?.leader_id,
         secured.voters.bootstrap(),
