@@ -133,3 +133,9 @@ pub fn scratch_dir() -> TempDir {
 pub const fn s(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
+
+/// Whether tests also assert latencies. `LATENCY=1` asks for it, in a release build on an idle
+/// machine. Otherwise the times say more about the build and the machine than about the node.
+pub fn checks_latency() -> bool {
+    std::env::var_os("LATENCY").is_some()
+}

@@ -6,7 +6,8 @@
 //! well-meant clients do the same amount of honest work, since on a small machine any work at all
 //! costs the others time. Compared are the 99th percentiles of the best round of each kind: what
 //! else runs on the machine spoils rounds at random, what strangers can do spoils them all. Rounds
-//! are added, up to a bound, as long as the comparison fails.
+//! are added, up to a bound, as long as the comparison fails. It counts only with `LATENCY=1`.
+//! Each run checks that all appends beside the strangers succeed.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 #![allow(unsafe_code)] // a limit of open files, set between fork and exec
@@ -90,7 +91,7 @@ fn compare(address: &str, what: &str, mut friendly: impl FnMut(), mut hostile: i
     let (mut friends, mut strangers) = (Duration::MAX, Duration::MAX);
     let mut rounds = 0;
     let is_fair = |friends: Duration, strangers: Duration| {
-        strangers <= (friends * RATIO_MAX / 2).max(friends + NOISE)
+        !common::checks_latency() || strangers <= (friends * RATIO_MAX / 2).max(friends + NOISE)
     };
     while rounds < ROUNDS_MIN || (rounds < ROUNDS_MAX && !is_fair(friends, strangers)) {
         friends = friends.min(probe.p99_during(&mut friendly));
@@ -104,6 +105,12 @@ fn compare(address: &str, what: &str, mut friendly: impl FnMut(), mut hostile: i
     );
     println!("{told}");
     assert!(is_fair(friends, strangers), "{told}");
+}
+
+fn wait_until_all_are_closed(host: &Host) {
+    wait_for("the node closes all connections", s(20), || {
+        (connections(host.voter(), "open") == 0.0).then_some(())
+    });
 }
 
 /// ApiVersions 0, the shortest question there is.
@@ -141,6 +148,7 @@ fn vanish(host: &Host, door: &Door) -> TestResult {
             });
         },
     );
+    wait_until_all_are_closed(host);
     Ok(())
 }
 
@@ -166,6 +174,7 @@ fn send_damaged(host: &Host, door: &Door) -> TestResult {
             });
         },
     );
+    wait_until_all_are_closed(host);
     Ok(())
 }
 
