@@ -4,9 +4,9 @@
 //! what it learns to the supervisor and decides nothing.
 
 use quorate_client::describe_client::DescribeClient;
-use quorate_raft::{Endpoint, Epoch, NodeId, Offset};
+use quorate_raft::{Endpoint, Offset};
 use quorate_security::ClientSecurity;
-use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
+pub(super) use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse as QuorumStatus;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -27,60 +27,9 @@ pub(super) enum Event {
     Status(Option<QuorumStatus>),
 }
 
-/// The quorum, as its leader sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct QuorumStatus {
-    pub leader_id: NodeId,
-    pub leader_epoch: Epoch,
-    /// Exclusive.
-    pub high_watermark: Offset,
-    pub replicas: Vec<ReplicaStatus>,
-    /// The voters at the end of a reassignment, and those of them that keep it waiting.
-    pub targets: Vec<NodeId>,
-    pub awaited: Vec<NodeId>,
-}
-
-/// A voter or observer, as the leader sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct ReplicaStatus {
-    pub id: NodeId,
-    /// Exclusive; -1 if the leader does not know it.
-    pub log_end_offset: Offset,
-    /// In ms since 1970 by the leader's clock; -1 if never.
-    pub last_fetch_timestamp: i64,
-    pub is_voter: bool,
-}
-
-impl QuorumStatus {
-    /// Whether the leader has committed in its epoch; before that it takes no records.
-    pub(super) fn commits(&self) -> bool {
-        self.high_watermark > Offset(0)
-    }
-
-    fn of(partition: &DescribeQuorumPartitionResponse) -> Self {
-        let voters = partition.current_voters.iter().map(|voter| (voter, true));
-        let observers = partition.observers.iter().map(|other| (other, false));
-        let replicas = voters
-            .chain(observers)
-            .map(|(replica, is_voter)| ReplicaStatus {
-                id: replica.replica_id,
-                log_end_offset: replica.log_end_offset,
-                last_fetch_timestamp: replica.last_fetch_timestamp,
-                is_voter,
-            });
-        let targets = partition.targets.iter();
-        let awaited = targets
-            .clone()
-            .filter(|target| !target.error_code.is_none());
-        Self {
-            leader_id: partition.leader_id,
-            leader_epoch: partition.leader_epoch,
-            high_watermark: partition.high_watermark,
-            replicas: replicas.collect(),
-            targets: targets.map(|target| target.replica_id).collect(),
-            awaited: awaited.map(|target| target.replica_id).collect(),
-        }
-    }
+/// Whether the leader has committed in its epoch; before that it takes no records.
+pub(super) fn commits(status: &QuorumStatus) -> bool {
+    status.high_watermark > Offset(0)
 }
 
 /// Client addresses of the voters, which may change.
@@ -103,7 +52,7 @@ pub(super) fn start(
     let run = move || {
         loop {
             let status = watcher.ask_all();
-            let interval = if status.as_ref().is_some_and(QuorumStatus::commits) {
+            let interval = if status.as_ref().is_some_and(commits) {
                 INTERVAL
             } else {
                 INTERVAL_WITHOUT_LEADER
@@ -135,7 +84,7 @@ impl Watcher {
             && let Ok(Some(partition)) = leader.ask(&self.topic)
         {
             self.connection = Some(leader);
-            return Some(QuorumStatus::of(&partition));
+            return Some(partition);
         }
         let voters = self.voters.lock().unwrap_or_else(PoisonError::into_inner);
         let voters = voters.clone();
@@ -147,7 +96,7 @@ impl Watcher {
             });
             if let Ok((connection, Some(partition))) = asked {
                 self.connection = Some(connection);
-                return Some(QuorumStatus::of(&partition));
+                return Some(partition);
             }
         }
         None

@@ -200,7 +200,7 @@ impl Supervisor {
         if self.told.is_some() {
             self.follow_changes()?;
         }
-        let status = self.status.as_ref().filter(|status| status.commits());
+        let status = self.status.as_ref().filter(|one| status::commits(one));
         let leader = status.map(|status| (status.leader_id, status.leader_epoch));
         if let Some((leader_id, epoch)) = leader.filter(|_| self.told != leader) {
             if self.json && self.told.is_none() {

@@ -2,6 +2,7 @@
 
 use super::status::QuorumStatus;
 use quorate_raft::NodeId;
+use quorate_wire::describe_quorum::DescribedReplica;
 
 /// A follower that has not fetched for longer than this is told as silent. A healthy one fetches
 /// at least every 500 ms.
@@ -65,18 +66,19 @@ pub(super) fn lines(
 
 /// Where a reassignment leads, and what it waits for.
 fn moving(status: &QuorumStatus) -> Option<String> {
-    let listed = |ids: &[NodeId]| {
-        let ids: Vec<_> = ids.iter().map(ToString::to_string).collect();
+    let listed = |only_awaited: bool| {
+        let shown = status
+            .targets
+            .iter()
+            .filter(|target| !only_awaited || !target.error_code.is_none());
+        let ids: Vec<_> = shown.map(|target| target.replica_id.to_string()).collect();
         ids.join(",")
     };
-    if status.targets.is_empty() {
-        return None;
+    match (listed(false).as_str(), listed(true).as_str()) {
+        ("", _) => None,
+        (targets, "") => Some(format!("moving   to voters {targets}")),
+        (targets, awaited) => Some(format!("moving   to voters {targets}, waits for {awaited}")),
     }
-    let line = format!("moving   to voters {}", listed(&status.targets));
-    Some(match &status.awaited[..] {
-        [] => line,
-        awaited => format!("{line}, waits for {}", listed(awaited)),
-    })
 }
 
 /// Addresses for a client to begin with, as many as fit into `columns`. One is enough.
@@ -113,7 +115,7 @@ fn row(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String {
 /// Log end and lag of a voter, as the leader knows them.
 fn offsets(id: NodeId, status: Option<&QuorumStatus>) -> (String, String) {
     let end_of = |id: NodeId| {
-        let replica = status?.replicas.iter().find(|replica| replica.id == id)?;
+        let replica = replica(status?, id)?;
         (replica.log_end_offset.0 >= 0).then_some(replica.log_end_offset.0)
     };
     let leader = status.and_then(|status| end_of(status.leader_id));
@@ -127,15 +129,17 @@ fn offsets(id: NodeId, status: Option<&QuorumStatus>) -> (String, String) {
     }
 }
 
+fn replica(status: &QuorumStatus, id: NodeId) -> Option<&DescribedReplica> {
+    let mut all = status.current_voters.iter().chain(&status.observers);
+    all.find(|replica| replica.replica_id == id)
+}
+
 /// What a voter is doing, in a few words.
 fn state(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String {
-    let last_fetch = status.and_then(|status| {
-        let mut replicas = status.replicas.iter();
-        let replica = replicas.find(|replica| replica.id == voter.id)?;
-        Some((replica.last_fetch_timestamp, replica.is_voter))
-    });
-    let is_observer = last_fetch.is_some_and(|(_, is_voter)| !is_voter);
-    let last_fetch = last_fetch.map(|(at, _)| at);
+    let last_fetch =
+        status.and_then(|status| Some(replica(status, voter.id)?.last_fetch_timestamp));
+    let mut voters = status.iter().flat_map(|status| &status.current_voters);
+    let is_observer = !voters.any(|one| one.replica_id == voter.id);
     let leads = status.is_some_and(|status| status.leader_id == voter.id);
     let role = match last_fetch {
         _ if leads => "leader",
@@ -157,7 +161,6 @@ fn state(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String
 
 #[cfg(test)]
 mod tests {
-    use super::super::status::ReplicaStatus;
     use super::*;
     use quorate_raft::{Epoch, Offset};
 
@@ -183,23 +186,22 @@ mod tests {
 
     /// Leader 1, and voter 2 that last fetched at `fetched`.
     fn status(fetched: i64) -> QuorumStatus {
-        let replica = |id, end, last_fetch_timestamp| ReplicaStatus {
-            id,
+        let replica = |id, end, last_fetch_timestamp| DescribedReplica {
+            replica_id: id,
             log_end_offset: Offset(end),
             last_fetch_timestamp,
-            is_voter: true,
+            ..Default::default()
         };
         QuorumStatus {
             leader_id: 1,
             leader_epoch: Epoch(3),
             high_watermark: Offset(40),
-            replicas: vec![
+            current_voters: vec![
                 replica(1, 50, NOW),
                 replica(2, 40, fetched),
                 replica(3, -1, -1),
             ],
-            targets: Vec::new(),
-            awaited: Vec::new(),
+            ..Default::default()
         }
     }
 
@@ -232,10 +234,11 @@ mod tests {
     #[test]
     fn a_reassignment_and_what_it_waits_for_have_a_line() {
         let mut status = status(NOW);
-        status.replicas[2].is_voter = false;
-        status.replicas[2].last_fetch_timestamp = NOW;
-        status.targets = vec![1, 3];
-        status.awaited = vec![3];
+        status.observers = status.current_voters.split_off(2);
+        status.observers[0].last_fetch_timestamp = NOW;
+        status.targets = vec![Default::default(); 2];
+        (status.targets[0].replica_id, status.targets[1].replica_id) = (1, 3);
+        status.targets[1].error_code = quorate_raft::ErrorCode::REQUEST_TIMED_OUT;
         let lines = lines(&[voter(1), voter(2), voter(3)], Some(&status), NOW);
         assert!(lines[3].ends_with("observer"));
         assert_eq!(lines[6], "moving   to voters 1,3, waits for 3");
@@ -259,7 +262,7 @@ mod tests {
         let mut busy = status(NOW);
         busy.leader_epoch = Epoch(i32::MAX);
         busy.high_watermark = Offset(999_999_999_999);
-        for replica in &mut busy.replicas {
+        for replica in &mut busy.current_voters {
             replica.log_end_offset = Offset(999_999_999_999);
         }
         for status in [None, Some(&busy)] {

@@ -27,9 +27,7 @@ mod voters;
 
 pub use error::{CliError, RecoverError};
 
-use args::{
-    Cli, Command, LogCommand, LogFormat, LogLevel, QuorumCommand, SecurityCommand, SnapshotCommand,
-};
+use args::{Cli, Command, LogCommand, QuorumCommand, SecurityCommand, SnapshotCommand};
 use clap::Parser;
 use clap::error::ErrorKind;
 use error::Failure;
@@ -56,8 +54,8 @@ pub fn main() -> ExitCode {
         );
     }
     let logging = VoterLogging {
-        level: cli.log_level.map(LogLevel::as_str),
-        format: Some(cli.log_format.as_str()),
+        level: cli.log_level,
+        format: Some(cli.log_format),
     };
     let code = end(run(cli.command, logging));
     logging::flush(logging::EXIT_PATIENCE);
@@ -98,7 +96,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Quorum(QuorumCommand::Reassign(args)) => voters::reassign(&args),
         Command::Quorum(QuorumCommand::AddVoter(args)) => voters::add(&args),
         Command::Quorum(QuorumCommand::RemoveVoter(args)) => voters::remove(&args),
-        Command::Quorum(QuorumCommand::Upgrade(args)) => voters::upgrade(&args),
+        Command::Quorum(QuorumCommand::Upgrade(bootstrap)) => voters::upgrade(&bootstrap),
         Command::Quorum(QuorumCommand::Policy(args)) => policy::run(&args),
         Command::Recover(args) => return recover::run(&args),
         Command::Append(args) => append::run(args),
@@ -113,8 +111,8 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Acl(command) => security::acl(&command),
         Command::Security(SecurityCommand::Copy(args)) => security::copy(&args),
         Command::Certs(args) => security::certs(&args),
-        Command::Completions(args) => manual::completions(&args),
-        Command::Man(args) => manual::man(&args),
+        Command::Completions { shell } => manual::completions(shell),
+        Command::Man { dir } => manual::man(dir.as_deref()),
     };
     Ok(done?)
 }
@@ -163,7 +161,7 @@ fn start_logging(cli: &Cli) {
         "warn"
     };
     let filter = match cli.log_level {
-        Some(level) => EnvFilter::new(level.as_str()),
+        Some(level) => EnvFilter::new(level),
         // Set to nothing it would mean to log nothing, not even errors.
         None if std::env::var_os(EnvFilter::DEFAULT_ENV).is_none_or(|value| value.is_empty()) => {
             EnvFilter::new(default)
@@ -171,8 +169,8 @@ fn start_logging(cli: &Cli) {
         None => EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default)),
     };
     let format = match cli.log_format {
-        LogFormat::Text => logging::Format::Text,
-        LogFormat::Json => logging::Format::Json,
+        "json" => logging::Format::Json,
+        _ => logging::Format::Text,
     };
     logging::start(filter, format, cli.command.runs_a_node());
 }

@@ -43,6 +43,7 @@ use quorate_raft::{Endpoint, NodeId};
 use quorate_replica::Now;
 use quorate_security::Guard;
 use serde::Serialize;
+pub use status::ShownProblem;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::Arc;

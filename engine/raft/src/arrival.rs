@@ -5,6 +5,7 @@
 //! the leader does not resign. They never renew the leader's read lease. A link below that rate
 //! counts as broken.
 
+use crate::config::Config;
 use crate::raft::{Raft, State};
 use crate::types::{Instant, NodeId};
 
@@ -24,14 +25,15 @@ pub(crate) struct Arrival {
 impl Arrival {
     /// Takes in bytes that have just arrived. True once for each measure in which there were
     /// enough of them. What comes after a pause begins a new measure and does not count.
-    fn take(&mut self, now: Instant, bytes: usize, rate: Rate) -> bool {
-        let is_late = now.ms_since(self.since) > rate.measure_ms;
+    fn take(&mut self, now: Instant, bytes: usize, config: &Config) -> bool {
+        let measure_ms = config.fetch_timeout_ms.min(config.request_timeout_ms) / MEASURES;
+        let is_late = now.ms_since(self.since) > measure_ms;
         if is_late {
             (self.since, self.bytes) = (now, 0);
             return false;
         }
         self.bytes += bytes as u64;
-        let is_enough = self.bytes * 1000 >= rate.bytes_per_s * rate.measure_ms;
+        let is_enough = self.bytes * 1000 >= config.response_rate_min * measure_ms;
         if is_enough {
             (self.since, self.bytes) = (now, 0);
         }
@@ -39,26 +41,11 @@ impl Arrival {
     }
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Rate {
-    bytes_per_s: u64,
-    measure_ms: u64,
-}
-
 impl Raft {
-    fn response_rate(&self) -> Rate {
-        let timeout_ms = self.config.fetch_timeout_ms;
-        Rate {
-            bytes_per_s: self.config.response_rate_min,
-            measure_ms: timeout_ms.min(self.config.request_timeout_ms) / MEASURES,
-        }
-    }
-
     /// `bytes` of a response of `from` have arrived, and not all of it. At a sufficient rate they
     /// restart the timers that wait for it.
     pub fn on_response_arriving(&mut self, now: Instant, from: NodeId, bytes: usize) {
-        let rate = self.response_rate();
-        if !self.arriving.take(now, bytes, rate) {
+        if !self.arriving.take(now, bytes, &self.config) {
             return;
         }
         let is_awaited = self.requests.extend_fetch(now, from) | self.extend_session(now, from);
@@ -71,7 +58,6 @@ impl Raft {
     /// `bytes` of responses to the Fetches on this connection have reached the other end. At a
     /// sufficient rate they keep a leader from resigning, as a Fetch of that voter does.
     pub fn on_response_leaving(&mut self, now: Instant, connection: u64, bytes: usize) {
-        let rate = self.response_rate();
         let State::Leader(leader) = &mut self.state else {
             return;
         };
@@ -80,7 +66,7 @@ impl Raft {
         let Some((&id, voter)) = receiving else {
             return;
         };
-        if voter.leaving.take(now, bytes, rate) {
+        if voter.leaving.take(now, bytes, &self.config) {
             self.on_voter_contact(now, id);
             self.on_voter_receives(now, id);
         }
@@ -91,10 +77,7 @@ impl Raft {
 mod tests {
     use super::*;
 
-    const RATE: Rate = Rate {
-        bytes_per_s: 1000,
-        measure_ms: 500,
-    };
+    use crate::{Endpoint, ReplicaKey, VoterSet};
 
     fn ms(ms: u64) -> Instant {
         Instant::default().plus_ms(ms)
@@ -102,10 +85,15 @@ mod tests {
 
     /// How many measures of ten seconds are good if `bytes` arrive every `pause_ms`.
     fn good_measures(bytes: usize, pause_ms: u64) -> usize {
+        let (key, endpoint) = (ReplicaKey::of(1), Endpoint::new("h", 1));
+        let config = Config {
+            response_rate_min: 1000,
+            ..Config::with_defaults(key, VoterSet::default(), endpoint)
+        };
         let mut arrival = Arrival::default();
         let times = (10_000..20_000).step_by(usize::try_from(pause_ms).unwrap());
         times
-            .filter(|at| arrival.take(ms(*at), bytes, RATE))
+            .filter(|at| arrival.take(ms(*at), bytes, &config))
             .count()
     }
 

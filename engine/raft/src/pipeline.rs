@@ -114,9 +114,9 @@ fn place_of(number: u64) -> usize {
 
 /// When the responses of a session leave.
 ///
-/// If each got its response as soon as there is a record, all Fetches would be used up within a
-/// moment, and what comes next would wait for the first of them to come round again. So the second
-/// half of them is spread over that time.
+/// A response for each record would use up all Fetches within a moment. The next record would then
+/// wait for the first Fetch to come round again. So the second half of them is spread over that
+/// time.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pace {
     /// Fetches without a response, and the most that there have been: the replica's window.

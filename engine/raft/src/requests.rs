@@ -5,6 +5,7 @@
 //! earlier state asked is dropped (Kafka `RequestManager`). The pause after failures in a row is
 //! exponential with jitter (KIP-595 configuration, KIP-580), where Kafka's is constant.
 
+use crate::config::Config;
 use crate::discovery::is_probe;
 use crate::output::RequestId;
 use crate::rng::Rng;
@@ -43,18 +44,12 @@ struct Destination {
     failures: u32,
 }
 
-/// How long to wait for a response, and before asking again.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Patience {
-    pub(crate) request_timeout_ms: u64,
-    pub(crate) retry_backoff_ms: u64,
-    pub(crate) retry_backoff_max_ms: u64,
-}
-
 /// The outstanding requests and the pauses, per peer.
 #[derive(Debug)]
 pub(crate) struct RequestManager {
-    patience: Patience,
+    request_timeout_ms: u64,
+    retry_backoff_ms: u64,
+    retry_backoff_max_ms: u64,
     next_id: u64,
     /// Peers that were ever asked in this state; bounded by voters and bootstrap servers.
     destinations: BTreeMap<NodeId, Destination>,
@@ -70,9 +65,11 @@ pub(crate) fn backoff_ms(base_ms: u64, max_ms: u64, failures: u32, rng: &mut Rng
 }
 
 impl RequestManager {
-    pub(crate) fn new(patience: Patience) -> Self {
+    pub(crate) fn new(config: &Config) -> Self {
         Self {
-            patience,
+            request_timeout_ms: config.request_timeout_ms.max(1),
+            retry_backoff_ms: config.retry_backoff_ms,
+            retry_backoff_max_ms: config.retry_backoff_max_ms,
             next_id: 1,
             destinations: BTreeMap::new(),
         }
@@ -148,7 +145,7 @@ impl RequestManager {
         assert!(self.is_ready(peer), "two requests at once to {peer}");
         let id = RequestId(self.next_id);
         self.next_id += 1;
-        let deadline = now.plus_ms(self.patience.request_timeout_ms);
+        let deadline = now.plus_ms(self.request_timeout_ms);
         self.destination(peer).connection = Connection::Awaiting { id, kind, deadline };
         id
     }
@@ -158,13 +155,13 @@ impl RequestManager {
     pub(crate) fn start_behind(&mut self, now: Instant) -> (RequestId, Instant) {
         let id = RequestId(self.next_id);
         self.next_id += 1;
-        (id, now.plus_ms(self.patience.request_timeout_ms))
+        (id, now.plus_ms(self.request_timeout_ms))
     }
 
     /// The response to the Fetch from `peer` is still arriving: it may take as long again. False:
     /// there is no such Fetch.
     pub(crate) fn extend_fetch(&mut self, now: Instant, peer: NodeId) -> bool {
-        let later = now.plus_ms(self.patience.request_timeout_ms);
+        let later = now.plus_ms(self.request_timeout_ms);
         match self
             .destinations
             .get_mut(&peer)
@@ -204,7 +201,7 @@ impl RequestManager {
     /// The connection to a leader broke. It is tried again at once, and if that breaks as well
     /// after a millisecond or two: while a process dies its port may still take connections.
     pub(crate) fn broke(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
-        let max_ms = self.patience.retry_backoff_max_ms;
+        let max_ms = self.retry_backoff_max_ms;
         let destination = self.destination(peer);
         destination.failures = destination.failures.saturating_add(1);
         if destination.failures > 1 {
@@ -226,10 +223,10 @@ impl RequestManager {
 
     /// Leaves `peer` alone for longer with each failure in a row.
     pub(crate) fn failed(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
-        let patience = self.patience;
+        let (base, max) = (self.retry_backoff_ms, self.retry_backoff_max_ms);
         let destination = self.destination(peer);
         destination.failures = destination.failures.saturating_add(1);
-        let (base, max) = (patience.retry_backoff_ms, patience.retry_backoff_max_ms);
+
         let pause = backoff_ms(base, max, destination.failures, rng);
         destination.connection = Connection::BackingOff {
             until: now.plus_ms(pause.max(1)),
@@ -288,11 +285,13 @@ mod tests {
     use super::*;
 
     fn manager() -> RequestManager {
-        RequestManager::new(Patience {
+        RequestManager {
             request_timeout_ms: 100,
             retry_backoff_ms: 20,
             retry_backoff_max_ms: 1000,
-        })
+            next_id: 1,
+            destinations: BTreeMap::new(),
+        }
     }
 
     fn ms(ms: u64) -> Instant {

@@ -13,7 +13,7 @@ use crate::log_view::LogView;
 use crate::mutant::Mutation;
 use crate::output::{ElectionState, Outputs};
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
-use crate::requests::{Patience, RequestManager};
+use crate::requests::RequestManager;
 use crate::rng::Rng;
 use crate::save_time::SaveTime;
 use crate::types::{Epoch, Instant};
@@ -21,7 +21,7 @@ use crate::unattached::Unattached;
 use crate::voters::{Voters, VotersRecord};
 use alloc::vec::Vec;
 
-/// What a replica finds at its start.
+/// The stored state that a replica starts with.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct StoredState {
@@ -118,11 +118,7 @@ impl Raft {
             "{election:?}"
         );
         let log = LogView::new(log);
-        let patience = Patience {
-            request_timeout_ms: config.request_timeout_ms.max(1),
-            retry_backoff_ms: config.retry_backoff_ms,
-            retry_backoff_max_ms: config.retry_backoff_max_ms,
-        };
+        let requests = RequestManager::new(&config);
         let mut raft = Self {
             rng: Rng::new(
                 config
@@ -130,7 +126,7 @@ impl Raft {
                     .wrapping_add(u64::from(config.local.id.unsigned_abs()) << 32),
             ),
             election: Election::new(restored_election(election, &log)),
-            requests: RequestManager::new(patience),
+            requests,
             state: State::Unattached(Unattached {
                 election_deadline: None,
             }),

@@ -25,6 +25,13 @@ impl Key {
     }
 }
 
+/// An operation that was pushed and has not begun.
+pub(crate) struct Pending {
+    pub(crate) key: Key,
+    /// Whether the next one may start only when this one succeeded.
+    pub(crate) link: bool,
+}
+
 /// An operation with its caller's name for it.
 pub(crate) struct Slot {
     pub(crate) op: Op,

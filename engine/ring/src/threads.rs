@@ -10,7 +10,7 @@ mod sockets;
 
 use crate::completion::{Completion, Counters, Wait};
 use crate::op::Op;
-use crate::slots::{Key, Slots};
+use crate::slots::{Pending, Slots};
 use crate::waker::{WakeState, Waker};
 use disk::{Disk, Step};
 use sockets::Sockets;
@@ -18,13 +18,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{hint, io};
-
-/// An operation that was pushed and not begun.
-struct Pending {
-    key: Key,
-    /// Whether the next one may start only when this one succeeded.
-    link: bool,
-}
 
 /// A ring's operations, carried out by epoll and threads.
 ///

@@ -19,7 +19,7 @@ use crate::buffer::AlignedBuf;
 use crate::completion::{Completion, Counters};
 use crate::op::Op;
 use crate::setup::{self, Facility, RingConfig, RingError};
-use crate::slots::{Key, Slots};
+use crate::slots::{Key, Pending, Slots};
 use crate::threads::disk::{Disk, Step};
 use crate::waker::{WakeState, Waker};
 use io_uring::IoUring;
@@ -32,13 +32,6 @@ use std::time::Instant;
 
 mod registered;
 mod turn;
-
-/// An operation that was pushed and is not in the submission queue yet.
-struct Pending {
-    key: Key,
-    /// Whether the next one may start only when this one succeeded.
-    link: bool,
-}
 
 /// Threads for disk operations, and what is to go to them in the next turn.
 struct Offload {

@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, Thread};
 use std::time::Duration;
 use tracing_subscriber::EnvFilter;
-use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer as FormatWriter;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
@@ -176,17 +175,6 @@ fn notice(dropped: u64, format: Format) -> String {
     }
 }
 
-/// What tracing writes its lines to.
-struct ToQueue;
-
-impl<'a> MakeWriter<'a> for ToQueue {
-    type Writer = LineWriter;
-
-    fn make_writer(&'a self) -> LineWriter {
-        LineWriter
-    }
-}
-
 /// Takes whole lines: tracing formats each into memory and writes it at once.
 struct LineWriter;
 
@@ -213,7 +201,7 @@ pub fn start(filter: EnvFilter, format: Format, through_queue: bool) {
     let subscriber = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(format == Format::Text && io::stderr().is_terminal())
-        .with_writer(ToQueue);
+        .with_writer(|| LineWriter);
     match format {
         Format::Text => subscriber.init(),
         Format::Json => subscriber.json().flatten_event(false).init(),

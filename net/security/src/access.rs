@@ -1,4 +1,4 @@
-//! What the service of a request must know about the listener and the rights of its connection.
+//! The listener and the rights of a connection, as the service of its requests needs them.
 
 /// The default is a client of the first listener that may see everything.
 #[doc(hidden)]

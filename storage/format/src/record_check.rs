@@ -23,13 +23,6 @@ pub(crate) enum RecordsFault {
     Source,
 }
 
-/// Why a field can't be read.
-enum Fault {
-    Malformed(&'static str),
-    TooLarge,
-    Source,
-}
-
 /// Checks the records in `source` to its end, of which at most `bytes_max` are read. How many bytes
 /// there were.
 ///
@@ -53,18 +46,22 @@ pub(crate) fn check_records(
         .map_err(|fault| fault.in_record(header.count))?
         .is_empty()
     {
-        let fault = Fault::Malformed("unexpected bytes follow the last record");
+        let fault = RecordsFault::malformed("unexpected bytes follow the last record");
         return Err(fault.in_record(header.count));
     }
     Ok(stream.position)
 }
 
-impl Fault {
-    fn in_record(self, index: i32) -> RecordsFault {
+impl RecordsFault {
+    /// A fault of a field. [`Self::in_record`] adds the record.
+    fn malformed(fault: &'static str) -> Self {
+        Self::Record { index: 0, fault }
+    }
+
+    fn in_record(self, index: i32) -> Self {
         match self {
-            Self::Malformed(fault) => RecordsFault::Record { index, fault },
-            Self::TooLarge => RecordsFault::TooLarge,
-            Self::Source => RecordsFault::Source,
+            Self::Record { fault, .. } => Self::Record { index, fault },
+            other => other,
         }
     }
 }
@@ -74,7 +71,7 @@ fn next_record<B: BufRead>(
     stream: &mut Stream<'_, B>,
     header: &BatchHeader,
     index: i32,
-) -> Result<(), Fault> {
+) -> Result<(), RecordsFault> {
     let there = stream.peek()?;
     let mut rest = there;
     if let Some(length) = take_i64(&mut rest).and_then(length_of)
@@ -95,15 +92,15 @@ fn check_record(
     length: u64,
     header: &BatchHeader,
     index: i32,
-) -> Result<(), Fault> {
+) -> Result<(), RecordsFault> {
     let end = source.position() + length;
     skip_within(source, 1, end, "its attributes are missing")?;
     let timestamp_delta = source.signed("its timestamp is missing")?;
     if header.base_timestamp.checked_add(timestamp_delta).is_none() {
-        return Err(Fault::Malformed("its timestamp is out of range"));
+        return Err(RecordsFault::malformed("its timestamp is out of range"));
     }
     if !header.may_have(index, source.signed("its offset is missing")?) {
-        return Err(Fault::Malformed("its offset is not the next one"));
+        return Err(RecordsFault::malformed("its offset is not the next one"));
     }
     nullable(source, end, "its key is truncated")?;
     nullable(source, end, "its value is truncated")?;
@@ -120,18 +117,18 @@ fn check_record(
     if source.position() == end {
         Ok(())
     } else {
-        Err(Fault::Malformed(
+        Err(RecordsFault::malformed(
             "it is shorter or longer than its length field",
         ))
     }
 }
 
 /// Passes over bytes that may be null.
-fn nullable(source: &mut impl Source, end: u64, fault: &'static str) -> Result<(), Fault> {
+fn nullable(source: &mut impl Source, end: u64, fault: &'static str) -> Result<(), RecordsFault> {
     match source.signed(fault)? {
         -1 => Ok(()),
         length => {
-            let length = length_of(length).ok_or(Fault::Malformed(fault))?;
+            let length = length_of(length).ok_or(RecordsFault::malformed(fault))?;
             skip_within(source, length, end, fault)
         }
     }
@@ -142,9 +139,9 @@ fn length(
     source: &mut impl Source,
     missing: &'static str,
     negative: &'static str,
-) -> Result<u64, Fault> {
+) -> Result<u64, RecordsFault> {
     let length = source.signed(missing)?;
-    length_of(length).ok_or(Fault::Malformed(negative))
+    length_of(length).ok_or(RecordsFault::malformed(negative))
 }
 
 fn length_of(length: i64) -> Option<u64> {
@@ -158,9 +155,9 @@ fn skip_within(
     count: u64,
     end: u64,
     fault: &'static str,
-) -> Result<(), Fault> {
+) -> Result<(), RecordsFault> {
     if source.position() + count > end {
-        return Err(Fault::Malformed(fault));
+        return Err(RecordsFault::malformed(fault));
     }
     source.skip(count, fault)
 }
@@ -171,10 +168,10 @@ trait Source {
     fn position(&self) -> u64;
 
     /// A zigzag number of up to 64 bits, in ten bytes or fewer.
-    fn signed(&mut self, fault: &'static str) -> Result<i64, Fault>;
+    fn signed(&mut self, fault: &'static str) -> Result<i64, RecordsFault>;
 
     /// Passes over bytes.
-    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault>;
+    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), RecordsFault>;
 }
 
 /// A record that is all in memory. Its position counts up to the greatest number there is.
@@ -183,13 +180,13 @@ impl Source for &[u8] {
         MEMORY_END - self.len() as u64
     }
 
-    fn signed(&mut self, fault: &'static str) -> Result<i64, Fault> {
-        take_i64(self).ok_or(Fault::Malformed(fault))
+    fn signed(&mut self, fault: &'static str) -> Result<i64, RecordsFault> {
+        take_i64(self).ok_or(RecordsFault::malformed(fault))
     }
 
-    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault> {
+    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), RecordsFault> {
         let rest = usize::try_from(count).ok().and_then(|at| self.get(at..));
-        *self = rest.ok_or(Fault::Malformed(fault))?;
+        *self = rest.ok_or(RecordsFault::malformed(fault))?;
         Ok(())
     }
 }
@@ -206,13 +203,13 @@ struct Stream<'a, B> {
 
 impl<B: BufRead> Stream<'_, B> {
     /// Some of the next bytes; none at the end.
-    fn peek(&mut self) -> Result<&[u8], Fault> {
+    fn peek(&mut self) -> Result<&[u8], RecordsFault> {
         let bytes = self.source.fill_buf().map_err(|error| match error.kind() {
-            ErrorKind::FileTooLarge => Fault::TooLarge,
-            _ => Fault::Source,
+            ErrorKind::FileTooLarge => RecordsFault::TooLarge,
+            _ => RecordsFault::Source,
         })?;
         if self.position + bytes.len() as u64 > self.bytes_max {
-            return Err(Fault::TooLarge);
+            return Err(RecordsFault::TooLarge);
         }
         Ok(bytes)
     }
@@ -228,25 +225,25 @@ impl<B: BufRead> Source for Stream<'_, B> {
         self.position
     }
 
-    fn signed(&mut self, fault: &'static str) -> Result<i64, Fault> {
+    fn signed(&mut self, fault: &'static str) -> Result<i64, RecordsFault> {
         let mut bytes = [0; 10];
         for index in 0..bytes.len() {
-            let byte = *self.peek()?.first().ok_or(Fault::Malformed(fault))?;
+            let byte = *self.peek()?.first().ok_or(RecordsFault::malformed(fault))?;
             self.advance(1);
             bytes[index] = byte;
             if byte & 0x80 == 0 {
-                return take_i64(&mut &bytes[..=index]).ok_or(Fault::Malformed(fault));
+                return take_i64(&mut &bytes[..=index]).ok_or(RecordsFault::malformed(fault));
             }
         }
-        Err(Fault::Malformed(fault))
+        Err(RecordsFault::malformed(fault))
     }
 
-    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault> {
+    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), RecordsFault> {
         let mut left = count;
         while left > 0 {
             let there = self.peek()?.len();
             if there == 0 {
-                return Err(Fault::Malformed(fault));
+                return Err(RecordsFault::malformed(fault));
             }
             let step = usize::try_from(left).map_or(there, |left| left.min(there));
             self.advance(step);

@@ -41,7 +41,7 @@ async fn append(
     let mut appender = Appender {
         client,
         key: args.key.as_deref().map(str::as_bytes),
-        out: Warnings(Some(Output::new())),
+        out: Some(Output::new()),
     };
     if args.atomic {
         return appender.append_all(lines).await;
@@ -60,7 +60,7 @@ async fn append(
 struct Appender<'a> {
     client: Client,
     key: Option<&'a [u8]>,
-    out: Warnings,
+    out: Option<Output>,
 }
 
 impl Appender<'_> {
@@ -73,7 +73,8 @@ impl Appender<'_> {
         }
         let sent = now();
         let out = &mut self.out;
-        let on_ack = |_, ack: client::ProduceAck| out.tell(ack.base_offset, sent.elapsed());
+        let on_ack =
+            |_, ack: client::ProduceAck| print_offset(out, ack.base_offset, sent.elapsed());
         Ok(self.client.produce_many(&batches, on_ack).await?)
     }
 
@@ -97,7 +98,7 @@ impl Appender<'_> {
         let Offset(base) = self.client.produce(batch).await?.base_offset;
         let elapsed = sent.elapsed();
         for (_, offset) in all.iter().zip(base..) {
-            self.out.tell(Offset(offset), elapsed);
+            print_offset(&mut self.out, Offset(offset), elapsed);
         }
         Ok(())
     }
@@ -126,19 +127,14 @@ fn batch(
     Ok(builder.build().into())
 }
 
-/// Where what was committed is told, as long as somebody reads it. The input is appended in any
-/// case.
-struct Warnings(Option<Output>);
-
-impl Warnings {
-    fn tell(&mut self, offset: Offset, elapsed: Duration) {
-        let ms = elapsed.as_secs_f64() * 1000.0;
-        let line = format_args!("offset {offset} committed in {ms:.3} ms");
-        if let Some(out) = &mut self.0
-            && out.line(line).and_then(|()| out.flush()).is_err()
-        {
-            self.0 = None;
-        }
+/// Prints a committed offset, as long as the output has a reader. The append goes on without one.
+fn print_offset(output: &mut Option<Output>, offset: Offset, elapsed: Duration) {
+    let ms = elapsed.as_secs_f64() * 1000.0;
+    let line = format_args!("offset {offset} committed in {ms:.3} ms");
+    if let Some(out) = output
+        && out.line(line).and_then(|()| out.flush()).is_err()
+    {
+        *output = None;
     }
 }
 

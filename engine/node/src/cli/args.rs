@@ -11,7 +11,8 @@ pub(super) use quorum_address::{Access, Addresses, Bootstrap, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
 pub(super) use security::{AclCommand, CertsArgs, CopyArgs, Place, SecurityCommand, UserCommand};
 
-use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{ArgGroup, Args, Parser, Subcommand};
 use quorate_config::parse_first_voters;
 use quorate_raft::{NodeId, VoterSet};
 use std::path::PathBuf;
@@ -35,51 +36,22 @@ pub(super) struct Cli {
     #[command(subcommand)]
     pub command: Command,
     /// Log level on standard error. Default: RUST_LOG, else info for nodes and warn for commands
-    #[arg(long, global = true, value_name = "LEVEL")]
-    pub log_level: Option<LogLevel>,
+    #[arg(long, global = true, value_name = "LEVEL", value_parser = one_of(&LOG_LEVELS))]
+    pub log_level: Option<&'static str>,
     /// Format of log lines
     #[arg(long, global = true, value_name = "FORMAT", default_value = "text")]
-    pub log_format: LogFormat,
+    #[arg(value_parser = one_of(&["text", "json"]))]
+    pub log_format: &'static str,
 }
 
-/// Format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum LogFormat {
-    Text,
-    Json,
-}
+const LOG_LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
-impl LogFormat {
-    pub(super) fn as_str(self) -> &'static str {
-        match self {
-            Self::Text => "text",
-            Self::Json => "json",
-        }
-    }
-}
-
-/// Least severe level that is logged.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(super) enum LogLevel {
-    Off,
-    Error,
-    Warn,
-    Info,
-    Debug,
-    Trace,
-}
-
-impl LogLevel {
-    pub(super) fn as_str(self) -> &'static str {
-        match self {
-            Self::Off => "off",
-            Self::Error => "error",
-            Self::Warn => "warn",
-            Self::Info => "info",
-            Self::Debug => "debug",
-            Self::Trace => "trace",
-        }
-    }
+/// Accepts one of `words`.
+fn one_of(words: &'static [&'static str]) -> impl TypedValueParser<Value = &'static str> {
+    PossibleValuesParser::new(words).map(|given| {
+        let found = words.iter().find(|word| **word == given);
+        *found.expect("the parser accepts only these")
+    })
 }
 
 #[derive(Debug, Subcommand)]
@@ -125,9 +97,26 @@ pub(super) enum Command {
     /// Make certificates for nodes and clients, signed by an authority of your own
     Certs(CertsArgs),
     /// Print a completion script for a shell
-    Completions(CompletionsArgs),
+    #[command(after_help = "\
+Examples:
+  quorate completions bash > /etc/bash_completion.d/quorate
+  quorate completions zsh > ~/.zfunc/_quorate
+  quorate completions fish > ~/.config/fish/completions/quorate.fish")]
+    Completions {
+        /// The shell
+        #[arg(value_name = "SHELL")]
+        shell: clap_complete::Shell,
+    },
     /// Print the manual page, or write one page for each command
-    Man(ManArgs),
+    #[command(after_help = "\
+Examples:
+  quorate man | man -l -
+  quorate man --dir /usr/local/share/man/man1      (quorate.1, quorate-server.1, ...)")]
+    Man {
+        /// Write one page for each command into this directory
+        #[arg(long, value_name = "DIR")]
+        dir: Option<PathBuf>,
+    },
 }
 
 impl Command {
@@ -141,7 +130,7 @@ impl Command {
                 QuorumCommand::AddVoter(args) | QuorumCommand::RemoveVoter(args) => {
                     &args.bootstrap.quorum.access
                 }
-                QuorumCommand::Upgrade(args) => &args.bootstrap.quorum.access,
+                QuorumCommand::Upgrade(bootstrap) => &bootstrap.quorum.access,
                 QuorumCommand::Policy(args) => &args.bootstrap.quorum.access,
             }),
             Self::Append(args) => Some(&args.quorum.access),
@@ -179,7 +168,14 @@ pub(super) enum QuorumCommand {
     /// Make a voter an observer
     RemoveVoter(VoterArgs),
     /// Move the voters from the configuration files into the log, so that they can change
-    Upgrade(UpgradeArgs),
+    #[command(after_help = "\
+All voters must run a release that supports it. Earlier releases can no longer start on these data
+directories, and there is no way back. Afterwards, replace controller.quorum.voters by
+controller.quorum.bootstrap.servers on each node, with its next restart.
+
+Example:
+  quorate quorum upgrade --bootstrap-server 127.0.0.1:9092")]
+    Upgrade(Bootstrap),
     /// Show or change how much of the log is kept
     Policy(PolicyArgs),
 }
@@ -242,14 +238,6 @@ pub(super) struct DevArgs {
     pub remove_voter: Option<NodeId>,
 }
 
-/// The voters of a new quorum in one argument.
-#[derive(Clone, Debug)]
-pub(super) struct InitialControllers(pub VoterSet);
-
-fn initial_controllers(text: &str) -> Result<InitialControllers, quorate_config::ValueFault> {
-    parse_first_voters(text).map(InitialControllers)
-}
-
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Format only the directory of a new node. A voter with an empty directory has forgotten its votes and
@@ -279,8 +267,8 @@ pub(super) struct FormatArgs {
     #[arg(long, short = 's', conflicts_with = "initial_controllers")]
     pub standalone: bool,
     /// Begin a quorum with these voters, each as ID@HOST:PORT:DIRECTORY_ID
-    #[arg(long, short = 'I', value_name = "VOTER,..", value_parser = initial_controllers)]
-    pub initial_controllers: Option<InitialControllers>,
+    #[arg(long, short = 'I', value_name = "VOTER,..", value_parser = parse_first_voters)]
+    pub initial_controllers: Option<VoterSet>,
     /// Format a node that joins a quorum. This is the default; Kafka's scripts pass the option
     #[arg(long, short = 'N', conflicts_with_all = ["standalone", "initial_controllers"])]
     pub no_initial_controllers: bool,
@@ -414,19 +402,6 @@ pub(super) struct VoterArgs {
     /// Id of the node
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(NodeId).range(0..))]
     pub id: NodeId,
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = "\
-All voters must run a release that supports it. Earlier releases can no longer start on these data
-directories, and there is no way back. Afterwards, replace controller.quorum.voters by
-controller.quorum.bootstrap.servers on each node, with its next restart.
-
-Example:
-  quorate quorum upgrade --bootstrap-server 127.0.0.1:9092")]
-pub(super) struct UpgradeArgs {
-    #[command(flatten)]
-    pub bootstrap: Bootstrap,
 }
 
 /// A setting and its value.
@@ -591,27 +566,4 @@ pub(super) struct VerifyArgs {
     /// Show progress on standard error even if it is not a terminal
     #[arg(long)]
     pub progress: bool,
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  quorate completions bash > /etc/bash_completion.d/quorate
-  quorate completions zsh > ~/.zfunc/_quorate
-  quorate completions fish > ~/.config/fish/completions/quorate.fish")]
-pub(super) struct CompletionsArgs {
-    /// The shell
-    #[arg(value_name = "SHELL")]
-    pub shell: clap_complete::Shell,
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  quorate man | man -l -
-  quorate man --dir /usr/local/share/man/man1      (quorate.1, quorate-server.1, ...)")]
-pub(super) struct ManArgs {
-    /// Write one page for each command into this directory
-    #[arg(long, value_name = "DIR")]
-    pub dir: Option<PathBuf>,
 }

@@ -53,9 +53,7 @@ async fn write(args: &CheckpointArgs, search: Search) -> Result<(), CliError> {
         last = *header;
         Ok(checkpoint.add(batch)?)
     };
-    let end = copy_log(&mut client, start, policy, &mut meter, add)
-        .await?
-        .end;
+    let (end, _) = copy_log(&mut client, start, policy, &mut meter, add).await?;
     checkpoint.settle(end, last.epoch, last.max_timestamp)?;
     let path = checkpoint.finish()?;
     let mut out = Output::new();

@@ -14,14 +14,8 @@ const BYTES_MAX: i32 = 4 << 20;
 /// Responses in a row without a new record, after which the copy fails.
 const EMPTY_RESPONSES_MAX: u32 = 30;
 
-/// The state of the quorum at the end of a copy.
-pub(super) struct Copied {
-    /// The end of the copied batches.
-    pub(super) end: Offset,
-    pub(super) policy: Option<CleanupPolicy>,
-}
-
 /// Calls `add` for each committed batch from `start` on. `policy`: that at the start.
+/// Returns the end of the copied batches, and the policy at that moment.
 ///
 /// Below the start of its log a leader reads from its newest snapshot, and that lacks records that
 /// newer ones replace. So the copy must not end before that snapshot does. That is certain if the
@@ -32,7 +26,7 @@ pub(super) async fn copy_log(
     policy: Option<CleanupPolicy>,
     meter: &mut Meter,
     mut add: impl FnMut(&BatchHeader, &[u8]) -> Result<(), CliError>,
-) -> Result<Copied, CliError> {
+) -> Result<(Offset, Option<CleanupPolicy>), CliError> {
     let begun_at = local_start(client).await?;
     let (mut next, mut bytes, mut offsets, mut empty) = (start, 0, 0, 0);
     let ended_at = loop {
@@ -66,19 +60,16 @@ pub(super) async fn copy_log(
             break own;
         }
     };
-    let copied = Copied {
-        end: next,
-        policy: self::policy(client).await?,
-    };
+    let last_policy = self::policy(client).await?;
     // A compacted log forgets after a while that a key was deleted.
-    let policies = policy.into_iter().chain(copied.policy);
+    let policies = policy.into_iter().chain(last_policy);
     let compacted = policies.filter(|policy| policy.cleanup == Cleanup::Compact);
     let shortest = compacted.map(|policy| policy.delete_retention_ms).min();
     match shortest.map(u64::try_from) {
         Some(Ok(ms)) if ended_at > begun_at && meter.elapsed_ms() >= ms => {
             Err(CliError::SavedTooSlowly { ms })
         }
-        _ => Ok(copied),
+        _ => Ok((next, last_policy)),
     }
 }
 

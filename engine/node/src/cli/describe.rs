@@ -6,10 +6,11 @@ use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
 use super::voters::{moving_to, wait};
 use quorate_client::{TargetInfo, TargetWait};
+use quorate_observe::admin::ShownProblem;
 use quorate_problems as problems;
 use quorate_raft::{DirectoryId, NodeId};
 use quorate_wire::describe_quorum::{
-    DescribeQuorumPartitionResponse, DescribeQuorumResponse, DescribedProblem, DescribedReplica,
+    DescribeQuorumPartitionResponse, DescribeQuorumResponse, DescribedReplica,
 };
 use serde::Serialize;
 
@@ -29,7 +30,7 @@ struct Quorum {
     #[serde(skip)]
     targets: Vec<TargetInfo>,
     /// Problems that the leader has noticed.
-    problems: Vec<Problem>,
+    problems: Vec<ShownProblem>,
 }
 
 #[derive(Debug, Serialize)]
@@ -41,14 +42,6 @@ struct Target {
     last_caught_up_timestamp: i64,
     /// `silent`, `lagging` or `unsupported`; null if nothing keeps it from being a voter.
     waits_for: Option<&'static str>,
-}
-
-#[derive(Debug, Serialize)]
-struct Problem {
-    kind: String,
-    id: NodeId,
-    address: String,
-    text: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -99,7 +92,7 @@ impl Quorum {
             observers: partition.observers.iter().map(replica).collect(),
             target_voters: targets.iter().map(Target::of).collect(),
             targets,
-            problems: partition.problems.iter().map(Problem::of).collect(),
+            problems: partition.problems.iter().cloned().map(Into::into).collect(),
         })
     }
 
@@ -131,7 +124,9 @@ impl Quorum {
             lines.push(moving_to(&self.targets));
             lines.extend(self.targets.iter().filter_map(wait));
         }
-        lines.extend(self.problems.iter().map(Problem::line));
+        let line =
+            |one: &ShownProblem| problems::describe(&one.kind, one.id, &one.address, &one.text);
+        lines.extend(self.problems.iter().map(line));
         lines
     }
 }
@@ -150,21 +145,6 @@ impl Target {
             last_caught_up_timestamp: target.last_caught_up_ms.unwrap_or(-1),
             waits_for,
         }
-    }
-}
-
-impl Problem {
-    fn of(problem: &DescribedProblem) -> Self {
-        Self {
-            kind: problem.kind.clone(),
-            id: problem.node_id,
-            address: problem.address.clone(),
-            text: problem.text.clone(),
-        }
-    }
-
-    fn line(&self) -> String {
-        problems::describe(&self.kind, self.id, &self.address, &self.text)
     }
 }
 
@@ -255,7 +235,7 @@ mod tests {
                     lag: 60,
                 },
             ],
-            problems: vec![DescribedProblem {
+            problems: vec![quorate_wire::describe_quorum::DescribedProblem {
                 kind: "unreachable".to_owned(),
                 node_id: 3,
                 address: "h:1".to_owned(),

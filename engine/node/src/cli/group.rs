@@ -40,10 +40,10 @@ pub(super) fn run(command: &GroupCommand) -> Result<(), Failure> {
         let (addresses, options) = (&quorum.bootstrap_server.0, options(&quorum.topic));
         let client = &mut connect(addresses, ListenerKind::Client, options, search).await?;
         let done = match command {
-            GroupCommand::List(args) => list(client, args.json).await,
-            GroupCommand::Describe(args) => describe(client, &args.group, args.json).await,
-            GroupCommand::Reset(args) => reset(client, &args.group, args.to).await,
-            GroupCommand::Delete(args) => delete(client, &args.groups).await,
+            GroupCommand::List { json, .. } => list(client, *json).await,
+            GroupCommand::Describe { group, json, .. } => describe(client, group, *json).await,
+            GroupCommand::Reset { group, to, .. } => reset(client, group, *to).await,
+            GroupCommand::Delete { groups, .. } => delete(client, groups).await,
         };
         match done {
             Err(Failure::Known(CliError::Client(error)))

@@ -2,22 +2,23 @@
 //! made from the help texts, so they never say anything else.
 
 use super::CliError;
-use super::args::{Cli, CompletionsArgs, ManArgs};
+use super::args::Cli;
 use clap::CommandFactory;
 use std::io::{self, Write as _};
+use std::path::Path;
 
 const NAME: &str = "quorate";
 
 /// Prints a shell's script.
-pub(super) fn completions(args: &CompletionsArgs) -> Result<(), CliError> {
+pub(super) fn completions(shell: clap_complete::Shell) -> Result<(), CliError> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), NAME, &mut script);
+    clap_complete::generate(shell, &mut Cli::command(), NAME, &mut script);
     print(&script)
 }
 
 /// Prints the page of the program, or writes all pages into a directory.
-pub(super) fn man(args: &ManArgs) -> Result<(), CliError> {
-    match &args.dir {
+pub(super) fn man(dir: Option<&Path>) -> Result<(), CliError> {
+    match dir {
         Some(dir) => {
             std::fs::create_dir_all(dir)?;
             Ok(clap_mangen::generate_to(Cli::command(), dir)?)
@@ -45,11 +46,8 @@ mod tests {
     fn every_command_has_a_page_with_its_examples() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("man1");
-        man(&ManArgs {
-            dir: Some(path.clone()),
-        })
-        .unwrap();
-        fn check(command: &clap::Command, name: &str, dir: &std::path::Path) {
+        man(Some(&path)).unwrap();
+        fn check(command: &clap::Command, name: &str, dir: &Path) {
             let page = fs::read_to_string(dir.join(format!("{name}.1"))).expect(name);
             if let Some(help) = command.get_after_help() {
                 // The page escapes hyphens and quotes: the first word of each line is enough.

@@ -1,9 +1,7 @@
 //! The commands that make and run nodes: format, random-uuid, server, dev.
 
 use super::CliError;
-use super::args::{
-    Access, Addresses, Bootstrap, DevArgs, FormatArgs, InitialControllers, Quorum, ServerArgs,
-};
+use super::args::{Access, Addresses, Bootstrap, DevArgs, FormatArgs, Quorum, ServerArgs};
 use super::connect::use_access;
 use super::output::Output;
 use super::voters::{POLL_INTERVAL, change, pause, print_voters};
@@ -51,7 +49,7 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
     check_file_system(&config)?;
     mount::warn_of_barriers(&[&config.log_dir, &config.topic_dir()]);
     let first = match &args.initial_controllers {
-        Some(InitialControllers(voters)) => FirstVoters::These(voters.clone()),
+        Some(voters) => FirstVoters::These(voters.clone()),
         None if args.standalone => FirstVoters::OnlyThis,
         None => FirstVoters::Configured,
     };

@@ -71,7 +71,7 @@ pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
             let change = Change::Users(Hash::ALL.map(remove).to_vec());
             apply(&args.place, &change, &request.into())
         }
-        UserCommand::List(args) => print(&match &args.place.file {
+        UserCommand::List(place) => print(&match &place.file {
             Some(path) => {
                 let users = Users::parse(&Files::default().text(path)?);
                 let users = users.map_err(|error| error.at(path.display()))?;
@@ -80,7 +80,7 @@ pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
                 };
                 users.iter().map(line).collect()
             }
-            None => ask_any(&args.place, &list_users())?.lines,
+            None => ask_any(place, &list_users())?.lines,
         }),
     }
 }
@@ -106,13 +106,13 @@ pub(super) fn acl(command: &AclCommand) -> Result<(), CliError> {
             let change = Change::Rules(Vec::new(), rules.clone());
             apply(&args.place, &change, &request.into())
         }
-        AclCommand::List(args) => print(&match &args.place.file {
+        AclCommand::List(place) => print(&match &place.file {
             Some(path) => {
                 let rules = parse_rules(&Files::default().text(path)?);
                 let rules = rules.map_err(|error| error.at(path.display()))?;
                 rules.iter().map(ToString::to_string).collect()
             }
-            None => ask_any(&args.place, &list_rules())?.lines,
+            None => ask_any(place, &list_rules())?.lines,
         }),
     }
 }

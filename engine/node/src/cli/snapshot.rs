@@ -102,8 +102,8 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     }
     let add = |_: &BatchHeader, batch: &[u8]| Ok(backup.add(batch)?);
     match copy_log(client, start, policy, &mut meter, add).await {
-        Ok(copied) if copied.policy == policy => {
-            backup.finish(copied.end.max(used))?;
+        Ok((end, last_policy)) if last_policy == policy => {
+            backup.finish(end.max(used))?;
             Ok(true)
         }
         failed => {

@@ -2,7 +2,7 @@
 //! `upgrade`.
 
 use super::CliError;
-use super::args::{Addresses, Bootstrap, ReassignArgs, UpgradeArgs, VoterArgs};
+use super::args::{Addresses, Bootstrap, ReassignArgs, VoterArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
 use super::reassignment::{Watch, listed};
@@ -39,8 +39,8 @@ pub(super) fn remove(args: &VoterArgs) -> Result<(), CliError> {
     })
 }
 
-pub(super) fn upgrade(args: &UpgradeArgs) -> Result<(), CliError> {
-    change(&args.bootstrap, async |client| {
+pub(super) fn upgrade(bootstrap: &Bootstrap) -> Result<(), CliError> {
+    change(bootstrap, async |client| {
         client.upgrade_voters().await?;
         print_voters(client).await
     })

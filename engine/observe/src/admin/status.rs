@@ -20,7 +20,7 @@ pub(super) struct Status<'a> {
     pub ready: bool,
     pub checks: Vec<Check>,
     /// Problems of the quorum that this node or its leader has noticed.
-    pub problems: Vec<Problem>,
+    pub problems: Vec<ShownProblem>,
     /// Absent until the raft loop has responded for the first time.
     pub quorum: Option<Quorum>,
     pub groups: super::groups::Groups<'a>,
@@ -35,28 +35,34 @@ pub(super) struct Node<'a> {
     pub now_ms: i64,
 }
 
-/// See `quorate_problems`.
+/// A problem as the status page and `quorum describe` show it.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) struct Problem {
+pub struct ShownProblem {
     pub kind: String,
     pub id: NodeId,
     pub address: String,
     pub text: String,
 }
 
+impl From<DescribedProblem> for ShownProblem {
+    fn from(problem: DescribedProblem) -> Self {
+        Self {
+            kind: problem.kind,
+            id: problem.node_id,
+            address: problem.address,
+            text: problem.text,
+        }
+    }
+}
+
 /// Own problems and the leader's, each once.
 pub(super) fn problems(
     own: &[problems::Problem],
     of_leader: Vec<DescribedProblem>,
-) -> Vec<Problem> {
+) -> Vec<ShownProblem> {
     let own = own.iter().map(DescribedProblem::from);
-    let all = own.chain(of_leader).map(|problem| Problem {
-        kind: problem.kind,
-        id: problem.node_id,
-        address: problem.address,
-        text: problem.text,
-    });
-    let mut all: Vec<Problem> = all.collect();
+    let mut all: Vec<_> = own.chain(of_leader).map(ShownProblem::from).collect();
     all.sort();
     all.dedup();
     all

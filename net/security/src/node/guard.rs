@@ -237,13 +237,13 @@ impl Guard {
         self.seen().addresses.get(node).to_vec()
     }
 
-    /// A node said which client listeners it has, or another one said it.
-    pub fn learn(&self, node: NodeId, listeners: &[LeaderEndpoint], is_itself: bool) {
+    /// Takes the client listeners of a node. `knows_best`: that node or the leader has named them.
+    pub fn learn(&self, node: NodeId, listeners: &[LeaderEndpoint], knows_best: bool) {
         if node == self.settings.node_id {
             return;
         }
         let addresses = &mut self.seen().addresses;
-        match is_itself {
+        match knows_best {
             true => addresses.learn(node, listeners),
             false => addresses.hear(node, listeners),
         }

@@ -16,15 +16,8 @@ enum NameRule {
     Replace {
         pattern: Regex,
         by: String,
-        case: Case,
+        case: fn(&str) -> String,
     },
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Case {
-    Kept,
-    Lower,
-    Upper,
 }
 
 impl NameRules {
@@ -41,10 +34,10 @@ impl NameRules {
                 let after = rest.strip_prefix("RULE:").ok_or_else(fault)?;
                 let (pattern, after) = until_slash(after).ok_or_else(fault)?;
                 let (by, after) = until_slash(after).ok_or_else(fault)?;
-                let (case, after) = match after.as_bytes().first() {
-                    Some(b'L') => (Case::Lower, &after[1..]),
-                    Some(b'U') => (Case::Upper, &after[1..]),
-                    _ => (Case::Kept, after),
+                let (case, after): (fn(&str) -> String, _) = match after.as_bytes().first() {
+                    Some(b'L') => (str::to_lowercase, &after[1..]),
+                    Some(b'U') => (str::to_uppercase, &after[1..]),
+                    _ => (str::to_owned, after),
                 };
                 let whole = Regex::new(&format!("^(?:{pattern})$"));
                 let pattern = whole.map_err(|_| {
@@ -80,11 +73,7 @@ impl NameRules {
             NameRule::Default => Some(name.to_owned()),
             NameRule::Replace { pattern, by, case } => {
                 let short = pattern.is_match(name).then(|| pattern.replace(name, by))?;
-                Some(match case {
-                    Case::Kept => short.into_owned(),
-                    Case::Lower => short.to_lowercase(),
-                    Case::Upper => short.to_uppercase(),
-                })
+                Some(case(&short))
             }
         })
     }

@@ -12,7 +12,10 @@ pub(in super::super) enum UserCommand {
     /// Remove a user
     Remove(UserArgs),
     /// Print all users with their mechanisms
-    List(ListUsersArgs),
+    #[command(after_help = "\
+Example:
+  quorate user list --bootstrap-server 127.0.0.1:9092 --command-config admin.properties")]
+    List(Place),
 }
 
 impl UserCommand {
@@ -20,7 +23,7 @@ impl UserCommand {
     pub(in super::super) fn place(&self) -> &Place {
         match self {
             Self::Add(args) | Self::Remove(args) => &args.place,
-            Self::List(args) => &args.place,
+            Self::List(place) => place,
         }
     }
 }
@@ -32,7 +35,10 @@ pub(in super::super) enum AclCommand {
     /// Remove access rules
     Remove(RuleArgs),
     /// Print all access rules
-    List(ListRulesArgs),
+    #[command(after_help = "\
+Example:
+  quorate acl list --bootstrap-server 127.0.0.1:9092 --command-config admin.properties")]
+    List(Place),
 }
 
 impl AclCommand {
@@ -40,7 +46,7 @@ impl AclCommand {
     pub(in super::super) fn place(&self) -> &Place {
         match self {
             Self::Add(args) | Self::Remove(args) => &args.place,
-            Self::List(args) => &args.place,
+            Self::List(place) => place,
         }
     }
 }
@@ -102,15 +108,6 @@ pub(in super::super) struct UserArgs {
     pub place: Place,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Example:
-  quorate user list --bootstrap-server 127.0.0.1:9092 --command-config admin.properties")]
-pub(in super::super) struct ListUsersArgs {
-    #[command(flatten)]
-    pub place: Place,
-}
-
 /// The rules of one argument.
 #[derive(Clone, Debug)]
 pub(in super::super) struct RuleText(pub Vec<Rule>);
@@ -138,15 +135,6 @@ pub(in super::super) struct RuleArgs {
     /// The rules, each in quotes
     #[arg(value_name = "RULE", required = true, value_parser = rule)]
     pub rules: Vec<RuleText>,
-    #[command(flatten)]
-    pub place: Place,
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Example:
-  quorate acl list --bootstrap-server 127.0.0.1:9092 --command-config admin.properties")]
-pub(in super::super) struct ListRulesArgs {
     #[command(flatten)]
     pub place: Place,
 }

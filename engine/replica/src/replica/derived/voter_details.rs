@@ -1,4 +1,4 @@
-//! What the log says of the voters beyond their addresses, and the id of the cluster.
+//! The details of the voters in the log, and the id of the cluster.
 //!
 //! The core knows one address of a voter. A record may say more of it: other listeners, and what it
 //! supports. That is kept here and written again.
