@@ -5,11 +5,12 @@
 
 use crate::blocking_client::BlockingClient;
 use quorate_properties::text_of;
-use quorate_raft::ErrorCode;
+use quorate_raft::{ErrorCode, NodeId};
 use quorate_security::{ClientSecurity, Hash, Rule, SecurityError};
 use quorate_wire::create_acls::AclCreation;
 use quorate_wire::delete_acls::DeleteAclsFilter;
 use quorate_wire::describe_acls::DescribeAclsRequest;
+use quorate_wire::describe_cluster::DescribeClusterRequest;
 use quorate_wire::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribedUser,
 };
@@ -187,6 +188,34 @@ pub fn ask(
     security: &ClientSecurity,
 ) -> Result<ApiResponse, SecurityError> {
     open(address, security)?.ask(request).map_err(no_response)
+}
+
+/// Checks that node `id` of this cluster is the one at `address`. Release 0.2.0 names only its
+/// cluster.
+///
+/// # Errors
+/// It does not respond, or it is another node.
+#[doc(hidden)]
+pub fn check_node(
+    address: &(String, u16),
+    cluster_id: &str,
+    id: NodeId,
+    security: &ClientSecurity,
+) -> Result<(), SecurityError> {
+    let request = DescribeClusterRequest::default().into();
+    let ApiResponse::DescribeCluster(found) = ask(address, &request, security)? else {
+        return Err(SecurityError::new("it responds to something else"));
+    };
+    let other = match failure(found.error_code, &found.error_message) {
+        Some(failure) => return Err(SecurityError::new(failure)),
+        None if found.cluster_id != cluster_id => format!("a node of cluster {}", found.cluster_id),
+        None if ![id, -1].contains(&found.node_id) => format!("node {}", found.node_id),
+        None => return Ok(()),
+    };
+    let (host, port) = address;
+    Err(SecurityError::new(format!(
+        "{other} responds at its address {host}:{port}. Check advertised.listeners"
+    )))
 }
 
 fn open(

@@ -381,13 +381,16 @@ impl Peers {
         if link.directory_request == Some(correlation) {
             link.directory_request = None;
             link.directory_asked = Some(now);
-            if let ApiResponse::DescribeCluster(response) = response {
+            link.has_told_endpoints = true;
+            // Clients must never be sent to the nodes of another cluster.
+            if let ApiResponse::DescribeCluster(response) = response
+                && !discovery::is_of_other_cluster(&self.identity, &response)
+            {
                 let endpoints = raft_wire::client_endpoints(&response);
                 let from = link.peer.id;
                 if let Some(guard) = &self.guard {
                     guard.on_described(now, &link.peer, &response);
                 }
-                link.has_told_endpoints = true;
                 self.note_cluster(from, response.cluster_id);
                 self.events
                     .push(PeerEvent::ClientEndpoints { from, endpoints });

@@ -5,9 +5,14 @@
 use super::Peers;
 use crate::raft_wire::{self, ENDPOINT_TYPE_CONTROLLER, Identity};
 use quorate_raft::{Endpoint, Instant, NodeId, RequestFailure, is_probe};
-use quorate_wire::describe_cluster::DescribeClusterRequest;
+use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use std::sync::Arc;
+
+/// A refusal names no cluster, and neither does a node that has not joined one.
+pub(super) fn is_of_other_cluster(own: &Identity, response: &DescribeClusterResponse) -> bool {
+    !response.cluster_id.is_empty() && own.is_other_cluster(&response.cluster_id)
+}
 
 impl Peers {
     /// Takes the addresses of voters that peers named since the last call.
@@ -83,8 +88,7 @@ impl Peers {
             return false;
         }
         if let ApiResponse::DescribeCluster(cluster) = response
-            && (cluster.cluster_id.is_empty()
-                || !self.identity.is_other_cluster(&cluster.cluster_id))
+            && !is_of_other_cluster(&self.identity, cluster)
         {
             self.hints.extend(raft_wire::client_endpoints(cluster));
         }

@@ -9,7 +9,8 @@ use super::node::unix_s;
 use super::output::Output;
 use quorate_client::ClientError;
 use quorate_client::access::{
-    Listed, ask, change_node, exactly, fetch_files, list_rules, list_users, listed, listed_user,
+    Listed, ask, change_node, check_node, exactly, fetch_files, list_rules, list_users, listed,
+    listed_user,
 };
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
@@ -169,11 +170,29 @@ fn read_password() -> Result<String, CliError> {
     }
 }
 
-/// A node, and where it is if somebody knows it.
-type Node = (NodeId, Option<(String, u16)>);
+/// The nodes of a quorum.
+struct Nodes {
+    cluster_id: String,
+    leader: NodeId,
+    /// The address of each, if it is known.
+    addresses: BTreeMap<NodeId, Option<(String, u16)>>,
+    /// With this error, some nodes may be missing.
+    unlisted: Option<ClientError>,
+}
 
-/// The nodes of the quorum, the leader first. With an error, some may be missing.
-fn nodes(place: &Place) -> Result<(Vec<Node>, Option<ClientError>), CliError> {
+impl Nodes {
+    /// The address of a node, if that node responds there.
+    fn locate(&self, id: NodeId) -> Result<&(String, u16), SecurityError> {
+        let unknown = "the leader does not hear it, or it has no listener for this command. An \
+                       observer needs --bootstrap-server";
+        let address = self.addresses[&id].as_ref();
+        let address = address.ok_or_else(|| SecurityError::new(unknown))?;
+        check_node(address, &self.cluster_id, id, &security())?;
+        Ok(address)
+    }
+}
+
+fn nodes(place: &Place) -> Result<Nodes, CliError> {
     let (Addresses(addresses), kind) = place.bootstrap.addresses();
     run_on_quorum(async |search| {
         let mut client = connect(
@@ -195,20 +214,29 @@ fn nodes(place: &Place) -> Result<(Vec<Node>, Option<ClientError>), CliError> {
             let port = u16::try_from(node.port).unwrap_or_default();
             nodes.insert(node.broker_id, Some((node.host, port)));
         }
-        let mut nodes: Vec<Node> = nodes.into_iter().collect();
-        nodes.sort_by_key(|(id, _)| *id != cluster.controller_id);
-        Ok((nodes, quorum.err()))
+        Ok(Nodes {
+            cluster_id: cluster.cluster_id,
+            leader: cluster.controller_id,
+            addresses: nodes,
+            unlisted: quorum.err(),
+        })
     })
 }
 
 /// The response of the leader, or else of the first node that gives one.
 fn ask_any(place: &Place, request: &ApiRequest) -> Result<Listed, CliError> {
     let mut fault = SecurityError::new("no node responds");
-    for (_, address) in nodes(place)?.0 {
-        match address.map(|address| ask(&address, request, &security()).and_then(listed)) {
-            Some(Ok(found)) => return Ok(found),
-            Some(Err(error)) => fault = error,
-            None => {}
+    let nodes = nodes(place)?;
+    let ids = nodes.addresses.keys().copied();
+    let mut ids: Vec<NodeId> = ids.filter(|id| nodes.addresses[id].is_some()).collect();
+    ids.sort_by_key(|id| *id != nodes.leader);
+    for id in ids {
+        match nodes
+            .locate(id)
+            .and_then(|address| listed(ask(address, request, &security())?))
+        {
+            Ok(found) => return Ok(found),
+            Err(error) => fault = error,
         }
     }
     Err(fault.into())
@@ -246,28 +274,27 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
             && !removed.iter().any(|entry| known.contains(entry))
     };
     let mut nowhere = removed.clone();
-    let mut change_one = |address: Option<(String, u16)>| -> Result<bool, SecurityError> {
-        let unknown = "the leader does not hear it, or it has no listener for this command";
-        let address = address.ok_or_else(|| SecurityError::new(unknown))?;
+    let nodes = nodes(place)?;
+    let mut change_one = |id: NodeId| -> Result<bool, SecurityError> {
+        let address = nodes.locate(id)?;
         if !removed.is_empty() {
-            let known = listed(ask(&address, &list, &security())?)?;
+            let known = listed(ask(address, &list, &security())?)?;
             nowhere.retain(|entry| !known.contains(entry));
             if is_done(&known) {
                 return Ok(false);
             }
         }
-        change_node(&address, &security(), request, &list, is_done).map(|()| true)
+        change_node(address, &security(), request, &list, is_done).map(|()| true)
     };
     let (mut lines, mut faults) = (Vec::new(), Vec::new());
-    let (mut nodes, unlisted) = nodes(place)?;
-    nodes.sort();
-    for (id, address) in nodes {
-        match change_one(address) {
+    for &id in nodes.addresses.keys() {
+        match change_one(id) {
             Ok(true) => lines.push(format!("changed node {id}")),
             Ok(false) => lines.push(format!("node {id} has no such {what}")),
             Err(error) => faults.push(format!("node {id} ({error})")),
         }
     }
+    let unlisted = nodes.unlisted;
     faults.extend(unlisted.map(|error| format!("those that only the leader can list ({error})")));
     print(&lines)?;
     if !faults.is_empty() {

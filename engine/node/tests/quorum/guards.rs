@@ -6,6 +6,7 @@ use crate::common::{
     QUORATE, Secured, TestResult, Way, assert_refused, get, quorate, run, s, scrape, scratch_dir,
     voters, wait_for, wait_for_log,
 };
+use quorate_client::access::check_node;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_raft::{DirectoryId, ErrorCode};
@@ -440,5 +441,18 @@ fn request_passed_on_to_a_hung_leader_ends_with_the_next_election() -> TestResul
         panic!("{response:?}");
     };
     assert_eq!(response.error_code, ErrorCode::NOT_CONTROLLER);
+    Ok(())
+}
+
+#[test]
+fn commands_notice_another_node_at_the_address_of_a_voter() -> TestResult {
+    let voter = voters(1).cluster_id("ours").start()?;
+    let address = ("127.0.0.1".to_owned(), voter.port(1));
+    let check = |cluster, id| check_node(&address, cluster, id, &ClientSecurity::default());
+    check("ours", 1)?;
+    for (cluster, id, found) in [("ours", 2, "node 1"), ("theirs", 1, "cluster ours")] {
+        let error = check(cluster, id).expect_err("another node").to_string();
+        assert!(error.contains(&format!("{found} responds")), "{error}");
+    }
     Ok(())
 }

@@ -7,15 +7,17 @@ use crate::common;
 
 use common::stranger::{Stranger, frame};
 use common::{
-    Dev, PROBE_VALUE, RawClient, TOPIC, TestResult, batch, s, scratch_dir, voters, wait_for,
+    Dev, PROBE_VALUE, RawClient, TOPIC, TestResult, batch, call, quorate, s, scratch_dir, voters,
+    wait_for,
 };
 use quorate_raft::{Epoch, Offset};
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, ReplicaState};
-use quorate_wire::metadata::MetadataRequest;
+use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
 use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, Uuid, Writer, begin_quorum_epoch, end_quorum_epoch, vote,
 };
 use std::fs;
+use std::time::Duration;
 
 /// The usual id of the log's topic.
 const TOPIC_ID: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
@@ -198,6 +200,63 @@ fn metadata_of_no_topics_names_none() -> TestResult {
             panic!("{answer:?}")
         };
         assert_eq!(answer.topics.len(), named, "version {version}: {request:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn metadata_finds_the_topic_by_its_id_beside_an_empty_name() -> TestResult {
+    let voter = voters(1).start()?;
+    let topic = MetadataTopicRequest {
+        topic_id: TOPIC_ID,
+        name: Some(String::new()),
+    };
+    let request = MetadataRequest {
+        topics: Some(vec![topic]),
+        ..Default::default()
+    };
+    let response: MetadataResponse = call(voter.port(1), request);
+    assert_eq!(response.topics[0].name.as_deref(), Some(TOPIC));
+    Ok(())
+}
+
+/// Producers would append to the other cluster, and it would acknowledge their records.
+#[test]
+fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestResult {
+    let mut voters = voters(3).start()?;
+    voters.stop_all()?;
+    fs::remove_dir_all(voters.data_dir(1))?;
+    let alone = format!(
+        "node.id=6\ncontroller.quorum.voters=6@{}",
+        voters.peer_address(1)
+    );
+    voters.set(1, &alone)?;
+    let config = voters.config(1).display().to_string();
+    let format = [
+        "format",
+        "--config",
+        &config,
+        "--cluster-id",
+        "other",
+        "--flush-method",
+        "dsync",
+    ];
+    quorate(&format, "", s(30)).expect_success();
+    (1..=3).try_for_each(|id| voters.start(id))?;
+    wait_for("a voter meets the other cluster", s(30), || {
+        let logs = voters.log(2) + &voters.log(3);
+        let serves = |id| RawClient::connect(&voters.address(id)).is_ok();
+        (logs.contains("another cluster") && serves(2) && serves(3)).then_some(())
+    });
+    for _ in 0..40 {
+        for id in [2, 3] {
+            let response: MetadataResponse = call(voters.port(id), MetadataRequest::default());
+            assert!(
+                response.brokers.iter().all(|node| node.node_id != 6),
+                "{response:?}"
+            );
+        }
+        common::pause(Duration::from_millis(50));
     }
     Ok(())
 }

@@ -225,15 +225,15 @@ impl Broker {
         leader: &LeaderInfo,
         asked: &MetadataTopicRequest,
     ) -> MetadataTopic {
-        let by_name = asked
-            .name
-            .as_ref()
-            .is_some_and(|name| *name == self.identity.topic_name);
-        let by_id = asked.name.is_none() && asked.topic_id == Uuid(self.identity.topic_id);
+        // Java's client sends an empty name with an id.
+        let is_named = |name: &&String| !name.is_empty() || asked.topic_id == Uuid::default();
+        let name = asked.name.as_ref().filter(is_named);
+        let by_name = name == Some(&self.identity.topic_name);
+        let by_id = name.is_none() && asked.topic_id == Uuid(self.identity.topic_id);
         if by_name || by_id {
             return self.topic_metadata(now, replica, leader);
         }
-        let error_code = if asked.name.is_some() {
+        let error_code = if name.is_some() {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
         } else {
             ErrorCode::UNKNOWN_TOPIC_ID
@@ -379,6 +379,7 @@ impl Broker {
             security_checksum: guard.map_or(0, Guard::checksum),
             authorizer_checksum: guard.map_or(0, |guard| guard.authorizer_checksum),
             security_files: guard.map_or(0, Guard::reported_files),
+            node_id: self.identity.node_id,
             endpoint_type: request.endpoint_type,
             cluster_id: self.cluster_id(replica),
             controller_id: controller_id.unwrap_or(-1),

@@ -15,8 +15,13 @@ use rustls::pki_types::{
 fn blocks(text: &str) -> impl Iterator<Item = Result<(&str, Vec<u8>), SecurityError>> {
     let parts = text.split("-----BEGIN ");
     let blocks = parts.clone().zip(parts.skip(1));
+    // A comment goes on to the end of its line, also over several blocks.
+    let mut is_comment = false;
     blocks
-        .filter(|(before, _)| !ends_in_comment(before))
+        .filter(move |(before, _)| {
+            is_comment = ends_in_comment(before) || (is_comment && !before.contains(['\n', '\r']));
+            !is_comment
+        })
         .map(|(_, block)| {
             let cut = || SecurityError::new("the PEM text ends before an END line");
             let (label, rest) = block.split_once("-----").ok_or_else(cut)?;
@@ -107,7 +112,8 @@ mod tests {
         for mark in ["#", "# ", "  # old: ", ";", "// "] {
             let first_line = format!("{mark}{}", block("AQID"));
             let all_lines = first_line.replace('\n', &format!("\n{mark}"));
-            for old in [first_line, all_lines] {
+            let one_line = format!("{first_line} {}", block("BwgJ")).replace('\n', " ");
+            for old in [first_line, all_lines, one_line] {
                 let found = certificates(&format!("{old}\n# new\n{}\n{old}", block("BAUG")));
                 assert_eq!(found.unwrap(), [CertificateDer::from(vec![4, 5, 6])]);
             }

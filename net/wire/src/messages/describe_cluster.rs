@@ -53,6 +53,8 @@ message! {
         security_files: i8 [0 +] [tag 10001] [ignorable];
         /// A checksum of the settings of its authorizer; 0 if it does not say it.
         authorizer_checksum: i64 [0 +] [tag 10002] [ignorable];
+        /// The node that responds; -1 if it does not say it.
+        node_id: NodeId [0 +] [default -1] [tag 10003] [ignorable];
     }
 
     /// A node.
