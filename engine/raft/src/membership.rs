@@ -560,6 +560,18 @@ impl Raft {
         id != self.local_id() && now.ms_since(heard_at) >= self.patience_ms()
     }
 
+    /// How long a new leader may still miss observers that run. They must first give up the leader
+    /// before it, and then find this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn observers_known_in_ms(&self, now: Instant) -> u64 {
+        let State::Leader(leader) = &self.state else {
+            return 0;
+        };
+        let search_ms = self.patience_ms() + self.config.retry_backoff_max_ms;
+        search_ms.saturating_sub(now.ms_since(leader.since))
+    }
+
     /// A replica that is silent for so long is taken for dead.
     fn patience_ms(&self) -> u64 {
         self.config.fetch_timeout_ms * 3 / 2

@@ -7,7 +7,6 @@ use super::args::{AclCommand, Addresses, CertsArgs, CopyArgs, Place, UserCommand
 use super::connect::{connect, options, run as run_on_quorum, security};
 use super::node::unix_s;
 use super::output::Output;
-use quorate_client::ClientError;
 use quorate_client::access::{
     Listed, ask, change_node, check_node, exactly, fetch_files, list_rules, list_users, listed,
     listed_user,
@@ -30,6 +29,7 @@ use quorate_wire::{ApiRequest, ApiResponse};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, IsTerminal, Write};
+use std::time::Duration;
 
 /// `quorate user`
 pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
@@ -170,14 +170,17 @@ fn read_password() -> Result<String, CliError> {
     }
 }
 
+/// A change waits for the observers of so many new leaders in a row.
+const ELECTIONS_MAX: usize = 3;
+
 /// The nodes of a quorum.
 struct Nodes {
     cluster_id: String,
     leader: NodeId,
     /// The address of each, if it is known.
     addresses: BTreeMap<NodeId, Option<(String, u16)>>,
-    /// With this error, some nodes may be missing.
-    unlisted: Option<ClientError>,
+    /// For this reason, some nodes may be missing.
+    unlisted: Option<String>,
 }
 
 impl Nodes {
@@ -192,7 +195,9 @@ impl Nodes {
     }
 }
 
-fn nodes(place: &Place) -> Result<Nodes, CliError> {
+/// With `awaits_observers`, a new leader first gets the time to hear all observers.
+#[allow(clippy::disallowed_methods)] // a command that waits
+fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
     let (Addresses(addresses), kind) = place.bootstrap.addresses();
     run_on_quorum(async |search| {
         let mut client = connect(
@@ -202,7 +207,14 @@ fn nodes(place: &Place) -> Result<Nodes, CliError> {
             search,
         )
         .await?;
-        let cluster = client.describe_cluster().await?;
+        let mut cluster = client.describe_cluster().await?;
+        for _ in 0..ELECTIONS_MAX {
+            match u64::try_from(cluster.observers_known_in_ms) {
+                Ok(ms @ 1..) if awaits_observers => std::thread::sleep(Duration::from_millis(ms)),
+                _ => break,
+            }
+            cluster = client.describe_cluster().await?;
+        }
         let mut nodes = BTreeMap::new();
         // The leader leaves out those that it does not hear.
         let quorum = client.quorum_info().await;
@@ -218,7 +230,11 @@ fn nodes(place: &Place) -> Result<Nodes, CliError> {
             cluster_id: cluster.cluster_id,
             leader: cluster.controller_id,
             addresses: nodes,
-            unlisted: quorum.err(),
+            unlisted: match quorum {
+                Err(error) => Some(error.to_string()),
+                Ok(_) => (cluster.observers_known_in_ms > 0)
+                    .then(|| "the leader changes again and again".to_owned()),
+            },
         })
     })
 }
@@ -226,7 +242,7 @@ fn nodes(place: &Place) -> Result<Nodes, CliError> {
 /// The response of the leader, or else of the first node that gives one.
 fn ask_any(place: &Place, request: &ApiRequest) -> Result<Listed, CliError> {
     let mut fault = SecurityError::new("no node responds");
-    let nodes = nodes(place)?;
+    let nodes = nodes(place, false)?;
     let ids = nodes.addresses.keys().copied();
     let mut ids: Vec<NodeId> = ids.filter(|id| nodes.addresses[id].is_some()).collect();
     ids.sort_by_key(|id| *id != nodes.leader);
@@ -274,7 +290,7 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
             && !removed.iter().any(|entry| known.contains(entry))
     };
     let mut nowhere = removed.clone();
-    let nodes = nodes(place)?;
+    let nodes = nodes(place, true)?;
     let mut change_one = |id: NodeId| -> Result<bool, SecurityError> {
         let address = nodes.locate(id)?;
         if !removed.is_empty() {

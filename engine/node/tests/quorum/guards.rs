@@ -456,3 +456,29 @@ fn commands_notice_another_node_at_the_address_of_a_voter() -> TestResult {
     }
     Ok(())
 }
+
+#[test]
+fn change_of_rules_just_after_an_election_reaches_an_observer_that_comes_late() -> TestResult {
+    // With this timeout, the leader waits for observers much longer than the test pauses one.
+    let builder = voters(1)
+        .observers(1)
+        .setting("controller.quorum.fetch.timeout.ms=4000\n");
+    let mut secured = Secured::of(builder)?;
+    secured.voters.pause(2)?;
+    secured.voters.stop(1)?;
+    secured.voters.start(1)?;
+    wait_for("the voter leads", s(20), || secured.voters.describe(1));
+    let add = secured
+        .voters
+        .client(&["acl", "add", "allow READ topic * bob"]);
+    let add = thread::spawn(move || run(add, "", s(60)));
+    thread::sleep(s(1));
+    secured.voters.resume(2)?;
+    let added = add.join().expect("no panic");
+    assert_eq!(
+        added.stdout, "changed node 1\nchanged node 2\n",
+        "{}",
+        added.stderr
+    );
+    Ok(())
+}

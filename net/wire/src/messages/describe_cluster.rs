@@ -55,6 +55,8 @@ message! {
         authorizer_checksum: i64 [0 +] [tag 10002] [ignorable];
         /// The node that responds; -1 if it does not say it.
         node_id: NodeId [0 +] [default -1] [tag 10003] [ignorable];
+        /// For so long, a new leader may not list all observers yet.
+        observers_known_in_ms: i64 [0 +] [tag 10004] [ignorable];
     }
 
     /// A node.
