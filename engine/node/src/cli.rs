@@ -27,7 +27,9 @@ mod voters;
 
 pub use error::{CliError, RecoverError};
 
-use args::{Cli, Command, LogCommand, QuorumCommand, SecurityCommand, SnapshotCommand};
+use args::{
+    Cli, Command, LogCommand, LogFormat, LogLevel, QuorumCommand, SecurityCommand, SnapshotCommand,
+};
 use clap::Parser;
 use clap::error::ErrorKind;
 use error::Failure;
@@ -54,8 +56,8 @@ pub fn main() -> ExitCode {
         );
     }
     let logging = VoterLogging {
-        level: cli.log_level,
-        format: Some(cli.log_format),
+        level: cli.log_level.map(LogLevel::as_str),
+        format: Some(cli.log_format.as_str()),
     };
     let code = end(run(cli.command, logging));
     logging::flush(logging::EXIT_PATIENCE);
@@ -161,7 +163,7 @@ fn start_logging(cli: &Cli) {
         "warn"
     };
     let filter = match cli.log_level {
-        Some(level) => EnvFilter::new(level),
+        Some(level) => EnvFilter::new(level.as_str()),
         // Set to nothing it would mean to log nothing, not even errors.
         None if std::env::var_os(EnvFilter::DEFAULT_ENV).is_none_or(|value| value.is_empty()) => {
             EnvFilter::new(default)
@@ -169,8 +171,8 @@ fn start_logging(cli: &Cli) {
         None => EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default)),
     };
     let format = match cli.log_format {
-        "json" => logging::Format::Json,
-        _ => logging::Format::Text,
+        LogFormat::Json => logging::Format::Json,
+        LogFormat::Text => logging::Format::Text,
     };
     logging::start(filter, format, cli.command.runs_a_node());
 }

@@ -7,8 +7,6 @@ use crate::partition_metadata::{decode_uuid, encode_uuid};
 use crate::{FileFormatError, malformed};
 use quorate_raft::{DirectoryId, ElectionState, Epoch, NodeId, ReplicaKey};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 use std::fmt::Write;
 
 #[derive(Deserialize)]
@@ -20,6 +18,25 @@ struct Json {
     voted_directory_id: Option<String>,
     #[serde(rename = "data_version")]
     data_version: i64,
+}
+
+/// Only the voters.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct VotersJson {
+    current_voters: Option<Vec<VoterJson>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct VoterJson {
+    voter_id: NodeId,
+}
+
+/// Only the version, since the other keys depend on it.
+#[derive(Deserialize)]
+struct VersionJson {
+    data_version: Option<i64>,
 }
 
 /// The content in version 0. The vote's directory is not kept.
@@ -62,8 +79,9 @@ pub fn encode_quorum_state_v1(election: &ElectionState) -> Vec<u8> {
 /// If the file is empty, cut or not JSON, `data_version` is missing or not 0 or 1, or a number is
 /// out of range.
 pub fn decode_quorum_state(bytes: &[u8]) -> Result<ElectionState, FileFormatError> {
-    // The other keys depend on the version.
-    match value_of::<i64>(bytes, "data_version")? {
+    let json_error = |e: serde_json::Error| malformed(e.to_string());
+    let version: VersionJson = serde_json::from_slice(bytes).map_err(json_error)?;
+    match version.data_version {
         None => return Err(malformed("it has no data_version")),
         Some(0 | 1) => {}
         Some(other) => return Err(FileFormatError::Version(other)),
@@ -85,21 +103,11 @@ pub fn decode_quorum_state(bytes: &[u8]) -> Result<ElectionState, FileFormatErro
 /// # Errors
 /// If what stands there is no list of voters.
 pub fn decode_quorum_state_voters(bytes: &[u8]) -> Result<Option<Vec<NodeId>>, FileFormatError> {
-    let voters: Vec<Value> = value_of(bytes, "currentVoters")?.unwrap_or_default();
-    let ids = voters
-        .iter()
-        .map(|voter| NodeId::deserialize(&voter["voterId"]));
-    let ids = ids.collect::<Result<Vec<_>, _>>().map_err(json_error)?;
+    let json: VotersJson =
+        serde_json::from_slice(bytes).map_err(|error| malformed(error.to_string()))?;
+    let voters = json.current_voters.unwrap_or_default();
+    let ids: Vec<_> = voters.iter().map(|voter| voter.voter_id).collect();
     Ok((!ids.is_empty()).then_some(ids))
-}
-
-fn value_of<T: DeserializeOwned>(bytes: &[u8], key: &str) -> Result<Option<T>, FileFormatError> {
-    let all: Value = serde_json::from_slice(bytes).map_err(json_error)?;
-    Option::deserialize(&all[key]).map_err(json_error)
-}
-
-fn json_error(error: serde_json::Error) -> FileFormatError {
-    malformed(error.to_string())
 }
 
 fn voted_directory(json: &Json) -> Result<DirectoryId, FileFormatError> {

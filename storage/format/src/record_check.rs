@@ -23,6 +23,13 @@ pub(crate) enum RecordsFault {
     Source,
 }
 
+/// Why a field can't be read.
+enum Fault {
+    Malformed(&'static str),
+    TooLarge,
+    Source,
+}
+
 /// Checks the records in `source` to its end, of which at most `bytes_max` are read. How many bytes
 /// there were.
 ///
@@ -46,22 +53,18 @@ pub(crate) fn check_records(
         .map_err(|fault| fault.in_record(header.count))?
         .is_empty()
     {
-        let fault = RecordsFault::malformed("unexpected bytes follow the last record");
+        let fault = Fault::Malformed("unexpected bytes follow the last record");
         return Err(fault.in_record(header.count));
     }
     Ok(stream.position)
 }
 
-impl RecordsFault {
-    /// A fault of a field. [`Self::in_record`] adds the record.
-    fn malformed(fault: &'static str) -> Self {
-        Self::Record { index: 0, fault }
-    }
-
-    fn in_record(self, index: i32) -> Self {
+impl Fault {
+    fn in_record(self, index: i32) -> RecordsFault {
         match self {
-            Self::Record { fault, .. } => Self::Record { index, fault },
-            other => other,
+            Self::Malformed(fault) => RecordsFault::Record { index, fault },
+            Self::TooLarge => RecordsFault::TooLarge,
+            Self::Source => RecordsFault::Source,
         }
     }
 }
@@ -71,7 +74,7 @@ fn next_record<B: BufRead>(
     stream: &mut Stream<'_, B>,
     header: &BatchHeader,
     index: i32,
-) -> Result<(), RecordsFault> {
+) -> Result<(), Fault> {
     let there = stream.peek()?;
     let mut rest = there;
     if let Some(length) = take_i64(&mut rest).and_then(length_of)
@@ -92,15 +95,15 @@ fn check_record(
     length: u64,
     header: &BatchHeader,
     index: i32,
-) -> Result<(), RecordsFault> {
+) -> Result<(), Fault> {
     let end = source.position() + length;
     skip_within(source, 1, end, "its attributes are missing")?;
     let timestamp_delta = source.signed("its timestamp is missing")?;
     if header.base_timestamp.checked_add(timestamp_delta).is_none() {
-        return Err(RecordsFault::malformed("its timestamp is out of range"));
+        return Err(Fault::Malformed("its timestamp is out of range"));
     }
     if !header.may_have(index, source.signed("its offset is missing")?) {
-        return Err(RecordsFault::malformed("its offset is not the next one"));
+        return Err(Fault::Malformed("its offset is not the next one"));
     }
     nullable(source, end, "its key is truncated")?;
     nullable(source, end, "its value is truncated")?;
@@ -117,18 +120,18 @@ fn check_record(
     if source.position() == end {
         Ok(())
     } else {
-        Err(RecordsFault::malformed(
+        Err(Fault::Malformed(
             "it is shorter or longer than its length field",
         ))
     }
 }
 
 /// Passes over bytes that may be null.
-fn nullable(source: &mut impl Source, end: u64, fault: &'static str) -> Result<(), RecordsFault> {
+fn nullable(source: &mut impl Source, end: u64, fault: &'static str) -> Result<(), Fault> {
     match source.signed(fault)? {
         -1 => Ok(()),
         length => {
-            let length = length_of(length).ok_or(RecordsFault::malformed(fault))?;
+            let length = length_of(length).ok_or(Fault::Malformed(fault))?;
             skip_within(source, length, end, fault)
         }
     }
@@ -139,9 +142,9 @@ fn length(
     source: &mut impl Source,
     missing: &'static str,
     negative: &'static str,
-) -> Result<u64, RecordsFault> {
+) -> Result<u64, Fault> {
     let length = source.signed(missing)?;
-    length_of(length).ok_or(RecordsFault::malformed(negative))
+    length_of(length).ok_or(Fault::Malformed(negative))
 }
 
 fn length_of(length: i64) -> Option<u64> {
@@ -155,9 +158,9 @@ fn skip_within(
     count: u64,
     end: u64,
     fault: &'static str,
-) -> Result<(), RecordsFault> {
+) -> Result<(), Fault> {
     if source.position() + count > end {
-        return Err(RecordsFault::malformed(fault));
+        return Err(Fault::Malformed(fault));
     }
     source.skip(count, fault)
 }
@@ -168,10 +171,10 @@ trait Source {
     fn position(&self) -> u64;
 
     /// A zigzag number of up to 64 bits, in ten bytes or fewer.
-    fn signed(&mut self, fault: &'static str) -> Result<i64, RecordsFault>;
+    fn signed(&mut self, fault: &'static str) -> Result<i64, Fault>;
 
     /// Passes over bytes.
-    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), RecordsFault>;
+    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault>;
 }
 
 /// A record that is all in memory. Its position counts up to the greatest number there is.
@@ -180,13 +183,13 @@ impl Source for &[u8] {
         MEMORY_END - self.len() as u64
     }
 
-    fn signed(&mut self, fault: &'static str) -> Result<i64, RecordsFault> {
-        take_i64(self).ok_or(RecordsFault::malformed(fault))
+    fn signed(&mut self, fault: &'static str) -> Result<i64, Fault> {
+        take_i64(self).ok_or(Fault::Malformed(fault))
     }
 
-    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), RecordsFault> {
+    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault> {
         let rest = usize::try_from(count).ok().and_then(|at| self.get(at..));
-        *self = rest.ok_or(RecordsFault::malformed(fault))?;
+        *self = rest.ok_or(Fault::Malformed(fault))?;
         Ok(())
     }
 }
@@ -203,13 +206,13 @@ struct Stream<'a, B> {
 
 impl<B: BufRead> Stream<'_, B> {
     /// Some of the next bytes; none at the end.
-    fn peek(&mut self) -> Result<&[u8], RecordsFault> {
+    fn peek(&mut self) -> Result<&[u8], Fault> {
         let bytes = self.source.fill_buf().map_err(|error| match error.kind() {
-            ErrorKind::FileTooLarge => RecordsFault::TooLarge,
-            _ => RecordsFault::Source,
+            ErrorKind::FileTooLarge => Fault::TooLarge,
+            _ => Fault::Source,
         })?;
         if self.position + bytes.len() as u64 > self.bytes_max {
-            return Err(RecordsFault::TooLarge);
+            return Err(Fault::TooLarge);
         }
         Ok(bytes)
     }
@@ -225,25 +228,25 @@ impl<B: BufRead> Source for Stream<'_, B> {
         self.position
     }
 
-    fn signed(&mut self, fault: &'static str) -> Result<i64, RecordsFault> {
+    fn signed(&mut self, fault: &'static str) -> Result<i64, Fault> {
         let mut bytes = [0; 10];
         for index in 0..bytes.len() {
-            let byte = *self.peek()?.first().ok_or(RecordsFault::malformed(fault))?;
+            let byte = *self.peek()?.first().ok_or(Fault::Malformed(fault))?;
             self.advance(1);
             bytes[index] = byte;
             if byte & 0x80 == 0 {
-                return take_i64(&mut &bytes[..=index]).ok_or(RecordsFault::malformed(fault));
+                return take_i64(&mut &bytes[..=index]).ok_or(Fault::Malformed(fault));
             }
         }
-        Err(RecordsFault::malformed(fault))
+        Err(Fault::Malformed(fault))
     }
 
-    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), RecordsFault> {
+    fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault> {
         let mut left = count;
         while left > 0 {
             let there = self.peek()?.len();
             if there == 0 {
-                return Err(RecordsFault::malformed(fault));
+                return Err(Fault::Malformed(fault));
             }
             let step = usize::try_from(left).map_or(there, |left| left.min(there));
             self.advance(step);

@@ -24,6 +24,12 @@ pub struct KeyedRecord<'a> {
     pub has_value: bool,
 }
 
+/// A record and the bytes that it stands in, from its length on.
+struct Found<'a> {
+    record: KeyedRecord<'a>,
+    bytes: &'a [u8],
+}
+
 /// The records of a batch, in memory that is used again.
 #[derive(Debug, Default)]
 #[doc(hidden)]
@@ -47,8 +53,8 @@ impl Retainer {
     ) -> Result<(), BatchError> {
         let mut rest = plain(&mut self.decompressor, &mut self.plain, header, batch)?;
         for index in 0..header.count {
-            let (record, _) = take_record(header, &mut rest, index)?;
-            see(record);
+            let found = take_record(header, &mut rest, index)?;
+            see(found.record);
         }
         Ok(())
     }
@@ -69,9 +75,9 @@ impl Retainer {
         self.kept.clear();
         let mut count = 0;
         for index in 0..header.count {
-            let (record, bytes) = take_record(header, &mut rest, index)?;
-            if stays(record) {
-                self.kept.extend_from_slice(bytes);
+            let found = take_record(header, &mut rest, index)?;
+            if stays(found.record) {
+                self.kept.extend_from_slice(found.bytes);
                 count += 1;
             }
         }
@@ -101,19 +107,19 @@ fn plain<'a>(
     Ok(into)
 }
 
-/// The next record, and its bytes from its length on.
 fn take_record<'a>(
     header: &BatchHeader,
     rest: &mut &'a [u8],
     index: i32,
-) -> Result<(KeyedRecord<'a>, &'a [u8]), BatchError> {
+) -> Result<Found<'a>, BatchError> {
     let all = *rest;
     let taken = take_body(rest).and_then(|body| {
         let used = all.len() - rest.len();
         Some((read(header, body)?, &all[..used]))
     });
     let fault = "it is not a whole record";
-    taken.ok_or(BatchError::Record { index, fault })
+    let (record, bytes) = taken.ok_or(BatchError::Record { index, fault })?;
+    Ok(Found { record, bytes })
 }
 
 fn take_body<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
@@ -165,7 +171,7 @@ fn pack(head: &[u8], count: i32, records: &[u8], out: &mut Vec<u8>) -> Result<()
     for index in 0..half {
         take_record(&header, &mut rest, index)?;
     }
-    let base = take_record(&header, &mut &*rest, half)?.0.offset;
+    let base = take_record(&header, &mut &*rest, half)?.record.offset;
     let shift = i32::try_from(base.0 - header.base_offset.0).expect("an offset delta");
     let mut head = head.to_vec();
     head[23..27].copy_from_slice(&(shift - 1).to_be_bytes());

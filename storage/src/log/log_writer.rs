@@ -22,7 +22,6 @@ use crate::log::derived::StateAt;
 use crate::log::events::{Flushed, LogEvent, WriterStats};
 use crate::log::job::Job;
 use crate::log::seal::{Spare, SpareInProgress, Unfinished};
-use crate::log::shorten::NextSegment;
 use crate::log::voter_sets::VoterSets;
 use crate::log::write_group::GroupIo;
 use crate::segment::{Layout, SegmentFile, segment_path};
@@ -42,6 +41,14 @@ pub enum Io<D: Disk> {
     Group(GroupIo<D>),
     /// To be run on a background thread.
     Job(Job<D>),
+}
+
+#[derive(Debug)]
+enum SpareState<D: Disk> {
+    Preparing(SpareInProgress<D::File>),
+    /// A step is being carried out.
+    InFlight,
+    Ready(Spare<D::File>),
 }
 
 /// A group that was handed out.
@@ -113,8 +120,7 @@ pub struct LogWriter<D: Disk> {
     start: OffsetAndEpoch,
     segments: Vec<Offset>,
     active: Active<D>,
-    /// `None` while a job carries out a step of it.
-    spare: Option<NextSegment<D>>,
+    spare: SpareState<D>,
     /// The segment before the active one, until it is finished.
     unfinished: Option<Unfinished<D::File>>,
 
@@ -158,10 +164,7 @@ impl<D: Disk> LogWriter<D> {
             identity: start.identity,
             start: start.start,
             segments: start.segments,
-            spare: Some(NextSegment::InProgress(SpareInProgress::new(
-                layout,
-                start.identity,
-            ))),
+            spare: SpareState::Preparing(SpareInProgress::new(layout, start.identity)),
             unfinished: None,
 
             is_naming: false,
@@ -355,7 +358,7 @@ impl<D: Disk> LogWriter<D> {
     /// Whether the segment after the active one is prepared.
     #[must_use]
     pub fn has_spare(&self) -> bool {
-        matches!(self.spare, Some(NextSegment::Ready(_)))
+        matches!(self.spare, SpareState::Ready(_))
     }
 
     /// What found no room, until there is room again.

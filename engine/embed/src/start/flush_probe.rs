@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{fmt, fs, io, thread};
 use thiserror::Error;
@@ -242,8 +243,10 @@ impl Scratch {
             tried.push(Tried::open(engine, method, self.0.join(method.name()))?);
         }
         run(&mut tried, measured, |tried| &mut tried.idle)?;
-        while_busy(|| run(&mut tried, measured, |tried| &mut tried.busy))?;
-        Ok(tried)
+        let busy = Busy::start();
+        let result = run(&mut tried, measured, |tried| &mut tried.busy);
+        drop(busy);
+        result.map(|()| tried)
     }
 }
 
@@ -334,21 +337,33 @@ fn record() -> Vec<u8> {
     builder.build()
 }
 
-/// Runs `work` while a thread spins on each CPU.
-fn while_busy<T>(work: impl FnOnce() -> T) -> T {
-    // The threads end when `running` is dropped, also after a panic.
-    let running = Arc::new(());
-    for cpu in 0..thread::available_parallelism().map_or(1, usize::from) {
-        let running = Arc::downgrade(&running);
-        thread::spawn(move || {
-            // If it can't be pinned the scheduler spreads them out by itself.
-            let _ = pin_to_cpu(cpu);
-            while running.strong_count() > 0 {
-                std::hint::spin_loop();
-            }
-        });
+/// A thread on each CPU that does nothing, as fast as it can; until dropped.
+struct Busy {
+    stop: Arc<AtomicBool>,
+}
+
+impl Busy {
+    fn start() -> Self {
+        let stop = Arc::new(AtomicBool::new(false));
+        let cpus = thread::available_parallelism().map_or(1, usize::from);
+        for cpu in 0..cpus {
+            let stop = Arc::clone(&stop);
+            thread::spawn(move || {
+                // If it can't be pinned the scheduler spreads them out by itself.
+                let _ = pin_to_cpu(cpu);
+                while !stop.load(Ordering::Relaxed) {
+                    std::hint::spin_loop();
+                }
+            });
+        }
+        Self { stop }
     }
-    work()
+}
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        self.stop.store(true, Ordering::Relaxed);
+    }
 }
 
 impl fmt::Display for Choice {

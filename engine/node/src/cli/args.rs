@@ -11,8 +11,7 @@ pub(super) use quorum_address::{Access, Addresses, Bootstrap, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
 pub(super) use security::{AclCommand, CertsArgs, CopyArgs, Place, SecurityCommand, UserCommand};
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::{ArgGroup, Args, Parser, Subcommand};
+use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use quorate_config::parse_first_voters;
 use quorate_raft::{NodeId, VoterSet};
 use std::path::PathBuf;
@@ -36,22 +35,51 @@ pub(super) struct Cli {
     #[command(subcommand)]
     pub command: Command,
     /// Log level on standard error. Default: RUST_LOG, else info for nodes and warn for commands
-    #[arg(long, global = true, value_name = "LEVEL", value_parser = one_of(&LOG_LEVELS))]
-    pub log_level: Option<&'static str>,
+    #[arg(long, global = true, value_name = "LEVEL")]
+    pub log_level: Option<LogLevel>,
     /// Format of log lines
     #[arg(long, global = true, value_name = "FORMAT", default_value = "text")]
-    #[arg(value_parser = one_of(&["text", "json"]))]
-    pub log_format: &'static str,
+    pub log_format: LogFormat,
 }
 
-const LOG_LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
+/// Format of log lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum LogFormat {
+    Text,
+    Json,
+}
 
-/// Accepts one of `words`.
-fn one_of(words: &'static [&'static str]) -> impl TypedValueParser<Value = &'static str> {
-    PossibleValuesParser::new(words).map(|given| {
-        let found = words.iter().find(|word| **word == given);
-        *found.expect("the parser accepts only these")
-    })
+impl LogFormat {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Text => "text",
+            Self::Json => "json",
+        }
+    }
+}
+
+/// Least severe level that is logged.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(super) enum LogLevel {
+    Off,
+    Error,
+    Warn,
+    Info,
+    Debug,
+    Trace,
+}
+
+impl LogLevel {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Off => "off",
+            Self::Error => "error",
+            Self::Warn => "warn",
+            Self::Info => "info",
+            Self::Debug => "debug",
+            Self::Trace => "trace",
+        }
+    }
 }
 
 #[derive(Debug, Subcommand)]

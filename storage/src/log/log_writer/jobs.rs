@@ -1,12 +1,11 @@
 //! What the writer does when a job comes back.
 
-use super::{Chore, Epochs, InFlight, LogWriter, NoRoom, State};
+use super::{Chore, Epochs, InFlight, LogWriter, NoRoom, SpareState, State};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::events::LogEvent;
 use crate::log::job::{Done, JobDone, Undone};
 use crate::log::seal::Spare;
-use crate::log::shorten::NextSegment;
 use quorate_raft::{Generation, Offset, OffsetAndEpoch};
 
 impl<D: Disk> LogWriter<D> {
@@ -23,8 +22,8 @@ impl<D: Disk> LogWriter<D> {
             }
         };
         match done {
-            Done::SpareStep(spare) => self.on_spare_step(Some(NextSegment::InProgress(spare))),
-            Done::SpareReady(spare) => self.on_spare_step(Some(NextSegment::Ready(spare))),
+            Done::SpareStep(spare) => self.on_spare_step(SpareState::Preparing(spare)),
+            Done::SpareReady(spare) => self.on_spare_step(SpareState::Ready(spare)),
             Done::SegmentFinished => self.upkeep.end(Chore::Finish),
             Done::Trimmed(start) => {
                 self.upkeep.end(Chore::Trim);
@@ -47,7 +46,7 @@ impl<D: Disk> LogWriter<D> {
         Ok(self.has_found_room())
     }
 
-    fn on_spare_step(&mut self, spare: Option<NextSegment<D>>) {
+    fn on_spare_step(&mut self, spare: SpareState<D>) {
         self.upkeep.end(Chore::Spare);
         self.spare = spare;
     }
@@ -59,7 +58,7 @@ impl<D: Disk> LogWriter<D> {
                 self.upkeep.end(Chore::Trim);
                 self.upkeep.start.get_or_insert(start);
             }
-            Undone::Spare(spare) => self.on_spare_step(Some(NextSegment::InProgress(spare))),
+            Undone::Spare(spare) => self.on_spare_step(SpareState::Preparing(spare)),
             Undone::Segment(segment) => {
                 self.upkeep.end(Chore::Finish);
                 self.unfinished = Some(segment);

@@ -1,13 +1,12 @@
 //! What the writer starts next: a group, or the job that must come before it. Never waits for
 //! anything itself.
 
-use super::{Chore, Entry, InFlight, Io, LogWriter, State, Waiting};
+use super::{Chore, Entry, InFlight, Io, LogWriter, SpareState, State, Waiting};
 use crate::disk::Disk;
 use crate::log::job::{Close, Job, Kind, Truncate};
 use crate::log::known_end::KnownEnd;
 use crate::log::recovery_point::RecoveryPointPlan;
 use crate::log::seal::{STEP_BYTES_MAX, Spare, SpareInProgress};
-use crate::log::shorten::NextSegment;
 use crate::segment::Layout;
 use quorate_raft::{Epoch, EpochStart, Offset};
 use std::mem;
@@ -110,8 +109,8 @@ impl<D: Disk> LogWriter<D> {
         if self.state == State::Closing && self.queue.front().is_none() {
             return None;
         }
-        match self.spare.take() {
-            Some(NextSegment::InProgress(mut spare)) => {
+        match mem::replace(&mut self.spare, SpareState::InFlight) {
+            SpareState::Preparing(mut spare) => {
                 let bytes = match self.needs_spare() || self.no_room.is_some() {
                     true => STEP_BYTES_MAX,
                     false => spare.step_bytes(self.active.position, self.active.room()),
@@ -246,21 +245,15 @@ impl<D: Disk> LogWriter<D> {
         }
         let layout = Layout::for_data(self.config.segment_bytes.max(bytes as u64 + 4095));
         let has_room = |found: Layout| found.data_bytes() >= bytes as u64;
-        let next = Some(NextSegment::InProgress(SpareInProgress::new(
-            layout,
-            self.identity,
-        )));
+        let next = SpareState::Preparing(SpareInProgress::new(layout, self.identity));
         match mem::replace(&mut self.spare, next) {
-            Some(NextSegment::Ready(spare)) if has_room(spare.layout) => {
+            SpareState::Ready(spare) if has_room(spare.layout) => {
                 let usual = Layout::for_data(self.config.segment_bytes);
-                self.spare = Some(NextSegment::InProgress(SpareInProgress::new(
-                    usual,
-                    self.identity,
-                )));
+                self.spare = SpareState::Preparing(SpareInProgress::new(usual, self.identity));
                 Some(spare)
             }
-            Some(NextSegment::InProgress(spare)) if has_room(spare.layout()) => {
-                self.spare = Some(NextSegment::InProgress(spare));
+            SpareState::Preparing(spare) if has_room(spare.layout()) => {
+                self.spare = SpareState::Preparing(spare);
                 None
             }
             // Too small: a larger one takes its place and its name.
@@ -336,9 +329,9 @@ impl<D: Disk> LogWriter<D> {
     }
 
     fn spare_in_progress(&mut self) -> Option<SpareInProgress<D::File>> {
-        match self.spare.take() {
-            Some(NextSegment::InProgress(spare)) => Some(spare),
-            None | Some(NextSegment::Ready(_)) => None,
+        match mem::replace(&mut self.spare, SpareState::InFlight) {
+            SpareState::Preparing(spare) => Some(spare),
+            SpareState::InFlight | SpareState::Ready(_) => None,
         }
     }
 }

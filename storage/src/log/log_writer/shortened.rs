@@ -1,6 +1,6 @@
 //! What the writer does when the log loses its beginning, or all of it, to a snapshot.
 
-use super::{Chore, Entry, Epochs, Io, LogWriter};
+use super::{Chore, Entry, Epochs, Io, LogWriter, SpareState};
 use crate::disk::Disk;
 use crate::log::events::LogEvent;
 use crate::log::job::Kind;
@@ -8,6 +8,7 @@ use crate::log::seal::{Spare, SpareInProgress};
 use crate::log::shorten::{NextSegment, Replace, Trim};
 use crate::segment::Layout;
 use quorate_raft::{Generation, OffsetAndEpoch};
+use std::mem;
 
 impl<D: Disk> LogWriter<D> {
     /// Whether the log is to lose all its records. The active segment must end first.
@@ -61,8 +62,12 @@ impl<D: Disk> LogWriter<D> {
         };
         self.unfinished = None;
         let layout = Layout::for_data(self.config.segment_bytes);
-        let next = NextSegment::InProgress(SpareInProgress::new(layout, self.identity));
-        let spare = self.spare.replace(next).expect("nothing is prepared");
+        let next = SpareState::Preparing(SpareInProgress::new(layout, self.identity));
+        let spare = match mem::replace(&mut self.spare, next) {
+            SpareState::Ready(spare) => NextSegment::Ready(spare),
+            SpareState::Preparing(spare) => NextSegment::InProgress(spare),
+            SpareState::InFlight => unreachable!("nothing is prepared"),
+        };
         let replace = Replace {
             at,
             generation,
