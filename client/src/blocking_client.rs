@@ -5,6 +5,7 @@
 
 use crate::outbound::Outbound;
 use quorate_security::{Channel, ClientSecurity};
+use quorate_wire::describe_quorum::{DescribeQuorumPartitionResponse, DescribeQuorumRequest};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -88,6 +89,20 @@ impl BlockingClient {
                 return Ok(response);
             }
         }
+    }
+
+    /// The state of the quorum; `None` if this node does not lead it.
+    ///
+    /// # Errors
+    /// As [`Self::ask`].
+    pub fn describe_quorum(
+        &mut self,
+        topic: &str,
+    ) -> io::Result<Option<DescribeQuorumPartitionResponse>> {
+        Ok(match self.ask(&DescribeQuorumRequest::of(topic).into())? {
+            ApiResponse::DescribeQuorum(response) => response.leaders_view().cloned(),
+            _ => None,
+        })
     }
 
     /// Sends what is to be sent and reads once.

@@ -25,8 +25,6 @@ pub mod access;
 #[doc(hidden)]
 pub mod blocking_client;
 mod client;
-#[doc(hidden)]
-pub mod describe_client;
 mod error;
 mod leader;
 mod lookup;
@@ -54,6 +52,8 @@ pub use quorate_security::{ClientSecurity, SecurityError};
 pub use quorate_wire::{ApiKey, ListenerKind, describe_cluster, describe_quorum};
 pub use quorum_info::{QuorumInfo, ReplicaInfo, TargetInfo, TargetWait};
 pub use records::{batch, read_records};
+#[doc(hidden)]
+pub use released::describe_client;
 pub use run::run;
 pub use search::Search;
 

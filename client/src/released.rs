@@ -1,7 +1,6 @@
 //! Paths and functions of release 0.2.0 that the code no longer uses.
 
 use crate::blocking_client::BlockingClient;
-use crate::describe_client::DescribeClient;
 use crate::{Client, ClientError, ClientOptions, ClientSecurity, ListenerKind, Search};
 use quorate_raft::Endpoint;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
@@ -70,7 +69,28 @@ impl BlockingClient {
 }
 
 #[doc(hidden)]
+pub mod describe_client {
+    pub use super::{DescribeClient, LeaderClient};
+}
+
+#[doc(hidden)]
+pub struct DescribeClient(BlockingClient);
+
+#[doc(hidden)]
 impl DescribeClient {
+    pub fn connect(
+        address: &Endpoint,
+        patience: Duration,
+        security: &ClientSecurity,
+    ) -> io::Result<Self> {
+        let (host, port) = (&address.host, address.port);
+        BlockingClient::connect(host, port, "quorate-describe", patience, security).map(Self)
+    }
+
+    pub fn ask(&mut self, topic: &str) -> io::Result<Option<DescribeQuorumPartitionResponse>> {
+        self.0.describe_quorum(topic)
+    }
+
     #[deprecated(note = "use `connect`")]
     pub fn open(address: &Endpoint, patience: Duration) -> io::Result<Self> {
         Self::connect(address, patience, &ClientSecurity::default())

@@ -399,3 +399,22 @@ pub enum ReadFault {
         found: Epoch,
     },
 }
+
+/// What is wrong at a position of a segment or a snapshot.
+#[derive(Clone, Debug)]
+pub(crate) struct Fault {
+    pub position: u64,
+    pub expected: String,
+    pub found: String,
+}
+
+impl Fault {
+    pub(crate) fn corrupt(self, segment: &Path) -> RecoveryError {
+        RecoveryError::Corrupt {
+            segment: segment.to_path_buf(),
+            position: self.position,
+            expected: self.expected,
+            found: self.found,
+        }
+    }
+}

@@ -3,7 +3,7 @@
 //! A thread of its own, since a voter that is stopped or gone responds late or not at all. It sends
 //! what it learns to the supervisor and decides nothing.
 
-use quorate_client::describe_client::DescribeClient;
+use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{Endpoint, Offset};
 use quorate_security::ClientSecurity;
 pub(super) use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse as QuorumStatus;
@@ -43,15 +43,26 @@ pub(super) fn start(
     events: Sender<Event>,
     stop: Receiver<()>,
 ) -> io::Result<()> {
-    let mut watcher = Watcher {
-        voters,
-        topic,
-        security,
-        connection: None,
-    };
     let run = move || {
+        let connect = |Endpoint { host, port }| {
+            BlockingClient::connect(&host, port, "quorate-describe", PATIENCE, &security).ok()
+        };
+        let mut leader: Option<BlockingClient> = None;
         loop {
-            let status = watcher.ask_all();
+            let voters = voters
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone();
+            let others = voters.into_iter().filter_map(connect);
+            let status = leader
+                .take()
+                .into_iter()
+                .chain(others)
+                .find_map(|mut voter| {
+                    let status = voter.describe_quorum(&topic).ok()??;
+                    leader = Some(voter);
+                    Some(status)
+                });
             let interval = if status.as_ref().is_some_and(commits) {
                 INTERVAL
             } else {
@@ -67,38 +78,4 @@ pub(super) fn start(
     };
     let thread = thread::Builder::new().name("dev-status".into());
     thread.spawn(run).map(drop)
-}
-
-struct Watcher {
-    voters: Addresses,
-    topic: String,
-    security: ClientSecurity,
-    /// To the last leader.
-    connection: Option<DescribeClient>,
-}
-
-impl Watcher {
-    /// The leader's response; `None` if nobody says that it leads.
-    fn ask_all(&mut self) -> Option<QuorumStatus> {
-        if let Some(mut leader) = self.connection.take()
-            && let Ok(Some(partition)) = leader.ask(&self.topic)
-        {
-            self.connection = Some(leader);
-            return Some(partition);
-        }
-        let voters = self.voters.lock().unwrap_or_else(PoisonError::into_inner);
-        let voters = voters.clone();
-        for address in voters {
-            let opened = DescribeClient::connect(&address, PATIENCE, &self.security);
-            let asked = opened.and_then(|mut connection| {
-                let partition = connection.ask(&self.topic)?;
-                Ok((connection, partition))
-            });
-            if let Ok((connection, Some(partition))) = asked {
-                self.connection = Some(connection);
-                return Some(partition);
-            }
-        }
-        None
-    }
 }

@@ -27,9 +27,7 @@ mod voters;
 
 pub use error::{CliError, RecoverError};
 
-use args::{
-    Cli, Command, LogCommand, LogFormat, LogLevel, QuorumCommand, SecurityCommand, SnapshotCommand,
-};
+use args::{Cli, Command, LogCommand, LogLevel, QuorumCommand, SecurityCommand, SnapshotCommand};
 use clap::Parser;
 use clap::error::ErrorKind;
 use error::Failure;
@@ -57,7 +55,7 @@ pub fn main() -> ExitCode {
     }
     let logging = VoterLogging {
         level: cli.log_level.map(LogLevel::as_str),
-        format: Some(cli.log_format.as_str()),
+        format: Some(cli.log_format.name()),
     };
     let code = end(run(cli.command, logging));
     logging::flush(logging::EXIT_PATIENCE);
@@ -170,11 +168,7 @@ fn start_logging(cli: &Cli) {
         }
         None => EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default)),
     };
-    let format = match cli.log_format {
-        LogFormat::Json => logging::Format::Json,
-        LogFormat::Text => logging::Format::Text,
-    };
-    logging::start(filter, format, cli.command.runs_a_node());
+    logging::start(filter, cli.log_format, cli.command.runs_a_node());
 }
 
 #[cfg(test)]

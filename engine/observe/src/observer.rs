@@ -3,14 +3,12 @@
 //! Owned by the loop and called from it; decides nothing. The cost is per turn, apart from a few
 //! additions per batch.
 
-mod damage;
-mod filling_disk;
+mod disk_problems;
 
 use crate::admin::FRESH_MS;
 use crate::admin::inquiry::{Change, Details, LeaderView, NodeStatus, Respondent};
 use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
-use damage::Damage;
-use filling_disk::FillingDisk;
+use disk_problems::DiskProblems;
 use quorate_net::connection_set::Origin;
 use quorate_problems::Problems;
 use quorate_problems::throttle::Throttle;
@@ -46,8 +44,7 @@ pub struct Observer {
     conflict_lines: Throttle,
     quota_level: QuotaLevel,
     read_fault_lines: Throttle,
-    damage: Damage,
-    filling_disk: FillingDisk,
+    disks: DiskProblems,
     disk_free: Option<u64>,
     /// The admin listener may read gauges until then, without asking again.
     read_until: Instant,
@@ -95,8 +92,7 @@ impl Observer {
             unflushed_since: None,
             conflict_lines: CONFLICT_LINES,
             quota_level: QuotaLevel::Ample,
-            damage: Damage::new(problems.clone()),
-            filling_disk: FillingDisk::new(problems),
+            disks: DiskProblems::new(problems),
             disk_free: None,
             read_until: Instant(0),
             gauges_at: Instant(0),
@@ -239,8 +235,7 @@ impl Observer {
         raft.unflushed_bytes.set_size(replica.unflushed_bytes());
         raft.idle_since.set(worked.0.max(1));
         self.watch_log_size(replica.log_size());
-        self.damage.watch(worked, replica);
-        self.filling_disk.watch(worked, replica, self.disk_free);
+        self.disks.watch(worked, replica, self.disk_free);
     }
 
     /// So many bytes are free on the disk of the log, if that is known.
@@ -306,8 +301,7 @@ impl Observer {
 
     #[cfg(feature = "released")]
     pub(crate) fn replace_problems(&mut self, problems: Problems) {
-        self.filling_disk = FillingDisk::new(problems.clone());
-        self.damage = Damage::new(problems);
+        self.disks = DiskProblems::new(problems);
     }
 
     /// The loop is back from the kernel.

@@ -36,6 +36,17 @@ pub enum Format {
     Json,
 }
 
+impl Format {
+    /// The value of `--log-format`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Text => "text",
+            Self::Json => "json",
+        }
+    }
+}
+
 /// The queue, once a node has started logging.
 static QUEUE: OnceLock<Queue> = OnceLock::new();
 

@@ -3,8 +3,8 @@
 use crate::machine::{MachineLock, PortBlock};
 use crate::network::Network;
 use crate::settings::Settings;
-use quorate_client::describe_client::DescribeClient;
-use quorate_raft::{Endpoint, Epoch, NodeId};
+use quorate_client::blocking_client::BlockingClient;
+use quorate_raft::{Epoch, NodeId};
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use rustix::process::{Pid, Signal, kill_process};
 use std::error::Error;
@@ -472,13 +472,10 @@ impl Voters {
     pub fn describe(&self, id: NodeId) -> Option<DescribeQuorumPartitionResponse> {
         let address = self.node(id).settings.listener("CLIENT")?;
         let (host, port) = address.rsplit_once(':')?;
-        let (host, port) = (host.trim_matches(['[', ']']).into(), port.parse().ok()?);
-        let client = DescribeClient::connect(
-            &Endpoint { host, port },
-            RESPONSE_TIMEOUT,
-            &Default::default(),
-        );
-        client.ok()?.ask(TOPIC).ok()?
+        let (host, port) = (host.trim_matches(['[', ']']), port.parse().ok()?);
+        let client =
+            BlockingClient::connect(host, port, "testbed", RESPONSE_TIMEOUT, &Default::default());
+        client.ok()?.describe_quorum(TOPIC).ok()?
     }
 
     /// What the leader of the newest epoch says, if there is one that has committed in it.

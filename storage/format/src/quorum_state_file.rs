@@ -18,12 +18,6 @@ struct Json {
     voted_directory_id: Option<String>,
     #[serde(rename = "data_version")]
     data_version: i64,
-}
-
-/// Only the voters.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct VotersJson {
     current_voters: Option<Vec<VoterJson>>,
 }
 
@@ -103,8 +97,7 @@ pub fn decode_quorum_state(bytes: &[u8]) -> Result<ElectionState, FileFormatErro
 /// # Errors
 /// If what stands there is no list of voters.
 pub fn decode_quorum_state_voters(bytes: &[u8]) -> Result<Option<Vec<NodeId>>, FileFormatError> {
-    let json: VotersJson =
-        serde_json::from_slice(bytes).map_err(|error| malformed(error.to_string()))?;
+    let json: Json = serde_json::from_slice(bytes).map_err(|error| malformed(error.to_string()))?;
     let voters = json.current_voters.unwrap_or_default();
     let ids: Vec<_> = voters.iter().map(|voter| voter.voter_id).collect();
     Ok((!ids.is_empty()).then_some(ids))

@@ -1,7 +1,6 @@
 //! What recovery is asked to read, and what it finds: the types that `inspect.rs` and `walk.rs`
 //! fill and that `repair.rs` and `log verify` use.
 
-use crate::error::RecoveryError;
 use crate::log::clean_shutdown::CleanShutdown;
 use crate::log::derived::DerivedState;
 use crate::log::index_file::IndexFiles;
@@ -101,23 +100,4 @@ pub struct Torn {
     pub position: u64,
     /// What is wrong with what stands there.
     pub reason: String,
-}
-
-/// What is wrong at a position of a segment.
-#[derive(Clone, Debug)]
-pub(crate) struct Fault {
-    pub position: u64,
-    pub expected: String,
-    pub found: String,
-}
-
-impl Fault {
-    pub(crate) fn corrupt(self, segment: &Path) -> RecoveryError {
-        RecoveryError::Corrupt {
-            segment: segment.to_path_buf(),
-            position: self.position,
-            expected: self.expected,
-            found: self.found,
-        }
-    }
 }

@@ -1,8 +1,8 @@
 //! Reads the marks of an active segment and judges the groups that they tell of.
 
 use crate::disk::DiskFile;
+use crate::error::Fault;
 use crate::log::scan::read_blocks;
-use crate::recovery::found::Fault;
 use crate::segment::{BLOCK, BLOCK_BYTES, Layout, MARK_SLOTS, block_floor};
 use quorate_format::{ChunkState, LogIdentity, Mark, is_mark};
 use quorate_raft::Offset;

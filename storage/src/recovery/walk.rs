@@ -3,7 +3,7 @@
 //! the rules.
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_file};
-use crate::error::{Context, Operation, RecoveryError, StateFileError, StorageError};
+use crate::error::{Context, Fault, Operation, RecoveryError, StateFileError, StorageError};
 use crate::log::clean_shutdown::CleanShutdown;
 use crate::log::derived::DerivedState;
 use crate::log::index_file::{IndexBuilder, IndexFiles};
@@ -11,7 +11,7 @@ use crate::log::scan::{ScanError, Scanner, WINDOW_BYTES};
 use crate::log::segment_index::{ENTRIES_MAX, IndexedSegment, keep_newest_entries};
 use crate::log::state_file::LOG_IDENTITY_NAME;
 use crate::log::voter_sets::VoterSets;
-use crate::recovery::found::{Fault, Inspection, Progress, Tail, Torn};
+use crate::recovery::found::{Inspection, Progress, Tail, Torn};
 use crate::recovery::marks::{Marks, any_byte, damage_in_group, read_marks};
 use crate::recovery::read_ahead::ReadAhead;
 use crate::segment::{Layout, SegmentFile, segment_path};

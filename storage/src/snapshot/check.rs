@@ -2,26 +2,12 @@
 //! footer. In Kafka's snapshots they follow without gaps. In ours each keeps its offsets.
 
 use crate::disk::{Disk, OpenMode};
-use crate::error::{Context, Operation, RecoveryError, StorageError};
+use crate::error::{Context, Fault, Operation, RecoveryError, StorageError};
 use crate::log::scan::{ScanError, Scanner};
 use crate::snapshot::info::SnapshotInfo;
 use quorate_format::{BatchError, BatchHeader, SnapshotFooter, SnapshotHeader, place_sum};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::Path;
-
-/// What is wrong with a snapshot.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SnapshotFault {
-    pub expected: String,
-    pub found: String,
-}
-
-fn fault(expected: impl Into<String>, found: impl Into<String>) -> SnapshotFault {
-    SnapshotFault {
-        expected: expected.into(),
-        found: found.into(),
-    }
-}
 
 /// Looks at the batches of a snapshot, in order.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +20,8 @@ pub(crate) struct BatchOrder {
     has_footer: bool,
     /// Of the offsets and epochs so far.
     sum: u32,
+    /// Where the next batch begins.
+    position: u64,
 }
 
 /// The end of the last data record in a snapshot, or 0. Release 0.2.0 does not store it.
@@ -49,15 +37,29 @@ pub(crate) fn data_end_in<D: Disk>(disk: &D, path: &Path) -> Result<Offset, Reco
 }
 
 impl BatchOrder {
-    pub(crate) fn see(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), SnapshotFault> {
+    fn fault(&self, expected: impl Into<String>, found: impl Into<String>) -> Fault {
+        Fault {
+            position: self.position,
+            expected: expected.into(),
+            found: found.into(),
+        }
+    }
+
+    fn see(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), Fault> {
+        self.check(header, batch)?;
+        self.position += header.size as u64;
+        Ok(())
+    }
+
+    fn check(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), Fault> {
         let base = header.base_offset;
         if self.has_footer {
-            return Err(fault("the end of the file", "a batch behind the footer"));
+            return Err(self.fault("the end of the file", "a batch behind the footer"));
         }
         self.sum = self.sum.wrapping_add(place_sum(base, header.epoch));
         let Some(next) = self.next else {
             let Some(first) = SnapshotHeader::decode(batch) else {
-                return Err(fault("the header of a snapshot", "another batch"));
+                return Err(self.fault("the header of a snapshot", "another batch"));
             };
             self.id = first.place.map(|place| place.id);
             self.has_gaps = first.place.is_some();
@@ -74,7 +76,7 @@ impl BatchOrder {
         let stored = footer.and_then(|footer| footer.sums.into_iter().reduce(u32::wrapping_add));
         if stored.is_some_and(|stored| stored != self.sum) {
             let expected = "batches with the offsets and epochs that the footer names";
-            return Err(fault(expected, "another offset or epoch before the footer"));
+            return Err(self.fault(expected, "another offset or epoch before the footer"));
         }
         if self.has_footer && self.has_gaps {
             return Ok(());
@@ -83,17 +85,17 @@ impl BatchOrder {
         let is_covered = self.id.is_none_or(|id| header.end_offset() <= id.offset);
         if !is_next || !is_covered {
             let expected = format!("a batch of the snapshot at offset {next}");
-            return Err(fault(expected, format!("a batch at offset {base}")));
+            return Err(self.fault(expected, format!("a batch at offset {base}")));
         }
         self.next = Some(header.end_offset());
         Ok(())
     }
 
     /// Nothing more comes.
-    pub(crate) fn end(&self) -> Result<(), SnapshotFault> {
+    pub(crate) fn end(&self) -> Result<(), Fault> {
         match self.has_footer {
             true => Ok(()),
-            false => Err(fault("the footer of a snapshot", "the end of the file")),
+            false => Err(self.fault("the footer of a snapshot", "the end of the file")),
         }
     }
 }
@@ -113,33 +115,24 @@ pub(crate) fn check_batches<D: Disk>(
     let file = file.during(Operation::Open, path)?;
     let mut scanner = Scanner::new(&file, 0, u64::MAX).during(Operation::Read, path)?;
     let mut order = BatchOrder::default();
+    let corrupt = |fault: Fault| fault.corrupt(path);
     loop {
-        let position = scanner.position();
-        let (seen, is_over) = match scanner.next() {
+        match scanner.next() {
             Ok(Some(batch)) => {
-                let seen = order.see(&batch.header, batch.bytes);
-                if seen.is_ok() {
-                    see(&batch.header, batch.bytes)?;
-                }
-                (seen, false)
+                order.see(&batch.header, batch.bytes).map_err(corrupt)?;
+                see(&batch.header, batch.bytes)?;
             }
-            Ok(None) => (order.end(), true),
+            Ok(None) => return order.end().map_err(corrupt),
             Err(ScanError::Io(source)) => {
-                return Err(StorageError::new(Operation::Read, path, position, source).into());
+                return Err(
+                    StorageError::new(Operation::Read, path, order.position, source).into(),
+                );
             }
-            Err(ScanError::Fault(error)) => (
-                Err(fault("a batch of the snapshot", error.to_string())),
-                true,
-            ),
-        };
-        seen.map_err(|fault| RecoveryError::Corrupt {
-            segment: path.to_path_buf(),
-            position,
-            expected: fault.expected,
-            found: fault.found,
-        })?;
-        if is_over {
-            return Ok(());
+            Err(ScanError::Fault(error)) => {
+                return Err(corrupt(
+                    order.fault("a batch of the snapshot", error.to_string()),
+                ));
+            }
         }
     }
 }
@@ -153,7 +146,7 @@ pub(crate) struct StreamCheck {
 }
 
 impl StreamCheck {
-    pub(crate) fn see(&mut self, bytes: &[u8]) -> Result<(), SnapshotFault> {
+    pub(crate) fn see(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         self.rest.extend_from_slice(bytes);
         let mut at = 0;
         loop {
@@ -164,7 +157,9 @@ impl StreamCheck {
                 }
                 Err(BatchError::Cut { .. }) => break,
                 Err(error) => {
-                    return Err(fault("a batch of the snapshot", error.to_string()));
+                    return Err(self
+                        .order
+                        .fault("a batch of the snapshot", error.to_string()));
                 }
             }
         }
@@ -172,10 +167,12 @@ impl StreamCheck {
         Ok(())
     }
 
-    pub(crate) fn end(&self) -> Result<(), SnapshotFault> {
+    pub(crate) fn end(&self) -> Result<(), Fault> {
         match self.rest.is_empty() {
             true => self.order.end(),
-            false => Err(fault("the end of a batch", "the end of the file")),
+            false => Err(self
+                .order
+                .fault("the end of a batch", "the end of the file")),
         }
     }
 }

@@ -3,8 +3,8 @@
 //! all of it is there, sound and durable. There is one download at a time.
 
 use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
-use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::snapshot::check::{SnapshotFault, StreamCheck};
+use crate::error::{Context, Fault, Operation, RecoveryError, StorageError};
+use crate::snapshot::check::StreamCheck;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, path_of};
 use crate::snapshot::room::create_in_room;
 use bytes::Bytes;
@@ -86,10 +86,10 @@ impl Download {
         Ok(())
     }
 
-    fn damaged(&self, fault: SnapshotFault) -> DownloadError {
+    fn damaged(fault: Fault) -> DownloadError {
         DownloadError::Damaged(format!(
-            "expected {} around byte {}, found {}",
-            fault.expected, self.stored, fault.found
+            "expected {} at byte {}, found {}",
+            fault.expected, fault.position, fault.found
         ))
     }
 
@@ -108,7 +108,7 @@ impl Download {
         part.push(LOADING_SUFFIX);
         let part = PathBuf::from(part);
         let checked = self.check.see(bytes);
-        checked.map_err(|fault| self.damaged(fault))?;
+        checked.map_err(Self::damaged)?;
         let file = match self.stored {
             0 => {
                 Self::remove_unfinished(disk, &self.dir)?;
@@ -126,7 +126,7 @@ impl Download {
             }
             return Ok(None);
         }
-        self.check.end().map_err(|fault| self.damaged(fault))?;
+        self.check.end().map_err(Self::damaged)?;
         file.set_len(self.stored).during(Operation::SetLen, &part)?;
         file.sync_all().during(Operation::Flush, &part)?;
         disk.rename(&part, &path).during(Operation::Rename, &path)?;

@@ -186,13 +186,11 @@ pub fn device_of(dir: &Path) -> Result<String, ProbeError> {
 /// If the engine does not work there.
 pub fn probe(dir: &Path, engine: Engine, measured: Duration) -> Result<Choice, ProbeError> {
     let device = device_of(dir)?;
-    let scratch = Scratch::in_dir(dir)?;
-    let tried = scratch
-        .measure(engine, measured)
-        .map_err(|source| ProbeError::Log {
-            dir: dir.to_path_buf(),
-            source,
-        })?;
+    let scratch = scratch_in(dir)?;
+    let tried = measure(scratch.path(), engine, measured).map_err(|source| ProbeError::Log {
+        dir: dir.to_path_buf(),
+        source,
+    })?;
     let rows: Vec<Row> = tried.iter().map(Tried::row).collect();
     Ok(Choice {
         method: best(&rows).to_string(),
@@ -221,39 +219,30 @@ fn best(rows: &[Row]) -> FlushMethod {
 }
 
 /// The probe's own directory; gone with the value.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn in_dir(dir: &Path) -> Result<Self, ProbeError> {
-        let path = dir.join(SCRATCH_NAME);
-        // Of a probe that was killed.
-        match fs::remove_dir_all(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(failed("remove", &path)(error));
-            }
-            _ => {}
-        }
-        fs::create_dir(&path).map_err(failed("create", &path))?;
-        Ok(Self(path))
+fn scratch_in(dir: &Path) -> Result<tempfile::TempDir, ProbeError> {
+    let path = dir.join(SCRATCH_NAME);
+    // Of a probe that was killed.
+    if let Err(error) = fs::remove_dir_all(&path)
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        return Err(failed("remove", &path)(error));
     }
-
-    fn measure(&self, engine: Engine, measured: Duration) -> Result<Vec<Tried>, LoneLogError> {
-        let mut tried = Vec::new();
-        for method in FlushMethod::ALL {
-            tried.push(Tried::open(engine, method, self.0.join(method.name()))?);
-        }
-        run(&mut tried, measured, |tried| &mut tried.idle)?;
-        let busy = Busy::start();
-        let result = run(&mut tried, measured, |tried| &mut tried.busy);
-        drop(busy);
-        result.map(|()| tried)
-    }
+    let made = tempfile::Builder::new()
+        .prefix(SCRATCH_NAME)
+        .rand_bytes(0)
+        .tempdir_in(dir);
+    made.map_err(failed("create", &path))
 }
 
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
+fn measure(dir: &Path, engine: Engine, measured: Duration) -> Result<Vec<Tried>, LoneLogError> {
+    let mut tried = Vec::new();
+    for method in FlushMethod::ALL {
+        tried.push(Tried::open(engine, method, dir.join(method.name()))?);
     }
+    run(&mut tried, measured, |tried| &mut tried.idle)?;
+    let _busy = Busy::start();
+    run(&mut tried, measured, |tried| &mut tried.busy)?;
+    Ok(tried)
 }
 
 /// One method's log and what it took.

@@ -11,9 +11,11 @@ pub(super) use quorum_address::{Access, Addresses, Bootstrap, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
 pub(super) use security::{AclCommand, CertsArgs, CopyArgs, Place, SecurityCommand, UserCommand};
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use quorate_config::parse_first_voters;
 use quorate_raft::{NodeId, VoterSet};
+use quorate_terminal::logging::Format;
 use std::path::PathBuf;
 
 /// A metadata quorum: a small replicated, durable, ordered log that speaks Kafka's protocol.
@@ -39,23 +41,18 @@ pub(super) struct Cli {
     pub log_level: Option<LogLevel>,
     /// Format of log lines
     #[arg(long, global = true, value_name = "FORMAT", default_value = "text")]
-    pub log_format: LogFormat,
+    #[arg(value_parser = log_format())]
+    pub log_format: Format,
 }
 
-/// Format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum LogFormat {
-    Text,
-    Json,
-}
-
-impl LogFormat {
-    pub(super) fn as_str(self) -> &'static str {
-        match self {
-            Self::Text => "text",
-            Self::Json => "json",
+fn log_format() -> impl TypedValueParser<Value = Format> {
+    PossibleValuesParser::new([Format::Text.name(), Format::Json.name()]).map(|name| {
+        if name == Format::Json.name() {
+            Format::Json
+        } else {
+            Format::Text
         }
-    }
+    })
 }
 
 /// Least severe level that is logged.

@@ -48,16 +48,6 @@ impl Append {
     }
 }
 
-/// A batch that is in the log.
-struct Taken {
-    /// Where it begins; -1 if that is no longer known.
-    base_offset: Offset,
-    /// NONE, or that only this much is known of it.
-    error_code: ErrorCode,
-    /// It is committed once the high watermark is here.
-    end: Offset,
-}
-
 /// A batch that is not taken.
 struct Refusal {
     error_code: ErrorCode,
@@ -179,7 +169,7 @@ impl Commits {
                     None => self.append(cx, requester, records, numbered, fault_of),
                 };
                 match &taken {
-                    Ok(taken) => end = end.max(Some(taken.end)),
+                    Ok(taken) => end = end.max(Some(taken.end())),
                     Err(refusal) => {
                         refused = Some(refusal.error_code);
                         if numbered.is_some() && !is_retriable(refusal.error_code) {
@@ -247,7 +237,7 @@ impl Commits {
         records: Option<&[u8]>,
         numbered: Option<Numbered>,
         fault_of: impl Fn() -> I,
-    ) -> Result<Taken, Refusal> {
+    ) -> Result<Produced, Refusal> {
         let Some(records) = records else {
             return Err(Refusal::new(
                 ErrorCode::INVALID_RECORD,
@@ -271,13 +261,13 @@ impl Commits {
         // The numbers of a corrupt batch prove nothing, and its retry may be sound.
         let is_corrupt = matches!(&checked, Err(no) if no.error_code == ErrorCode::CORRUPT_MESSAGE);
         let Some(batch) = numbered.filter(|_| !is_corrupt) else {
-            return append(cx.replica, checked?).map(taken);
+            return append(cx.replica, checked?);
         };
         let out_of_order = match cx.replica.find_produced(cx.now, &batch.numbers) {
             // The log has it, even if the rules have changed since. It has no malformed batch.
             Ok(Some(found)) => {
                 let malformed = checked.err().filter(|_| is_malformed);
-                return malformed.map_or(Ok(taken(found)), Err);
+                return malformed.map_or(Ok(found), Err);
             }
             // The log takes any numbers of a producer that it may have forgotten. This one is new.
             Ok(None)
@@ -326,7 +316,7 @@ impl Commits {
                     .remember(cx.now.instant, line, epoch, batch, gap_start, error);
             }
         }
-        produced.map(taken)
+        produced
     }
 
     /// Makes the response. Every response to a Produce leaves through here.
@@ -453,30 +443,10 @@ fn hold_back(partition: &mut ProducePartitionResponse) {
     partition.record_errors.clear();
 }
 
-/// What is known of a batch that is in the log, now or before.
-fn taken(produced: Produced) -> Taken {
-    let (base_offset, error_code, end) = match produced {
-        Produced::Appended {
-            base_offset,
-            end_offset,
-        }
-        | Produced::Duplicate {
-            base_offset,
-            end_offset,
-        } => (base_offset, ErrorCode::NONE, end_offset),
-        Produced::Older { below } => (Offset(-1), ErrorCode::DUPLICATE_SEQUENCE_NUMBER, below),
-    };
-    Taken {
-        base_offset,
-        error_code,
-        end,
-    }
-}
-
 fn partition_response(
     replica: &Replica,
     index: i32,
-    taken: Result<Taken, Refusal>,
+    taken: Result<Produced, Refusal>,
 ) -> ProducePartitionResponse {
     let mut response = ProducePartitionResponse {
         index,
@@ -485,8 +455,13 @@ fn partition_response(
     };
     match taken {
         Ok(taken) => {
-            response.base_offset = taken.base_offset;
-            response.error_code = taken.error_code;
+            match taken {
+                Produced::Appended { base_offset, .. }
+                | Produced::Duplicate { base_offset, .. } => response.base_offset = base_offset,
+                Produced::Older { .. } => {
+                    response.error_code = ErrorCode::DUPLICATE_SEQUENCE_NUMBER
+                }
+            }
             response.log_start_offset = replica.raft().log_start_offset();
         }
         Err(refusal) => {

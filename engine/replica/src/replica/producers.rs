@@ -33,6 +33,16 @@ pub enum Produced {
     },
 }
 
+impl Produced {
+    /// The high watermark at which the batch is committed.
+    pub(crate) fn end(self) -> Offset {
+        match self {
+            Self::Appended { end_offset, .. } | Self::Duplicate { end_offset, .. } => end_offset,
+            Self::Older { below } => below,
+        }
+    }
+}
+
 /// Why a producer's batch was not appended.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProduceError {

@@ -2,8 +2,8 @@
 
 use super::clients::Server;
 use super::judge::Judge;
-use quorate_client::describe_client::DescribeClient;
-use quorate_raft::{Endpoint, NodeId, Offset};
+use quorate_client::blocking_client::BlockingClient;
+use quorate_raft::{NodeId, Offset};
 use quorate_testbed::TOPIC;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use std::collections::BTreeMap;
@@ -81,12 +81,13 @@ fn ask_on(
     claims: &Claims,
     stop: &AtomicBool,
 ) -> io::Result<()> {
-    let host = "127.0.0.1".into();
     let mut client =
-        DescribeClient::connect(&Endpoint { host, port }, PATIENCE, &Default::default())?;
+        BlockingClient::connect("127.0.0.1", port, "watch", PATIENCE, &Default::default())?;
     while !stop.load(Ordering::Acquire) {
         let asked = judge.now();
-        let claim = client.ask(TOPIC)?.filter(|claim| claim.leader_id == id);
+        let claim = client
+            .describe_quorum(TOPIC)?
+            .filter(|claim| claim.leader_id == id);
         let mut claims = claims.lock().unwrap_or_else(PoisonError::into_inner);
         match claim {
             Some(claim) => {

@@ -1,21 +1,20 @@
-//! Names the records that the disks of this node and of its followers cannot give.
+//! Reports damaged records of this node and its followers, and a disk that is filling.
 
 use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{Instant, NodeId, OffsetRange, Raft};
 use quorate_replica::replica::{RepairState, Replica};
 
-/// Between two reports of the same damage: a problem that nobody repeats counts as over.
+/// Between two reports of a problem: a problem that nobody repeats counts as over.
 const REPORT_EVERY_MS: u64 = 10_000;
 
-/// Reports damaged records.
 #[derive(Default)]
-pub(super) struct Damage {
+pub(super) struct DiskProblems {
     problems: Problems,
     own: Option<OffsetRange>,
     next_report: Instant,
 }
 
-impl Damage {
+impl DiskProblems {
     pub(super) fn new(problems: Problems) -> Self {
         Self {
             problems,
@@ -24,7 +23,7 @@ impl Damage {
     }
 
     /// Called once a turn. Costs two comparisons unless it is time to report.
-    pub(super) fn watch(&mut self, now: Instant, replica: &Replica) {
+    pub(super) fn watch(&mut self, now: Instant, replica: &Replica, free_bytes: Option<u64>) {
         let raft = replica.raft();
         let own = raft.damaged_records();
         if own == self.own && now < self.next_report {
@@ -32,6 +31,14 @@ impl Damage {
         }
         self.own = own;
         self.next_report = now.plus_ms(REPORT_EVERY_MS);
+        let needed = room_needed(replica.batch_bytes(), replica.log_keeping().snapshot_bytes);
+        if free_bytes.is_some_and(|free| free + replica.snapshot_room() < needed) {
+            let text = "the log will soon have filled its disk. Free disk space, or keep fewer \
+                        records (see \"Disk space\" in docs/operations.md)";
+            let id = raft.node_id();
+            let problem = Problem::new(ProblemKind::FillingDisk, id, address_of(raft, id), text);
+            self.problems.report(now, problem);
+        }
         let lacks = replica.log_keeping().repair == RepairState::Lacking;
         if let Some(quorum) = raft.describe(now) {
             for voter in &quorum.voters {
@@ -56,9 +63,6 @@ impl Damage {
         let Some(OffsetRange { first, end }) = damaged else {
             return;
         };
-        let voters = raft.located_voters();
-        let voter = voters.get(id).filter(|voter| voter.endpoint.is_known());
-        let address = voter.map(|voter| voter.endpoint.to_string());
         let last = end.0 - 1;
         let follows = match lacks {
             true => {
@@ -70,12 +74,36 @@ impl Damage {
         let problem = Problem::new(
             ProblemKind::DamagedLog,
             id,
-            address.unwrap_or_default(),
+            address_of(raft, id),
             format!(
                 "cannot read offsets {first} to {last} from its disk. {follows} \"Damage\" in \
                  docs/operations.md"
             ),
         );
         self.problems.report(now, problem);
+    }
+}
+
+fn address_of(raft: &Raft, id: NodeId) -> String {
+    let voters = raft.located_voters();
+    let voter = voters.get(id).filter(|voter| voter.endpoint.is_known());
+    let address = voter.map(|voter| voter.endpoint.to_string());
+    address.unwrap_or_default()
+}
+
+/// Room for a quarter more of log, and for the next snapshot.
+fn room_needed(log: u64, snapshot: u64) -> u64 {
+    (log + snapshot) / 4 + snapshot
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_needs_room_to_grow_and_for_its_next_snapshot() {
+        assert_eq!(room_needed(0, 0), 0);
+        assert_eq!(room_needed(4000, 0), 1000);
+        assert_eq!(room_needed(3000, 1000), 2000);
     }
 }
