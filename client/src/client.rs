@@ -56,6 +56,8 @@ pub struct Client {
     bootstrap: Vec<Address>,
     /// Nodes that servers told of.
     known: Vec<Address>,
+    /// The cluster of those nodes. Another one may have taken their addresses since.
+    cluster_id: String,
     /// Whom to ask first; moves on when one does not help.
     next_candidate: usize,
     lookups: Lookups,
@@ -173,6 +175,7 @@ impl Client {
                 .map(|(host, port)| Address { host, port })
                 .collect(),
             known: Vec::new(),
+            cluster_id: String::new(),
             next_candidate: 0,
             lookups: Lookups::default(),
             security,
@@ -293,6 +296,27 @@ impl Client {
         at_leader!(self, |session| session.end_epoch(successor))
     }
 
+    /// Goes on at the controller listeners of the same cluster.
+    ///
+    /// # Errors
+    /// If no leader responds before the deadline.
+    #[doc(hidden)]
+    pub async fn switch_to_controllers(&mut self) -> Result<(), ClientError> {
+        if self.kind == ListenerKind::Client {
+            let nodes = self.describe_quorum().await?.nodes.into_iter();
+            let listeners = nodes.flat_map(|node| node.listeners);
+            self.known = listeners
+                .map(|one| Address {
+                    host: one.host,
+                    port: one.port,
+                })
+                .collect();
+            self.bootstrap.clear();
+            (self.kind, self.session) = (ListenerKind::Controller, None);
+        }
+        Ok(())
+    }
+
     fn must_be(&self, kind: ListenerKind, api: ApiKey) -> Result<(), ClientError> {
         if self.kind == kind {
             Ok(())
@@ -376,6 +400,10 @@ impl Client {
         }
         let topic = &self.options.topic;
         let cluster = leader::ask(&mut transport, self.kind, topic, limit).await?;
+        if !self.bootstrap.contains(address) {
+            cluster.must_be(&self.cluster_id, address)?;
+        }
+        self.cluster_id.clone_from(&cluster.id);
         self.known = cluster
             .nodes
             .iter()
@@ -389,6 +417,12 @@ impl Client {
             self.search.on_named(address, leader);
             let lookups = &mut self.lookups;
             transport = Transport::connect(leader, lookups, client_id, limit, security).await?;
+            // The caller has named none of these addresses, and they may be old.
+            if self.bootstrap.is_empty() {
+                leader::ask(&mut transport, self.kind, topic, limit)
+                    .await?
+                    .must_be(&cluster.id, leader)?;
+            }
         }
         Ok(Session {
             transport,

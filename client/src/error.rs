@@ -52,7 +52,7 @@ pub enum ClientError {
         error: io::Error,
     },
     /// No response in time.
-    #[error("{address} did not respond within {limit:?}")]
+    #[error("{address} did not respond within {:?}", in_ms(limit))]
     Timeout {
         /// Who.
         address: Address,
@@ -108,7 +108,7 @@ pub enum ClientError {
         api: ApiKey,
     },
     /// Tried again and again, until there was no time left.
-    #[error("gave up after {after:?}: {last}")]
+    #[error("gave up after {:?}: {last}", in_ms(after))]
     GaveUp {
         /// How long it was tried.
         after: Duration,
@@ -169,6 +169,10 @@ impl ClientError {
             _ => None,
         }
     }
+}
+
+fn in_ms(time: &Duration) -> Duration {
+    Duration::new(time.as_secs(), time.subsec_millis() * 1_000_000)
 }
 
 fn protocol_fault(address: &Address, error: &OutboundError) -> String {

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 /// What a node tells about the cluster.
 pub(crate) struct Cluster {
+    /// Empty if the node does not know it.
+    pub(crate) id: String,
     pub(crate) leader_id: NodeId,
     pub(crate) nodes: Vec<(NodeId, Address)>,
     /// Zero on controller listeners, which do not tell it.
@@ -20,6 +22,21 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
+    /// Refuses the node at `address` if it belongs to another cluster than `id`.
+    pub(crate) fn must_be(&self, id: &str, address: &Address) -> Result<(), ClientError> {
+        if self.id == id || self.id.is_empty() || id.is_empty() {
+            return Ok(());
+        }
+        let text = format!(
+            "it belongs to cluster {}, not {id}. Check the addresses",
+            self.id
+        );
+        Err(ClientError::Connect {
+            address: address.clone(),
+            error: std::io::Error::other(text),
+        })
+    }
+
     pub(crate) fn leader(&self) -> Option<&Address> {
         let leader = self.nodes.iter().find(|(id, _)| *id == self.leader_id);
         leader.map(|(_, address)| address)
@@ -110,6 +127,7 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
     };
     let nodes = response.brokers.into_iter();
     Ok(Cluster {
+        id: response.cluster_id.unwrap_or_default(),
         leader_id,
         nodes: nodes
             .filter_map(|node| known(node.node_id, node.host, node.port))
@@ -131,6 +149,7 @@ fn from_cluster(
     )?;
     let nodes = response.brokers.into_iter();
     Ok(Cluster {
+        id: response.cluster_id,
         leader_id: response.controller_id,
         nodes: nodes
             .filter_map(|node| known(node.broker_id, node.host, node.port))

@@ -382,9 +382,13 @@ impl Peers {
             link.directory_request = None;
             link.directory_asked = Some(now);
             link.has_told_endpoints = true;
-            // Clients must never be sent to the nodes of another cluster.
+            // Clients must never be sent to the nodes of another cluster or history.
+            let stamps = self
+                .stamp
+                .zip(self.stamps.get(&link.peer.id).copied().flatten());
             if let ApiResponse::DescribeCluster(response) = response
                 && !discovery::is_of_other_cluster(&self.identity, &response)
+                && !stamps.is_some_and(|(own, its)| own.contradicts(&its))
             {
                 let endpoints = raft_wire::client_endpoints(&response);
                 let from = link.peer.id;
@@ -532,7 +536,7 @@ impl Peers {
             let versions = link.outbound.peer_versions();
             if let (Some(guard), Some(peer)) = (&self.guard, versions) {
                 for process in &peer.process {
-                    guard.on_introduced(now, process);
+                    guard.on_files_reported(now, process.node_id, process.security_files);
                 }
                 if !is_quorate {
                     guard.on_files_reported(now, id, FileSet::default().to_wire());

@@ -1,6 +1,5 @@
 //! The security of a node. [`Guard`] holds it, and all loops share that.
 
-mod addresses;
 mod admin_requests;
 mod authorizer;
 #[doc(hidden)]

@@ -126,7 +126,7 @@ fn translate<'a>(
     response: Cow<'a, ApiResponse>,
 ) -> Cow<'a, ApiResponse> {
     let move_to = |node: NodeId, host: &mut String, port: &mut i32| {
-        let found = guard.address_of(node, listener);
+        let found = guard.address_of(node, Some(listener));
         let is_there = found.is_some();
         if let Some(found) = found {
             (*host, *port) = (found.host.to_string(), i32::from(found.port));

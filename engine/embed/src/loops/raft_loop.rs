@@ -31,7 +31,7 @@ use crate::loops::log_loop::{LogCommand, LogDone, LogDriver, LogReport};
 use crate::loops::raft_service::{RaftService, Routed};
 use crate::loops::repair::RepairTask;
 use crate::process::StopRequest;
-use quorate_net::connection_set::{AnswerBudget, ConnectionId, ConnectionSet, Origin};
+use quorate_net::connection_set::{AnswerBudget, ConnectionSet, Origin};
 use quorate_net::peers::{PeerEvent, Peers};
 use quorate_observe::clock::Clock;
 use quorate_problems::Problems;
@@ -430,6 +430,7 @@ impl RaftLoop {
                     let stamp = self.raft_service.stamp_of(origin.connection);
                     let replica = &mut self.member.replica;
                     replica.on_stamped_request(now, token, sender, stamp, &request);
+                    self.learn_listeners(now, origin.connection);
                 }
                 Routed::Refused(response) => {
                     self.on_refused_request(now, origin.connection, voter, &response);
@@ -437,28 +438,9 @@ impl RaftLoop {
                     self.controllers.respond(origin, &response);
                 }
                 Routed::Other(request) => {
-                    if let ApiRequest::ApiVersions(_) = &request {
-                        self.learn_observer(origin.connection);
-                    }
                     self.serve_client(now, Lane::Controllers, origin, request);
                 }
             }
-        }
-    }
-
-    /// An observer says where its clients find it. Voters are asked where they are configured to
-    /// be.
-    fn learn_observer(&mut self, connection: ConnectionId) {
-        let Member {
-            replica, service, ..
-        } = &mut self.member;
-        if let Some(process) = self.raft_service.sender(connection)
-            && let Some(endpoint) = &process.client_endpoint
-            && replica.raft().voters().get(process.replica.id).is_none()
-        {
-            let id = process.replica.id;
-            let directory = service.directory_mut();
-            directory.learn(id, vec![(id, endpoint.clone())]);
         }
     }
 

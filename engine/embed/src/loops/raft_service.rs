@@ -8,7 +8,7 @@ use quorate_net::raft_wire::{self, FromWire, Identity};
 use quorate_observe::metrics::ReplicationStages;
 use quorate_raft::{ErrorCode, Instant, Introduction, Request, RequestToken, Response, Stamp};
 use quorate_wire::fetch::FetchResponse;
-use quorate_wire::{ApiRequest, ApiResponse};
+use quorate_wire::{ApiRequest, ApiResponse, LeaderEndpoint};
 use std::sync::Arc;
 
 /// Raft requests that get no response yet, by the token the core knows them by.
@@ -18,6 +18,8 @@ pub struct RaftService {
     next_token: u64,
     /// The processes behind the connections, of those that introduced themselves.
     senders: HashMap<ConnectionId, Introduction>,
+    /// The client listeners that those processes have named, until the core hears them.
+    listeners: HashMap<ConnectionId, Vec<LeaderEndpoint>>,
     /// The stamps of the connections of Quorate nodes: that of the last request, or what stands
     /// for it.
     stamps: HashMap<ConnectionId, Stamp>,
@@ -48,6 +50,7 @@ impl RaftService {
             waiting: HashMap::new(),
             next_token: 1,
             senders: HashMap::new(),
+            listeners: HashMap::new(),
             stamps: HashMap::new(),
             own_stamp: None,
             sent_at: HashMap::new(),
@@ -112,6 +115,8 @@ impl RaftService {
                     && let Some(process) = raft_wire::process_from_wire(&request.process)
                 {
                     self.senders.insert(origin.connection, process);
+                    let listeners = request.process[0].client_listeners.clone();
+                    self.listeners.insert(origin.connection, listeners);
                 }
                 Routed::Other(other)
             }
@@ -122,6 +127,17 @@ impl RaftService {
     #[must_use]
     pub fn sender(&self, connection: ConnectionId) -> Option<&Introduction> {
         self.senders.get(&connection)
+    }
+
+    /// The process behind a connection and its client listeners, once after its introduction.
+    pub(crate) fn take_listeners(
+        &mut self,
+        connection: ConnectionId,
+        is_heard: impl Fn(&Introduction) -> bool,
+    ) -> Option<(&Introduction, Vec<LeaderEndpoint>)> {
+        self.listeners.get(&connection)?;
+        let process = self.senders.get(&connection).filter(|one| is_heard(one))?;
+        Some((process, self.listeners.remove(&connection)?))
     }
 
     /// The stamp of the request that has just come on a connection.
@@ -161,6 +177,8 @@ impl RaftService {
         self.sent_at
             .retain(|connection, _| !gone.contains(connection));
         self.stamps
+            .retain(|connection, _| !gone.contains(connection));
+        self.listeners
             .retain(|connection, _| !gone.contains(connection));
         let is_gone = |_: &RequestToken, origin: &mut Origin| gone.contains(&origin.connection);
         let forgotten = self.waiting.extract_if(is_gone);

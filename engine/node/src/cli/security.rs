@@ -19,6 +19,7 @@ use quorate_security::{
     Change, ClientSecurity, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, UserChange,
     Users, change_file, install_file, parse_rules, random, security_of_node,
 };
+use quorate_terminal::logging;
 use quorate_wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramDeletion, ScramUpsertion,
 };
@@ -210,7 +211,10 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
         let mut cluster = client.describe_cluster().await?;
         for _ in 0..ELECTIONS_MAX {
             match u64::try_from(cluster.observers_known_in_ms) {
-                Ok(ms @ 1..) if awaits_observers => std::thread::sleep(Duration::from_millis(ms)),
+                Ok(ms @ 1..) if awaits_observers => {
+                    logging::say("waiting until the new leader has heard its observers\n");
+                    std::thread::sleep(Duration::from_millis(ms));
+                }
                 _ => break,
             }
             cluster = client.describe_cluster().await?;

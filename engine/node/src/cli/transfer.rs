@@ -5,8 +5,7 @@ use super::args::{Addresses, TransferArgs};
 use super::connect::{connect, options, run as run_on_quorum};
 use super::output::Output;
 use quorate_client::{Client, ClientError};
-use quorate_raft::{Endpoint, ErrorCode, NodeId};
-use quorate_wire::ListenerKind;
+use quorate_raft::{ErrorCode, NodeId};
 
 /// Orders the hand-over and says who leads then.
 pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
@@ -16,14 +15,11 @@ pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
             addresses,
             kind,
             options(&args.bootstrap.quorum.topic),
-            search.clone(),
+            search,
         )
         .await?;
-        if kind == ListenerKind::Client {
-            // Only controller listeners take the order.
-            let (controllers, options) = (controllers(&mut client).await?, options(client.topic()));
-            client = connect(&controllers, ListenerKind::Controller, options, search).await?;
-        }
+        // Only controller listeners take the order.
+        client.switch_to_controllers().await?;
         let ordered = client.end_epoch(args.to).await;
         ordered.map_err(|error| refusal(error, args.to))?;
         leader_of(&mut client).await
@@ -35,17 +31,6 @@ pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
     let mut out = Output::new();
     out.line(format!("leader {leader}   epoch {epoch}"))?;
     Ok(out.flush()?)
-}
-
-async fn controllers(client: &mut Client) -> Result<Vec<Endpoint>, CliError> {
-    let nodes = client.describe_quorum().await?.nodes.into_iter();
-    let listeners = nodes.flat_map(|node| node.listeners);
-    Ok(listeners
-        .map(|one| Endpoint {
-            host: one.host.into(),
-            port: one.port,
-        })
-        .collect())
 }
 
 async fn leader_of(client: &mut Client) -> Result<(NodeId, i32), CliError> {

@@ -11,12 +11,14 @@ use common::{
     wait_for,
 };
 use quorate_raft::{Epoch, Offset};
+use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, PeerProcess};
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, ReplicaState};
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
 use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, Uuid, Writer, begin_quorum_epoch, end_quorum_epoch, vote,
 };
 use std::fs;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 /// The usual id of the log's topic.
@@ -258,5 +260,54 @@ fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestRe
         }
         common::pause(Duration::from_millis(50));
     }
+    // The other cluster's only voter would report that it leads.
+    let address = voters.address(2);
+    let transfer = |to| {
+        quorate(
+            &[
+                "quorum",
+                "transfer",
+                "--bootstrap-server",
+                &address,
+                "--to",
+                to,
+            ],
+            "",
+            s(30),
+        )
+    };
+    assert!(!transfer("6").status.success());
+    assert!(transfer("3").expect_success().starts_with("leader 3"));
+    Ok(())
+}
+
+/// A node of another cluster may have the id of an observer.
+#[test]
+fn introduction_alone_gives_clients_no_address() -> TestResult {
+    let voters = voters(3).start()?;
+    let follower = voters.leader()?.leader_id % 3 + 1;
+    let process = PeerProcess {
+        node_id: 7,
+        start_id: 1,
+        host: "127.0.0.1".to_owned(),
+        port: 1,
+        client_host: "127.0.0.1".to_owned(),
+        client_port: 2,
+        ..Default::default()
+    };
+    let request = ApiVersionsRequest {
+        client_software_name: "other".to_owned(),
+        client_software_version: "1".to_owned(),
+        process: vec![process],
+        ..Default::default()
+    };
+    let controller: SocketAddr = voters.peer_address(follower).parse()?;
+    let response: ApiVersionsResponse = call(controller.port(), request);
+    assert_eq!(response.process.len(), 1);
+    let response: MetadataResponse = call(voters.port(follower), MetadataRequest::default());
+    assert!(
+        response.brokers.iter().all(|node| node.node_id != 7),
+        "{response:?}"
+    );
     Ok(())
 }

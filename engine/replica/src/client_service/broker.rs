@@ -97,15 +97,10 @@ impl Broker {
     /// listeners also match if their names differ.
     pub(super) fn endpoint_for(&self, origin: Origin, id: NodeId) -> Option<Endpoint> {
         let first = self.directory.get(id)?;
-        let guard = self.options.guard.as_ref();
-        match origin.slot.access().further_listener {
-            None => {
-                let guard = guard.filter(|_| !origin.slot.access().is_node);
-                let further = guard.and_then(|guard| guard.further_address_of(id));
-                further.or_else(|| Some(first.clone()))
-            }
-            Some(listener) => guard?.address_of(id, listener),
-        }
+        let access = origin.slot.access();
+        let guard = self.options.guard.as_ref().filter(|_| !access.is_node);
+        let same_name = guard.and_then(|guard| guard.address_of(id, access.further_listener));
+        same_name.or_else(|| access.further_listener.is_none().then(|| first.clone()))
     }
 
     /// The id of the cluster as far as it is known.

@@ -208,7 +208,7 @@ impl Known {
                 {
                     self.node = Some(process.node_id);
                     guard.note_node(process.node_id, principal, self.host);
-                    guard.on_introduced(now, process);
+                    guard.on_files_reported(now, process.node_id, process.security_files);
                 }
             }
             // Clients need the addresses to see the error.

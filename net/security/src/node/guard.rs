@@ -3,10 +3,10 @@
 //! All loops share one [`Guard`]. Its files can change while the node runs; `reloader.rs` reads
 //! them again. A connection keeps the certificates with which it began. Rules count at once.
 
+mod addresses;
 mod denials;
 mod lockout;
 
-use super::addresses::Addresses;
 use super::change::Change;
 use super::missing::{FileSet, LOADED_NAME, Missing, Standing};
 use super::state::{KnownVoter, State, authorizer_checksum};
@@ -19,8 +19,7 @@ use crate::settings::{ListenerSettings, NodeSettings};
 use crate::tls::channel::Channel;
 use crate::tls::stores::now_s;
 use quorate_problems::{Problem, ProblemKind, Problems};
-use quorate_raft::{Endpoint, Instant, NodeId, Peer};
-use quorate_wire::api_versions::PeerProcess;
+use quorate_raft::{Instant, NodeId, Peer};
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::{LeaderEndpoint, ListenerKind};
 use std::collections::BTreeMap;
@@ -36,7 +35,8 @@ const DIFFERENCE_MS: u64 = 60_000;
 /// What connections tell of other nodes.
 #[derive(Default)]
 struct Seen {
-    addresses: Addresses,
+    /// The client listeners of the other nodes.
+    addresses: BTreeMap<NodeId, Vec<LeaderEndpoint>>,
     /// Under which name and from where a node connects.
     nodes: BTreeMap<NodeId, (Principal, IpAddr)>,
     voters: Vec<NodeId>,
@@ -92,10 +92,7 @@ impl Guard {
             denials: denials::Denials::default(),
             problems,
         };
-        guard
-            .seen()
-            .addresses
-            .learn(guard.settings.node_id, &guard.own_listeners());
+
         guard.seen().missing.lacks_authorizer = guard.settings.rules_file.is_none();
         if let Some(dir) = &guard.data_dir {
             let loaded = FileSet::loaded_in(dir);
@@ -218,54 +215,6 @@ impl Guard {
         self.state().checksum
     }
 
-    /// The client listeners of this node.
-    #[must_use]
-    pub fn own_listeners(&self) -> Vec<LeaderEndpoint> {
-        let clients = self.settings.listeners.iter();
-        let clients = clients.filter(|listener| listener.kind == ListenerKind::Client);
-        let endpoint = |listener: &ListenerSettings| LeaderEndpoint {
-            name: listener.name.clone(),
-            host: listener.advertised.host.to_string(),
-            port: listener.advertised.port,
-        };
-        clients.map(endpoint).collect()
-    }
-
-    /// The client listeners of a node, as far as they are known.
-    #[must_use]
-    pub fn listeners_of(&self, node: NodeId) -> Vec<LeaderEndpoint> {
-        self.seen().addresses.get(node).to_vec()
-    }
-
-    /// Takes the client listeners of a node. `knows_best`: that node or the leader has named them.
-    pub fn learn(&self, node: NodeId, listeners: &[LeaderEndpoint], knows_best: bool) {
-        if node == self.settings.node_id {
-            return;
-        }
-        let addresses = &mut self.seen().addresses;
-        match knows_best {
-            true => addresses.learn(node, listeners),
-            false => addresses.hear(node, listeners),
-        }
-    }
-
-    /// Where `node` has the listener with the name of this node's listener number `listener`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn address_of(&self, node: NodeId, listener: u16) -> Option<Endpoint> {
-        let name = &self.settings.listeners.get(usize::from(listener))?.name;
-        self.seen().addresses.find(node, name)
-    }
-
-    /// Where `node` has a further listener with the name of this node's first one for clients.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn further_address_of(&self, node: NodeId) -> Option<Endpoint> {
-        self.seen()
-            .addresses
-            .find_further(node, self.settings.node_id)
-    }
-
     /// Takes the voters of now. Rules must not stop them.
     pub fn know_voters(&self, voters: impl Iterator<Item = NodeId>) {
         let mut seen = self.seen();
@@ -276,13 +225,6 @@ impl Guard {
     #[doc(hidden)]
     pub fn note_node(&self, node: NodeId, principal: &Principal, host: IpAddr) {
         self.seen().nodes.insert(node, (principal.clone(), host));
-    }
-
-    /// Another node has introduced itself on a controller listener.
-    #[doc(hidden)]
-    pub fn on_introduced(&self, now: Instant, process: &PeerProcess) {
-        self.learn(process.node_id, &process.client_listeners, true);
-        self.on_files_reported(now, process.node_id, process.security_files);
     }
 
     /// Another node has responded to this node's DescribeCluster.

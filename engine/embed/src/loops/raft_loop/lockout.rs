@@ -10,7 +10,7 @@ use std::sync::Arc;
 const INTERVAL_MS: u64 = 200;
 
 pub(super) struct Lockout {
-    guard: Arc<Guard>,
+    pub guard: Arc<Guard>,
     told: (Instant, Option<NodeId>),
 }
 

@@ -1,10 +1,11 @@
-//! Reports the processes that this node refuses, or does not reach where they say that they are.
+//! Learns where other processes serve clients. Reports those that this node refuses, or does not
+//! reach where they say that they are.
 
 use super::RaftLoop;
 use quorate_net::connection_set::ConnectionId;
 use quorate_observe::metrics::refusal_of;
 use quorate_problems::{Problem, ProblemKind, Problems, refused, rejected};
-use quorate_raft::{ErrorCode, Instant, NodeId, Response};
+use quorate_raft::{ErrorCode, Instant, Introduction, NodeId, Response};
 use quorate_replica::Now;
 use quorate_wire::{ApiRequest, ApiResponse};
 
@@ -53,6 +54,36 @@ impl Processes {
 }
 
 impl RaftLoop {
+    /// The core has got a request on `connection`. An introduction alone proves nothing: clients
+    /// must never be sent to a node of another cluster or history.
+    pub(super) fn learn_listeners(&mut self, now: Now, connection: ConnectionId) {
+        let raft = self.member.replica.raft();
+        let is_heard = |process: &Introduction| {
+            let rejected = raft.rejected().iter().map(|one| (one.id, one.at));
+            let refused = raft.refused_peers().map(|one| (one.replica.id, one.at));
+            rejected
+                .chain(refused)
+                .all(|one| one != (process.replica.id, now.instant))
+        };
+        let Some((process, listeners)) = self.raft_service.take_listeners(connection, is_heard)
+        else {
+            return;
+        };
+        let id = process.replica.id;
+        if let Some(lockout) = &self.lockout {
+            lockout.guard.learn(id, &listeners, true);
+        }
+        // Voters are asked where they are configured to be.
+        if let Some(endpoint) = &process.client_endpoint
+            && raft.voters().get(id).is_none()
+        {
+            self.member
+                .service
+                .directory_mut()
+                .learn(id, vec![(id, endpoint.clone())]);
+        }
+    }
+
     /// Reports the advertised addresses at which probes did not find their processes.
     pub(super) fn report_addresses(&mut self, now: Now) {
         let Processes {
