@@ -1,16 +1,18 @@
 //! The async client: finds the leader, follows it through failovers, and speaks to it.
 //!
-//! One client has one connection at a time, for one topic.
+//! One client is for one topic. Its calls with `&mut self` use one connection at a time.
 
 use crate::error::{Address, ClientError};
 use crate::leader;
 use crate::lookup::Lookups;
 use crate::outcomes::{FetchResult, OffsetSpec, ProduceAck};
+use crate::producer::{Producer, numbers_for};
 use crate::search::Search;
 use crate::session::Session;
 use crate::transport::Transport;
 use crate::tries::Tries;
 use bytes::Bytes;
+use pipeline::Pipelines;
 use quorate_raft::{NodeId, Offset};
 use quorate_security::ClientSecurity;
 use quorate_wire::describe_cluster::DescribeClusterResponse;
@@ -18,6 +20,7 @@ use quorate_wire::describe_quorum::DescribeQuorumResponse;
 use quorate_wire::{ApiKey, ListenerKind};
 use std::collections::VecDeque;
 use std::future::ready;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How a client behaves.
@@ -50,6 +53,9 @@ impl Default for ClientOptions {
 }
 
 /// A client of the quorum.
+///
+/// Many tasks can use the calls with `&self` at once, also through clones. These calls share one
+/// connection for writes and one for reads. A clone opens its own one for calls with `&mut self`.
 pub struct Client {
     kind: ListenerKind,
     options: ClientOptions,
@@ -64,6 +70,27 @@ pub struct Client {
     security: ClientSecurity,
     session: Option<Session>,
     search: Search,
+    producers: Vec<Producer>,
+    pipelines: Arc<Pipelines>,
+}
+
+impl Clone for Client {
+    fn clone(&self) -> Self {
+        Self {
+            kind: self.kind,
+            options: self.options.clone(),
+            bootstrap: self.bootstrap.clone(),
+            known: self.known.clone(),
+            cluster_id: self.cluster_id.clone(),
+            next_candidate: self.next_candidate,
+            lookups: Lookups::default(),
+            security: self.security.clone(),
+            session: None,
+            search: self.search.clone(),
+            producers: Vec::new(),
+            pipelines: Arc::clone(&self.pipelines),
+        }
+    }
 }
 
 /// The settings of a client that is not connected yet. [`Client::builder`] makes it.
@@ -128,8 +155,11 @@ macro_rules! at_leader {
 
 // The macro stands before it.
 mod groups;
+mod keys;
 mod log_settings;
+mod pipeline;
 mod voters;
+pub(crate) mod watch;
 
 impl Client {
     /// A client with default options, connected to the leader.
@@ -181,6 +211,8 @@ impl Client {
             security,
             session: None,
             search,
+            producers: Vec::new(),
+            pipelines: Arc::default(),
         };
         at_leader!(&mut client, |_session| ready(Ok(())))?;
         Ok(client)
@@ -200,7 +232,7 @@ impl Client {
             .map(|session| session.transport.address())
     }
 
-    /// Appends a record batch; returns when it is committed.
+    /// Appends a record batch exactly once; returns when it is committed.
     ///
     /// # Errors
     /// If the leader refuses the batch, or no leader takes it before the deadline.
@@ -214,8 +246,8 @@ impl Client {
     /// Appends record batches, several in flight on one connection. `on_ack` hears of each batch
     /// that is committed, by its index.
     ///
-    /// Batches without an acknowledgement are sent again after a failure, behind those that were
-    /// acknowledged meanwhile: only then their order may differ.
+    /// Each batch is stored once, also across failures. With up to five batches in flight they keep
+    /// their order. With more, the order may differ after a failure.
     ///
     /// # Errors
     /// If the leader refuses a batch, or no leader takes it before the deadline, which counts from
@@ -227,11 +259,12 @@ impl Client {
     ) -> Result<(), ClientError> {
         self.must_be(ListenerKind::Client, ApiKey::Produce)?;
         let in_flight_max = self.options.batches_in_flight_max.max(1);
+        let numbers = numbers_for(&mut self.producers, batches, in_flight_max);
         let mut open: VecDeque<usize> = (0..batches.len()).collect();
         while !open.is_empty() {
             let open_before = open.len();
             let outcome = at_leader!(self, |session| session.produce_all(
-                batches,
+                (batches, &numbers),
                 &mut open,
                 in_flight_max,
                 &mut on_ack
@@ -257,7 +290,12 @@ impl Client {
         max_bytes: i32,
     ) -> Result<FetchResult, ClientError> {
         self.must_be(ListenerKind::Client, ApiKey::Fetch)?;
-        at_leader!(self, |session| session.fetch(from, max_wait_ms, max_bytes))
+        at_leader!(self, |session| session.fetch(
+            from,
+            max_wait_ms,
+            max_bytes,
+            None
+        ))
     }
 
     /// The first or the next offset of the log.

@@ -118,7 +118,8 @@ pub enum ClientError {
 }
 
 /// Errors that pass: another node leads, or soon one will.
-const PASSING: [ErrorCode; 8] = [
+const PASSING: [ErrorCode; 9] = [
+    ErrorCode::NOT_ENOUGH_REPLICAS,
     ErrorCode::LEADER_NOT_AVAILABLE,
     ErrorCode::NOT_LEADER_OR_FOLLOWER,
     ErrorCode::REQUEST_TIMED_OUT,

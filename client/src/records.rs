@@ -50,7 +50,7 @@ pub fn read_records(
 }
 
 #[allow(clippy::disallowed_methods)] // a program's records are made here, not in a loop
-fn unix_ms() -> i64 {
+pub(crate) fn unix_ms() -> i64 {
     let elapsed = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();

@@ -2,9 +2,11 @@
 //! wants to know of the responses back. It never tries again; that is its owner's.
 
 use crate::error::ClientError;
+use crate::producer::Producer;
 use crate::transport::Transport;
 use crate::{FetchResult, OffsetSpec, ProduceAck, leader};
 use bytes::Bytes;
+use quorate_format::Decompressor;
 use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::describe_quorum::{
@@ -15,6 +17,7 @@ use quorate_wire::end_quorum_epoch::{
     PreferredCandidate,
 };
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use quorate_wire::get_key::GetKeyRequest;
 use quorate_wire::list_offsets::{
     EARLIEST_TIMESTAMP, FIRST_SEGMENT_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
     ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
@@ -37,7 +40,7 @@ impl Session {
     /// Appends the batches that are `open`, in order, and takes them out as they are committed.
     pub(crate) async fn produce_all(
         &mut self,
-        batches: &[Bytes],
+        (batches, numbers): (&[Bytes], &[Producer]),
         open: &mut VecDeque<usize>,
         in_flight_max: usize,
         on_ack: &mut impl FnMut(usize, ProduceAck),
@@ -46,8 +49,7 @@ impl Session {
         // Responses come in order, so the next one is for the first of `open`.
         while let Some(index) = open.front().copied() {
             while sent < open.len().min(in_flight_max) {
-                let request = self.produce_request(&batches[open[sent]]);
-                self.transport.queue(&request)?;
+                self.queue_append(numbers[open[sent]].number(&batches[open[sent]]))?;
                 sent += 1;
             }
             let response = self.transport.answer(self.limit).await?;
@@ -59,10 +61,39 @@ impl Session {
         Ok(())
     }
 
-    fn produce_request(&self, batch: &Bytes) -> ApiRequest {
+    pub(crate) fn queue_append(&mut self, batch: Bytes) -> Result<(), ClientError> {
+        // A leader of an older release would store the batch without a check.
+        self.must_serve_keys(|| {
+            Decompressor::new()
+                .inspect(&batch, u64::MAX)
+                .is_ok_and(|found| found.has_conditions)
+        })?;
+        self.transport.queue(&self.produce_request(batch))
+    }
+
+    pub(crate) fn queue_get(&mut self, key: Option<Bytes>) -> Result<(), ClientError> {
+        self.must_serve_keys(|| true)?;
+        let topic = self.topic.clone();
+        self.transport.queue(&GetKeyRequest { topic, key }.into())
+    }
+
+    fn must_serve_keys(&self, is_needed: impl FnOnce() -> bool) -> Result<(), ClientError> {
+        if self.transport.serves(ApiKey::GetKey) || !is_needed() {
+            return Ok(());
+        }
+        let text = "this leader has no conditions and no reads by key. Upgrade all nodes to \
+                    release 0.3.0 or later";
+        self.check(
+            ApiKey::ApiVersions,
+            ErrorCode::UNSUPPORTED_VERSION,
+            Some(text.to_owned()),
+        )
+    }
+
+    fn produce_request(&self, batch: Bytes) -> ApiRequest {
         let partition = ProducePartition {
             index: 0,
-            records: Some(batch.clone()),
+            records: Some(batch),
         };
         let topic = ProduceTopic {
             name: self.topic.as_str().into(),
@@ -78,7 +109,7 @@ impl Session {
         .into()
     }
 
-    fn produce_ack(&self, response: ProduceResponse) -> Result<ProduceAck, ClientError> {
+    pub(crate) fn produce_ack(&self, response: ProduceResponse) -> Result<ProduceAck, ClientError> {
         let api = ApiKey::Produce;
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partition_responses.into_iter().next());
@@ -94,10 +125,12 @@ impl Session {
         from: Offset,
         max_wait_ms: i32,
         max_bytes: i32,
+        tombstones_from: Option<Offset>,
     ) -> Result<FetchResult, ClientError> {
         let partition = FetchPartition {
             fetch_offset: from,
             partition_max_bytes: max_bytes,
+            tombstones_from: tombstones_from.unwrap_or(Offset(-1)),
             ..Default::default()
         };
         let topic = FetchTopic {

@@ -8,7 +8,7 @@ use crate::lookup::Lookups;
 use crate::outbound::Outbound;
 use crate::stream::Stream;
 use quorate_security::{Channel, ClientSecurity, SecurityError};
-use quorate_wire::{ApiRequest, ApiResponse};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 use std::future::Future;
 use std::io;
 use std::time::Duration;
@@ -112,14 +112,34 @@ impl Transport {
         }
     }
 
+    pub(crate) fn serves(&self, api: ApiKey) -> bool {
+        self.protocol.version_of(api).is_some()
+    }
+
+    /// Sends what is queued.
+    pub(crate) async fn flush(&mut self, limit: Duration) -> Result<(), ClientError> {
+        let sent = tokio::time::timeout(limit, self.send()).await;
+        sent.unwrap_or_else(|_| {
+            Err(ClientError::Timeout {
+                address: self.address.clone(),
+                limit,
+            })
+        })
+    }
+
+    /// The response to the oldest request, if it was received.
+    pub(crate) fn next_response(&mut self) -> Result<Option<ApiResponse>, ClientError> {
+        let next = self.protocol.next_response();
+        Ok(next
+            .map_err(|error| self.protocol_fault(error))?
+            .map(|(_, response)| response))
+    }
+
     async fn negotiate(&mut self) -> Result<(), ClientError> {
         while !self.protocol.is_ready() {
             self.send().await?;
             self.receive().await?;
-            let early = self
-                .protocol
-                .next_response()
-                .map_err(|error| self.protocol_fault(error))?;
+            let early = self.next_response()?;
             assert!(early.is_none(), "nothing was asked yet");
         }
         Ok(())
@@ -128,8 +148,7 @@ impl Transport {
     async fn await_response(&mut self) -> Result<ApiResponse, ClientError> {
         self.send().await?;
         loop {
-            let answer = self.protocol.next_response();
-            if let Some((_, response)) = answer.map_err(|error| self.protocol_fault(error))? {
+            if let Some(response) = self.next_response()? {
                 return Ok(response);
             }
             self.receive().await?;
@@ -145,7 +164,8 @@ impl Transport {
         Ok(())
     }
 
-    async fn receive(&mut self) -> Result<(), ClientError> {
+    /// Reads once. It may be cancelled.
+    pub(crate) async fn receive(&mut self) -> Result<(), ClientError> {
         self.receive_buffer.clear();
         match self.stream.read(&mut self.receive_buffer).await {
             Ok(0) if !self.channel.is_open() => {

@@ -5,10 +5,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// First pause before another try; it doubles up to [`BACKOFF_MAX`].
-const BACKOFF_MIN: Duration = Duration::from_millis(20);
+pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(20);
 
 /// Longest pause between two tries: a new leader is found soon after it is elected.
-const BACKOFF_MAX: Duration = Duration::from_millis(500);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
 /// The tries of one call.
 pub(crate) struct Tries {

@@ -22,6 +22,7 @@ pub(crate) mod read;
 mod read_buffer;
 mod read_history;
 pub(crate) mod recovery_point;
+pub(crate) mod refusals;
 pub(crate) mod scan;
 pub(crate) mod seal;
 pub(crate) mod segment_index;

@@ -132,6 +132,20 @@ fn settle<D: Disk>(writer: &mut LogWriter<D>) -> Result<(), StorageError> {
     }
     Ok(())
 }
+#[doc(hidden)]
+impl<'a> crate::Backup<'a> {
+    pub fn create(
+        path: &'a Path,
+        start: Offset,
+        cluster_id: &str,
+        voters: LoggedVoters,
+        groups: GroupOffsets,
+        made_ms: i64,
+    ) -> Result<Self, StorageError> {
+        Self::begin(path, start, cluster_id, voters, groups, None, made_ms)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

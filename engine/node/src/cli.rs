@@ -12,6 +12,7 @@ mod copy;
 mod describe;
 mod error;
 mod group;
+mod keys;
 mod log;
 mod manual;
 mod node;
@@ -67,13 +68,10 @@ fn end(outcome: Result<(), Failure>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         // Whoever read our output has enough (`quorate tail | head`): not a failure.
         Err(Failure::Known(error)) if error.is_broken_pipe() => ExitCode::SUCCESS,
-        Err(Failure::Known(error)) => {
-            complain(&error.to_string());
-            ExitCode::from(error.exit_code())
-        }
-        Err(Failure::Refused(reason)) => {
-            complain(&reason);
-            ExitCode::FAILURE
+        Err(failure) => {
+            let (code, message) = failure.ending();
+            complain(&message);
+            ExitCode::from(code)
         }
     }
 }
@@ -99,6 +97,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Quorum(QuorumCommand::Upgrade(bootstrap)) => voters::upgrade(&bootstrap),
         Command::Quorum(QuorumCommand::Policy(args)) => policy::run(&args),
         Command::Recover(args) => return recover::run(&args),
+        Command::Key(command) => return keys::run(&command),
         Command::Append(args) => append::run(args),
         Command::Tail(args) => tail::run(args),
         Command::Checkpoint(args) => checkpoint::run(args),

@@ -278,6 +278,7 @@ impl Listener {
             status: self.known(),
             last: self.admin.inquirer.last(),
             groups: self.admin.inquirer.groups(),
+            keys: self.admin.inquirer.keys(),
             snapshot_failures: self.admin.inquirer.snapshot_failures(),
             files,
         }

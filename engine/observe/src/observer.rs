@@ -392,6 +392,7 @@ impl Observer {
         self.respondent.respond_with(
             status,
             Details {
+                keys: replica.key_report(),
                 failures,
                 groups,
                 leader_view: self.leader_view.clone(),

@@ -7,6 +7,7 @@
 //! 3. The leader makes the switch. After that it serves only nodes that read the new version, so
 //!    no other node can catch up and become a voter.
 
+use crate::membership::VoterChangeError;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::progress::Progress;
@@ -18,9 +19,13 @@ use alloc::vec::Vec;
 /// The log version in which the log names the voters, and may begin with a snapshot.
 pub(crate) const VOTERS_IN_LOG: u8 = 1;
 
+/// The log version in which leaders check conditions, and the log has their refusals.
+#[doc(hidden)]
+pub const CONDITIONS_IN_LOG: u8 = 2;
+
 /// The highest log version that this release reads.
 #[doc(hidden)]
-pub const LOG_VERSION_MAX: u8 = VOTERS_IN_LOG;
+pub const LOG_VERSION_MAX: u8 = CONDITIONS_IN_LOG;
 
 /// Kafka's nodes read the log versions up to this one. They have no directory of ours to lock.
 const KAFKA_READS: u8 = VOTERS_IN_LOG;
@@ -33,6 +38,8 @@ pub(crate) struct Formats {
     pub(crate) stored: u8,
     /// The highest version that a leader has asked for.
     wanted: u8,
+    /// The highest version of the records that the core does not read.
+    of_records: u8,
 }
 
 impl Default for Formats {
@@ -41,11 +48,38 @@ impl Default for Formats {
             readable: LOG_VERSION_MAX,
             stored: 0,
             wanted: 0,
+            of_records: 0,
         }
     }
 }
 
 impl Raft {
+    /// Whether this leader may append a record that needs `version`. Call it until it succeeds.
+    ///
+    /// # Errors
+    /// The reason to wait.
+    #[doc(hidden)]
+    pub fn prepare_log_version(
+        &mut self,
+        now: Instant,
+        version: u8,
+        out: &mut Outputs,
+    ) -> Result<(), VoterChangeError> {
+        self.check_may_change()?;
+        if self.version_in_use() >= version {
+            return Ok(());
+        }
+        self.pass_format_gate(now, version, out)
+            .map_err(VoterChangeError::Unsupported)
+    }
+
+    /// The records of the log need this version.
+    #[doc(hidden)]
+    #[inline]
+    pub fn know_log_version(&mut self, version: u8) {
+        self.formats.of_records = version;
+    }
+
     /// Takes the next step of the gate for `version`. Call it again until it succeeds, and make the
     /// switch only then.
     ///
@@ -119,8 +153,8 @@ impl Raft {
     /// The version that a node needs to read this log.
     fn version_in_use(&self) -> u8 {
         match self.has_voters_in_log() || self.log.start() > Offset(0) {
-            true => VOTERS_IN_LOG,
-            false => 0,
+            true => self.formats.of_records.max(VOTERS_IN_LOG),
+            false => self.formats.of_records,
         }
     }
 
@@ -129,7 +163,7 @@ impl Raft {
     pub(crate) fn unstored_version(&self) -> Option<u8> {
         // The log writer stores the version before a record that names the voters.
         let own = self.version_in_use() * u8::from(!self.has_voters_in_log());
-        let wanted = self.formats.wanted.max(own);
+        let wanted = self.formats.wanted.max(own).max(self.formats.of_records);
         (wanted > self.formats.stored).then_some(wanted)
     }
 

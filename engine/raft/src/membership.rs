@@ -460,7 +460,7 @@ impl Raft {
     }
 
     /// Whether this leader may write a new set of voters now.
-    fn check_may_change(&self) -> Result<(), VoterChangeError> {
+    pub(crate) fn check_may_change(&self) -> Result<(), VoterChangeError> {
         let State::Leader(leader) = &self.state else {
             return Err(VoterChangeError::NotLeader(self.leader_info()));
         };

@@ -4,6 +4,7 @@
 //! Runs on the raft loop, beside the replica. An append gets a response after its commit and never
 //! before; a reader sees committed records and nothing else, whatever replica id it claims.
 
+mod admission;
 mod appends;
 mod broker;
 mod changes;
@@ -18,6 +19,7 @@ mod final_errors;
 mod forwards;
 mod groups;
 mod held;
+mod key_reads;
 mod known_errors;
 mod list_offsets;
 mod produce;
@@ -35,6 +37,7 @@ use crate::now::Now;
 #[doc(hidden)]
 pub use crate::released::{LeaderQuestion, random_u64};
 use crate::replica::{ReadId, Replica};
+use crate::work::batch_check::CheckResult;
 pub use crate::work::batch_check::{BatchCheck, BatchChecked, BatchRules};
 pub use crate::work::forward::Forward;
 pub use crate::work::response::{Answer, Lane, Reply};
@@ -78,7 +81,7 @@ impl ClientService {
 
     /// Says how much memory there is for responses with records. Until then there is no bound.
     pub fn set_room(&mut self, room: AnswerRoom) {
-        self.waiting.readers.set_room(room);
+        self.waiting.readers.room = room;
     }
 
     /// Checks the lease of a leader. Call it before readers get their responses.
@@ -203,6 +206,11 @@ impl ClientService {
         responses: &mut Vec<Answer>,
     ) {
         let (cx, waiting) = &mut self.parts(now, replica, responses);
+        if waiting.key_reads.awaits(id) {
+            return waiting
+                .key_reads
+                .on_read(cx, &mut waiting.readers.room, id, records);
+        }
         waiting.readers.on_read(cx, id, records);
     }
 
@@ -220,7 +228,12 @@ impl ClientService {
         responses: &mut Vec<Answer>,
     ) {
         let (cx, waiting) = &mut self.parts(now, replica, responses);
-        waiting.appends.on_checked(cx, checked);
+        match checked.result {
+            CheckResult::Request(request, verdicts) => waiting
+                .appends
+                .on_checked(cx, checked.id, request, &verdicts),
+            CheckResult::Keys(header, keys) => cx.replica.on_keys_hashed(checked.id, &header, keys),
+        }
     }
 
     /// The next request for the leader.
@@ -264,6 +277,7 @@ impl ClientService {
             waiting.appends.on_commit(high_watermark, cx.responses);
         }
         serve_confirmed(cx, waiting);
+        waiting.key_reads.on_tick(cx, &mut waiting.readers.room);
         waiting.readers.on_tick(cx);
         waiting.appends.on_tick(cx);
         waiting.groups.on_tick(cx);
@@ -287,6 +301,11 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
         ApiRequest::Fetch(request) => return waiting.readers.fetch(cx, requester, &request),
         ApiRequest::ListOffsets(request) => {
             return waiting.searches.list_offsets(cx, requester, &request);
+        }
+        ApiRequest::GetKey(request) => {
+            return waiting
+                .key_reads
+                .get(cx, &mut waiting.readers.room, requester, &request);
         }
         ApiRequest::JoinGroup(_)
         | ApiRequest::SyncGroup(_)

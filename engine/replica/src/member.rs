@@ -284,6 +284,8 @@ impl Member {
             self.tasks.push_back(Work::Check(check));
         }
         replica.finish_turn(now);
+        self.tasks
+            .extend(replica.next_key_hashing().map(Work::Check));
         self.store_holders(now);
         self.is_turn_over = true;
     }

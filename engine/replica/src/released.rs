@@ -284,6 +284,7 @@ impl Replica {
                 return Ok(found);
             }
         }
+        self.check_room(batch)?;
         self.append_produced(now, batch, info)
     }
     pub fn take_effects(&mut self, into: &mut Vec<Effect>) {

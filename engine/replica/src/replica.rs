@@ -9,11 +9,13 @@ mod cleanup;
 mod cleanup_mutant;
 mod clock_check;
 mod committed;
+mod conditions;
 mod derived;
 mod fetches;
 mod full_disk;
 mod group_records;
 mod history;
+mod indexing;
 mod loading;
 mod options;
 mod producers;
@@ -40,15 +42,18 @@ use cleanup::Cleaner;
 #[cfg(feature = "mutants")]
 pub use cleanup_mutant::CleanupMutant;
 pub use committed::CommittedRead;
+pub(crate) use conditions::AppendError;
 use derived::{Derived, STEP_BYTES};
 pub use full_disk::FULL_DISK_RETRY_MS;
 use full_disk::LastElection;
 pub use group_records::GroupReport;
+pub use indexing::KeyReport;
+pub(crate) use indexing::KeyState;
 use loading::Loading;
 pub use options::{ReplicaOptions, StoredLog};
 pub use producers::{ProduceError, Produced};
 use quorate_format::{
-    BatchHeader, CleanupPolicy, LeaderChange, batches, leader_change_batch,
+    BatchHeader, CleanupPolicy, ConditionSettings, LeaderChange, batches, leader_change_batch,
     leader_change_keeping_members,
 };
 use quorate_raft::{
@@ -114,6 +119,7 @@ pub struct Replica {
     space: space::Space,
     group_records_end: Offset,
     times: times::Times,
+    first_conditions: Option<ConditionSettings>,
     /// Records that a read has just failed to give; the core is told at the end of the turn.
     unreadable: Option<OffsetRange>,
 }
@@ -161,7 +167,7 @@ impl Replica {
             space: space::Space::default(),
             group_records_end: Offset(0),
             times: times::Times::default(),
-
+            first_conditions: options.first_conditions,
             unreadable: None,
         };
         replica.carry_out(now);
@@ -175,6 +181,7 @@ impl Replica {
         if let Some(snapshot) = snapshot {
             replica.start_with_snapshot(snapshot);
         }
+        replica.obey_condition_settings();
         replica
     }
 
@@ -209,6 +216,7 @@ impl Replica {
             self.raft.next_deadline(),
             self.raft.history_deadline(),
             self.derived.replay.next_deadline(),
+            self.derived.keys.next_deadline(),
             self.election_deadline(),
             self.catch_up.next_deadline(),
             self.snapshots_deadline(),
@@ -405,6 +413,7 @@ impl Replica {
             self.carry_out(now);
         }
         self.follow_log(now);
+        self.follow_keys(now);
         self.tick_cleanup(now);
         self.care_for_snapshots(now);
         self.care_for_damage(now);

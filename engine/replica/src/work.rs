@@ -1,6 +1,7 @@
 //! What a member of the quorum asks of its driver: the raft loop, the simulator or the fuzzer.
 
 pub(crate) mod batch_check;
+pub(crate) mod batch_keys;
 pub(crate) mod forward;
 pub(crate) mod read_id;
 pub(crate) mod response;
@@ -44,7 +45,7 @@ pub enum Work {
     /// Repair a segment with the records of the voters at these endpoints, then call
     /// `Replica::on_repaired`.
     Repair(SegmentRepair, Vec<Endpoint>),
-    /// Check compressed batches, then call `Member::on_checked`.
+    /// Check compressed batches or hash their keys, then call `Member::on_checked`.
     Check(BatchCheck),
     /// Pass a request on to the leader, then call `Member::on_forwarded`.
     Forward(Forward),

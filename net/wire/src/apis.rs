@@ -349,8 +349,10 @@ impl ApiResponse {
     #[doc(hidden)]
     #[must_use]
     pub fn record_bytes(&self) -> usize {
-        let Self::Fetch(fetch) = self else {
-            return 0;
+        let fetch = match self {
+            Self::Fetch(fetch) => fetch,
+            Self::GetKey(found) => return found.value.as_ref().map_or(0, Bytes::len),
+            _ => return 0,
         };
         let partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);
         let parts = partitions.flat_map(|partition| &partition.records);

@@ -35,6 +35,7 @@ pub mod end_quorum_epoch;
 pub mod fetch;
 pub mod fetch_snapshot;
 pub mod find_coordinator;
+pub mod get_key;
 pub mod heartbeat;
 pub mod incremental_alter_configs;
 pub mod init_producer_id;
@@ -236,6 +237,9 @@ macro_rules! api_table {
                 UpdateRaftVoterRequest, UpdateRaftVoterResponse
             },
                 0..=0, 0, CONTROLLER, cluster(ClusterAction), CLUSTER code;
+            /// The newest record of a key. Not part of Kafka's protocol.
+            GetKey = 16000, get_key::{GetKeyRequest, GetKeyResponse},
+                0..=0, 0, CLIENT, topic(Read), TOPIC code_and_message;
         }
     };
 }

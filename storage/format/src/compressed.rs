@@ -13,7 +13,7 @@
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec};
 use crate::record::{Records, records};
-use crate::record_check::{RecordsFault, check_records};
+use crate::record_check::{CheckedRecords, RecordsFault, check_records};
 use flate2::bufread::GzDecoder;
 use lz4_flex::frame::FrameDecoder;
 use std::fmt;
@@ -73,6 +73,12 @@ impl Decompressor {
     /// `Record` for a malformed record, `Compression` for a stream that is none or not only one,
     /// `Decompressed` if there is more than is allowed.
     pub fn check(&mut self, batch: &[u8], bytes_max: u64) -> Result<u64, BatchError> {
+        Ok(self.inspect(batch, bytes_max)?.bytes)
+    }
+
+    /// As [`Self::check`], with all that it finds.
+    #[doc(hidden)]
+    pub fn inspect(&mut self, batch: &[u8], bytes_max: u64) -> Result<CheckedRecords, BatchError> {
         self.look_at(batch, bytes_max, None)
     }
 
@@ -86,12 +92,33 @@ impl Decompressor {
         if header.codec() == Codec::None {
             return records(batch);
         }
+        Ok(Records::new(header, self.plain(&header, batch, u64::MAX)?))
+    }
+
+    /// The bytes of the records of a whole batch. At most `bytes_max` are decompressed.
+    #[doc(hidden)]
+    pub fn plain<'a>(
+        &'a mut self,
+        header: &BatchHeader,
+        batch: &'a [u8],
+        bytes_max: u64,
+    ) -> Result<&'a [u8], BatchError> {
+        if header.codec() == Codec::None {
+            return Ok(&batch[BATCH_HEADER_BYTES..header.size]);
+        }
         let mut plain = std::mem::take(&mut self.records);
         plain.clear();
-        let decompressed = self.look_at(batch, RECORDS_BYTES_MAX, Some(&mut plain));
+        let decompressed = self.look_at(batch, bytes_max.min(RECORDS_BYTES_MAX), Some(&mut plain));
         self.records = plain;
         decompressed?;
-        Ok(Records::new(header, &self.records))
+        Ok(&self.records)
+    }
+
+    /// Gives back the memory for the records of the last batch, if it was large.
+    #[doc(hidden)]
+    pub fn shrink(&mut self) {
+        self.records.clear();
+        self.records.shrink_to(KEPT_BYTES_MAX);
     }
 
     /// As [`Self::check`], and puts the decompressed records behind what is in `into`.
@@ -103,18 +130,23 @@ impl Decompressor {
         batch: &[u8],
         bytes_max: u64,
         into: &mut Vec<u8>,
-    ) -> Result<u64, BatchError> {
+    ) -> Result<CheckedRecords, BatchError> {
         self.look_at(batch, bytes_max, Some(into))
     }
 
-    fn look_at(&mut self, batch: &[u8], bytes_max: u64, keep: Keep<'_>) -> Result<u64, BatchError> {
+    fn look_at(
+        &mut self,
+        batch: &[u8],
+        bytes_max: u64,
+        keep: Keep<'_>,
+    ) -> Result<CheckedRecords, BatchError> {
         let header = BatchHeader::parse(batch)?;
         let Some(bytes) = batch.get(BATCH_HEADER_BYTES..header.size) else {
             let (needed, found) = (header.size, batch.len());
             return Err(BatchError::Cut { needed, found });
         };
         let checked = self.check_stream(&header, bytes, bytes_max, keep);
-        self.give_back(checked.unwrap_or(u64::MAX));
+        self.give_back(checked.map_or(u64::MAX, |checked| checked.bytes));
         checked.map_err(|fault| match fault {
             RecordsFault::Record { index, fault } => BatchError::Record { index, fault },
             RecordsFault::TooLarge => BatchError::Decompressed(bytes_max),
@@ -139,7 +171,7 @@ impl Decompressor {
         bytes: &[u8],
         bytes_max: u64,
         keep: Keep<'_>,
-    ) -> Result<u64, RecordsFault> {
+    ) -> Result<CheckedRecords, RecordsFault> {
         match header.codec() {
             Codec::None => check_or_keep(&mut &*bytes, header, bytes_max, keep),
             Codec::Gzip => self.gzip(header, bytes, bytes_max, keep),
@@ -156,11 +188,11 @@ impl Decompressor {
         bytes: &[u8],
         bytes_max: u64,
         keep: Keep<'_>,
-    ) -> Result<u64, RecordsFault> {
+    ) -> Result<CheckedRecords, RecordsFault> {
         let mut source = Buffered::new(GzDecoder::new(bytes), &mut self.buffer);
-        let count = check_or_keep(&mut source, header, bytes_max, keep)?;
+        let checked = check_or_keep(&mut source, header, bytes_max, keep)?;
         nothing_follows(source.reader.into_inner())?;
-        Ok(count)
+        Ok(checked)
     }
 
     fn snappy(
@@ -169,7 +201,7 @@ impl Decompressor {
         bytes: &[u8],
         bytes_max: u64,
         keep: Keep<'_>,
-    ) -> Result<u64, RecordsFault> {
+    ) -> Result<CheckedRecords, RecordsFault> {
         let (blocks, is_framed) = match bytes.split_at_checked(XERIAL_HEADER_BYTES) {
             Some((start, blocks)) if start.starts_with(XERIAL_MAGIC) => (blocks, true),
             _ => (bytes, false),
@@ -191,7 +223,7 @@ impl Decompressor {
         bytes: &[u8],
         bytes_max: u64,
         keep: Keep<'_>,
-    ) -> Result<u64, RecordsFault> {
+    ) -> Result<CheckedRecords, RecordsFault> {
         let source = |_| RecordsFault::Source;
         let decoder = match &mut self.zstd {
             Some(decoder) => decoder,
@@ -204,9 +236,9 @@ impl Decompressor {
             is_over: false,
         };
         let mut source = Buffered::new(frame, &mut self.buffer);
-        let count = check_or_keep(&mut source, header, bytes_max, keep)?;
+        let checked = check_or_keep(&mut source, header, bytes_max, keep)?;
         nothing_follows(source.reader.bytes)?;
-        Ok(count)
+        Ok(checked)
     }
 }
 
@@ -216,7 +248,7 @@ fn check_or_keep(
     header: &BatchHeader,
     bytes_max: u64,
     keep: Keep<'_>,
-) -> Result<u64, RecordsFault> {
+) -> Result<CheckedRecords, RecordsFault> {
     let Some(into) = keep else {
         return check_records(source, header, bytes_max);
     };
@@ -351,7 +383,7 @@ fn lz4(
     bytes: &[u8],
     bytes_max: u64,
     keep: Keep<'_>,
-) -> Result<u64, RecordsFault> {
+) -> Result<CheckedRecords, RecordsFault> {
     // Version 1, independent blocks, no dictionary, nothing reserved. The rest the decoder checks.
     match bytes.split_first_chunk() {
         Some((&LZ4_MAGIC, [flags, ..])) if flags & 0b1110_0011 == 0b0110_0000 => {}
@@ -362,13 +394,13 @@ fn lz4(
         is_short: false,
     };
     let mut source = FrameDecoder::new(input);
-    let count = check_or_keep(&mut source, header, bytes_max, keep)?;
+    let checked = check_or_keep(&mut source, header, bytes_max, keep)?;
     let input = source.into_inner();
     if input.is_short {
         return Err(RecordsFault::Source);
     }
     nothing_follows(input.bytes)?;
-    Ok(count)
+    Ok(checked)
 }
 
 /// Bytes that tell whether more of them were wanted: an LZ4 frame without an end mark is cut off,

@@ -6,6 +6,8 @@ mod batch;
 mod builder;
 mod compress;
 mod compressed;
+mod condition_settings;
+mod conditions;
 mod control;
 mod epoch_checkpoint;
 mod group_members;
@@ -21,6 +23,7 @@ mod produced;
 mod quorum_state_file;
 mod record;
 mod record_check;
+mod refusal;
 mod retained;
 mod snapshot;
 mod stored_states;
@@ -34,6 +37,9 @@ pub use batch::{
 };
 pub use builder::{BatchBuilder, Header, NewRecord};
 pub use compressed::Decompressor;
+#[doc(hidden)]
+pub use condition_settings::{ConditionSettings, Conditions};
+pub use conditions::{Condition, FailedCondition};
 #[doc(hidden)]
 pub use control::ends_memberships;
 pub use control::{
@@ -63,13 +69,19 @@ pub use mark::{GroupSums, MARK_BYTES, Mark};
 pub use metadata_record::{MetadataRecord, decode_metadata_record};
 pub use partition_metadata::{decode_partition_metadata, encode_partition_metadata};
 pub use policy::{Cleanup, CleanupPolicy, POLICY_SETTINGS, PolicyError};
-pub use produced::{BatchInfo, check_produced, with_max_timestamp};
+pub use produced::{
+    BatchInfo, check_produced, inspect_produced, with_max_timestamp, with_producer,
+};
 pub use quorum_state_file::{
     decode_quorum_state, decode_quorum_state_voters, encode_quorum_state_v0, encode_quorum_state_v1,
 };
 pub use record::{Record, Records, records};
 #[doc(hidden)]
-pub use retained::{KeyedRecord, Retainer};
+pub use record_check::CheckedRecords;
+#[doc(hidden)]
+pub use refusal::LoggedRefusal;
+#[doc(hidden)]
+pub use retained::{KeyedRecord, Retainer, keyed_records};
 #[doc(hidden)]
 pub use snapshot::{
     SnapshotFooter, SnapshotHeader, SnapshotPlace, place_sum, snapshot_footer, snapshot_header,

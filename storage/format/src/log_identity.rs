@@ -58,7 +58,7 @@ fn encode(version: u8, identity: LogIdentity) -> Vec<u8> {
 /// Reads the identity.
 ///
 /// # Errors
-/// If it is not the one line of JSON, or the version is not 0 or 1.
+/// If it is not the one line of JSON, or the version is unknown.
 pub fn decode_log_identity(bytes: &[u8]) -> Result<LogIdentity, FileFormatError> {
     LogFormat::decode(bytes).map(|format| format.identity)
 }

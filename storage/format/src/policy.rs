@@ -181,7 +181,7 @@ impl CleanupPolicy {
     }
 }
 
-fn number(
+pub(crate) fn number(
     name: &'static str,
     value: Option<&str>,
     least: i64,

@@ -36,6 +36,12 @@ pub struct BatchInfo {
 /// # Errors
 /// The first fault found; its `error_code` is the response.
 pub fn check_produced(bytes: &[u8]) -> Result<BatchInfo, BatchError> {
+    Ok(inspect_produced(bytes)?.0)
+}
+
+/// As [`check_produced`]. Also says whether a batch without compression has conditions.
+#[doc(hidden)]
+pub fn inspect_produced(bytes: &[u8]) -> Result<(BatchInfo, bool), BatchError> {
     if bytes.len() > BATCH_BYTES_MAX {
         return Err(BatchError::TooLarge {
             bytes: bytes.len(),
@@ -47,10 +53,9 @@ pub fn check_produced(bytes: &[u8]) -> Result<BatchInfo, BatchError> {
         return Err(BatchError::TrailingBytes(bytes.len() - header.size));
     }
     check_fields(&header)?;
-    if header.codec() == Codec::None {
-        check_plain(&header, &bytes[BATCH_HEADER_BYTES..])?;
-    }
-    Ok(BatchInfo {
+    let has_conditions =
+        header.codec() == Codec::None && check_plain(&header, &bytes[BATCH_HEADER_BYTES..])?;
+    let info = BatchInfo {
         count: header.count,
         size: header.size,
         codec: header.codec(),
@@ -59,7 +64,21 @@ pub fn check_produced(bytes: &[u8]) -> Result<BatchInfo, BatchError> {
         producer_id: header.producer_id,
         producer_epoch: header.producer_epoch,
         base_sequence: header.base_sequence,
-    })
+    };
+    Ok((info, has_conditions))
+}
+
+/// A copy of a whole `batch` with these numbers of an idempotent producer.
+#[doc(hidden)]
+#[must_use]
+pub fn with_producer(batch: &[u8], id: i64, epoch: i16, sequence: i32) -> Vec<u8> {
+    let mut copy = batch.to_vec();
+    copy[43..51].copy_from_slice(&id.to_be_bytes());
+    copy[51..53].copy_from_slice(&epoch.to_be_bytes());
+    copy[53..57].copy_from_slice(&sequence.to_be_bytes());
+    let crc = crc32c(&copy[21..]);
+    copy[17..21].copy_from_slice(&crc.to_be_bytes());
+    copy
 }
 
 /// A copy of `batch` with the largest timestamp of its records in its header. Some producers leave
@@ -83,9 +102,9 @@ pub fn with_max_timestamp(
     Ok(copy)
 }
 
-fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<(), BatchError> {
+fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<bool, BatchError> {
     match check_records(&mut &*records, header, records.len() as u64) {
-        Ok(_) => Ok(()),
+        Ok(checked) => Ok(checked.has_conditions),
         Err(RecordsFault::Record { index, fault }) => Err(BatchError::Record { index, fault }),
         Err(fault) => unreachable!("reading memory: {fault:?}"),
     }

@@ -141,7 +141,7 @@ impl<'a> Records<'a> {
     }
 }
 
-fn take_nullable<'a>(
+pub(crate) fn take_nullable<'a>(
     bytes: &mut &'a [u8],
     fault: &'static str,
 ) -> Result<Option<&'a [u8]>, &'static str> {

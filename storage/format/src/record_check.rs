@@ -4,8 +4,19 @@
 //! The layout is that of `record.rs`, whose walk gives the records themselves.
 
 use crate::batch::BatchHeader;
+use crate::conditions::CONDITION_PREFIX;
 use crate::varint::take_i64;
 use std::io::{BufRead, ErrorKind};
+
+/// The sound records of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct CheckedRecords {
+    /// Their size without compression.
+    pub bytes: u64,
+    /// The name of a header begins with `quorate.if.`.
+    pub has_conditions: bool,
+}
 
 /// What is wrong with the records of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +41,7 @@ enum Fault {
     Source,
 }
 
-/// Checks the records in `source` to its end, of which at most `bytes_max` are read. How many bytes
-/// there were.
+/// Checks the records in `source` to its end, of which at most `bytes_max` are read.
 ///
 /// # Errors
 /// The first fault found.
@@ -39,14 +49,16 @@ pub(crate) fn check_records(
     source: &mut impl BufRead,
     header: &BatchHeader,
     bytes_max: u64,
-) -> Result<u64, RecordsFault> {
+) -> Result<CheckedRecords, RecordsFault> {
     let mut stream = Stream {
         source,
         position: 0,
         bytes_max,
     };
+    let mut has_conditions = false;
     for index in 0..header.count {
-        next_record(&mut stream, header, index).map_err(|fault| fault.in_record(index))?;
+        has_conditions |=
+            next_record(&mut stream, header, index).map_err(|fault| fault.in_record(index))?;
     }
     let rest = stream.peek();
     if !rest
@@ -56,7 +68,10 @@ pub(crate) fn check_records(
         let fault = Fault::Malformed("unexpected bytes follow the last record");
         return Err(fault.in_record(header.count));
     }
-    Ok(stream.position)
+    Ok(CheckedRecords {
+        bytes: stream.position,
+        has_conditions,
+    })
 }
 
 impl Fault {
@@ -74,28 +89,28 @@ fn next_record<B: BufRead>(
     stream: &mut Stream<'_, B>,
     header: &BatchHeader,
     index: i32,
-) -> Result<(), Fault> {
+) -> Result<bool, Fault> {
     let there = stream.peek()?;
     let mut rest = there;
     if let Some(length) = take_i64(&mut rest).and_then(length_of)
         && let Some(mut record) = usize::try_from(length).ok().and_then(|end| rest.get(..end))
     {
         let count = there.len() - rest.len() + record.len();
-        check_record(&mut record, length, header, index)?;
+        let has_conditions = check_record(&mut record, length, header, index)?;
         stream.advance(count);
-        return Ok(());
+        return Ok(has_conditions);
     }
     let length = length(stream, "its length is missing", "its length is negative")?;
     check_record(stream, length, header, index)
 }
 
-/// Checks what follows the length of a record.
+/// Checks what follows the length of a record. Returns whether it has conditions.
 fn check_record(
     source: &mut impl Source,
     length: u64,
     header: &BatchHeader,
     index: i32,
-) -> Result<(), Fault> {
+) -> Result<bool, Fault> {
     let end = source.position() + length;
     skip_within(source, 1, end, "its attributes are missing")?;
     let timestamp_delta = source.signed("its timestamp is missing")?;
@@ -112,13 +127,20 @@ fn check_record(
         "its header count is missing",
         "its header count is negative",
     )?;
+    let mut has_conditions = false;
     for _ in 0..headers {
-        let length = self::length(source, "a header key is truncated", "a header has no key")?;
+        let mut length = self::length(source, "a header key is truncated", "a header has no key")?;
+        if let Some(rest) = length.checked_sub(CONDITION_PREFIX.len() as u64) {
+            let mut start = [0; CONDITION_PREFIX.len()];
+            source.fill(&mut start, "a header key is truncated")?;
+            has_conditions |= start.eq_ignore_ascii_case(CONDITION_PREFIX);
+            length = rest;
+        }
         skip_within(source, length, end, "a header key is truncated")?;
         nullable(source, end, "a header value is truncated")?;
     }
     if source.position() == end {
-        Ok(())
+        Ok(has_conditions)
     } else {
         Err(Fault::Malformed(
             "it is shorter or longer than its length field",
@@ -173,6 +195,9 @@ trait Source {
     /// A zigzag number of up to 64 bits, in ten bytes or fewer.
     fn signed(&mut self, fault: &'static str) -> Result<i64, Fault>;
 
+    /// Takes the next few bytes.
+    fn fill(&mut self, into: &mut [u8], fault: &'static str) -> Result<(), Fault>;
+
     /// Passes over bytes.
     fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault>;
 }
@@ -185,6 +210,14 @@ impl Source for &[u8] {
 
     fn signed(&mut self, fault: &'static str) -> Result<i64, Fault> {
         take_i64(self).ok_or(Fault::Malformed(fault))
+    }
+
+    fn fill(&mut self, into: &mut [u8], fault: &'static str) -> Result<(), Fault> {
+        into.copy_from_slice(
+            self.split_off(..into.len())
+                .ok_or(Fault::Malformed(fault))?,
+        );
+        Ok(())
     }
 
     fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault> {
@@ -239,6 +272,14 @@ impl<B: BufRead> Source for Stream<'_, B> {
             }
         }
         Err(Fault::Malformed(fault))
+    }
+
+    fn fill(&mut self, into: &mut [u8], fault: &'static str) -> Result<(), Fault> {
+        for byte in into {
+            *byte = *self.peek()?.first().ok_or(Fault::Malformed(fault))?;
+            self.advance(1);
+        }
+        Ok(())
     }
 
     fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault> {
@@ -313,7 +354,10 @@ mod tests {
         let header = BatchHeader::parse(&good).unwrap();
         let bytes = &good[BATCH_HEADER_BYTES..];
         let limit = bytes.len() as u64;
-        assert_eq!(check_records(&mut &*bytes, &header, limit), Ok(limit));
+        assert_eq!(
+            check_records(&mut &*bytes, &header, limit).map(|checked| checked.bytes),
+            Ok(limit)
+        );
         for limit in 0..limit {
             let mut pieces = BufReader::with_capacity(5, bytes);
             let found = check_records(&mut pieces, &header, limit);

@@ -6,13 +6,10 @@ use crate::batch::{
 };
 use crate::compress::compress;
 use crate::compressed::Decompressor;
+use crate::record::take_nullable;
 use crate::varint::{put_signed, take_i32, take_i64};
 use quorate_raft::Offset;
 use std::borrow::Cow;
-
-/// The most that the records of a batch may be when decompressed: all that a node may be set to
-/// take.
-const RECORDS_BYTES_MAX: u64 = 1 << 30;
 
 /// What of a record decides whether it stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +19,27 @@ pub struct KeyedRecord<'a> {
     pub key: Option<&'a [u8]>,
     /// Whether it has a value. One without marks its key as deleted.
     pub has_value: bool,
+    /// The value and the headers, with their lengths.
+    rest: &'a [u8],
+}
+
+impl<'a> KeyedRecord<'a> {
+    #[must_use]
+    pub fn value(&self) -> Option<&'a [u8]> {
+        take_nullable(&mut &*self.rest, "").ok()?
+    }
+
+    /// The names and values of the headers of a checked record. A missing value is empty.
+    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        let mut rest = self.rest;
+        let count = take_nullable(&mut rest, "")
+            .ok()
+            .and_then(|_| take_i32(&mut rest));
+        (0..count.unwrap_or(0)).map_while(move |_| {
+            let name = take_nullable(&mut rest, "").ok()??;
+            Some((name, take_nullable(&mut rest, "").ok()?.unwrap_or_default()))
+        })
+    }
 }
 
 /// A record and the bytes that it stands in, from its length on.
@@ -35,7 +53,6 @@ struct Found<'a> {
 #[doc(hidden)]
 pub struct Retainer {
     decompressor: Decompressor,
-    plain: Vec<u8>,
     kept: Vec<u8>,
 }
 
@@ -51,10 +68,8 @@ impl Retainer {
         batch: &[u8],
         mut see: impl FnMut(KeyedRecord<'_>),
     ) -> Result<(), BatchError> {
-        let mut rest = plain(&mut self.decompressor, &mut self.plain, header, batch)?;
-        for index in 0..header.count {
-            let found = take_record(header, &mut rest, index)?;
-            see(found.record);
+        for record in keyed_records(header, self.decompressor.plain(header, batch, u64::MAX)?) {
+            see(record?);
         }
         Ok(())
     }
@@ -71,7 +86,7 @@ impl Retainer {
         batch: &'b [u8],
         mut stays: impl FnMut(KeyedRecord<'_>) -> bool,
     ) -> Result<Option<Cow<'b, [u8]>>, BatchError> {
-        let mut rest = plain(&mut self.decompressor, &mut self.plain, header, batch)?;
+        let mut rest = self.decompressor.plain(header, batch, u64::MAX)?;
         self.kept.clear();
         let mut count = 0;
         for index in 0..header.count {
@@ -93,18 +108,13 @@ impl Retainer {
     }
 }
 
-fn plain<'a>(
-    decompressor: &mut Decompressor,
-    into: &'a mut Vec<u8>,
+/// Walks over `plain`, the decompressed records of a batch. It allocates nothing.
+#[doc(hidden)]
+pub fn keyed_records<'a>(
     header: &BatchHeader,
-    batch: &'a [u8],
-) -> Result<&'a [u8], BatchError> {
-    if header.codec() == Codec::None {
-        return Ok(&batch[BATCH_HEADER_BYTES..header.size]);
-    }
-    into.clear();
-    decompressor.decompress(batch, RECORDS_BYTES_MAX, into)?;
-    Ok(into)
+    mut plain: &'a [u8],
+) -> impl Iterator<Item = Result<KeyedRecord<'a>, BatchError>> {
+    (0..header.count).map(move |index| Ok(take_record(header, &mut plain, index)?.record))
 }
 
 fn take_record<'a>(
@@ -141,11 +151,13 @@ fn read<'a>(header: &BatchHeader, body: &'a [u8]) -> Option<KeyedRecord<'a>> {
             Some(key)
         }
     };
+    let rest = body;
     let has_value = take_i32(&mut body)? >= 0;
     Some(KeyedRecord {
         offset: Offset(header.base_offset.0 + i64::from(delta)),
         key,
         has_value,
+        rest,
     })
 }
 

@@ -14,6 +14,7 @@
 //! | 10003 | 8, 8 each | ends of earlier snapshots, and when they were made, in ms |
 //! | 10004 | | members of consumer groups and the end of the data, the second part |
 //! | 10060 | 8 | offset of the first tombstone that can expire, or the largest number |
+//! | 10061 | 8 | no tombstone at or after this offset was removed |
 //! | 10080 | 25 | the policy (`policy.rs`), if no Voters record follows |
 //!
 //! | tag of the footer | bytes | field |
@@ -45,6 +46,7 @@ const PRODUCERS_TAG: u64 = 10_002;
 const EARLIER_TAG: u64 = 10_003;
 const MEMBERS_TAG: u64 = 10_004;
 const TOMBSTONE_TAG: u64 = 10_060;
+const TOMBSTONES_FROM_TAG: u64 = 10_061;
 const POLICY_TAG: u64 = 10_080;
 
 const INDEX_TAG: u64 = 10_000;
@@ -66,6 +68,8 @@ pub struct SnapshotHeader {
     pub earlier: Vec<(Offset, i64)>,
     /// The first tombstone that can expire; `i64::MAX` if there is none. `None`: unknown.
     pub first_tombstone: Option<Offset>,
+    /// No tombstone at or after this offset was removed. `None`: unknown.
+    pub tombstones_from: Option<Offset>,
     pub voters: Option<LoggedVoters>,
 }
 
@@ -178,6 +182,9 @@ pub fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
     if let Some(offset) = header.first_tombstone {
         put(TOMBSTONE_TAG, &offset.0.to_be_bytes());
     }
+    if let Some(offset) = header.tombstones_from {
+        put(TOMBSTONES_FROM_TAG, &offset.0.to_be_bytes());
+    }
     let (fixed, voters) = match &header.voters {
         Some(voters) if voters.is_only_policy() => (voters.policy, None),
         voters => (None, voters.as_ref()),
@@ -267,6 +274,10 @@ impl SnapshotHeader {
                     let offset = i64::from_be_bytes(field.try_into().ok()?);
                     header.first_tombstone = Some(Offset(offset));
                 }
+                TOMBSTONES_FROM_TAG => {
+                    let offset = i64::from_be_bytes(field.try_into().ok()?);
+                    header.tombstones_from = Some(Offset(offset));
+                }
                 POLICY_TAG => {
                     header.voters = Some(LoggedVoters::only_policy(CleanupPolicy::decode(field)?));
                 }
@@ -340,6 +351,7 @@ mod tests {
             producers: Some(vec![1, 2, 3]),
             earlier: vec![(Offset(5), 7), (Offset(9), 11)],
             first_tombstone: Some(Offset(11)),
+            tombstones_from: Some(Offset(7)),
             voters: Some(LoggedVoters::default()),
         }
     }

@@ -9,7 +9,11 @@ use crate::log::consumer_groups::bytes::GroupBytes;
 use crate::log::consumer_groups::members::GroupMembers;
 use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::producers::{ProducerLimits, Producers};
-use quorate_format::{BatchHeader, ends_memberships, group_members_in, group_offset_in};
+use crate::log::refusals::Refusals;
+use quorate_format::{
+    BatchHeader, ConditionSettings, LoggedRefusal, ends_memberships, group_members_in,
+    group_offset_in,
+};
 use quorate_raft::{Instant, Offset};
 pub(crate) use stored::PRODUCERS_FILE_BYTES_MAX;
 pub use stored::StateAt;
@@ -27,6 +31,11 @@ pub struct DerivedState {
     group_bytes: GroupBytes,
     /// No data record is at or after this offset.
     pub data_end: Offset,
+    /// `None`: the log has never had such settings, so it needs no log version 2.
+    #[doc(hidden)]
+    pub conditions: Option<ConditionSettings>,
+    #[doc(hidden)]
+    pub refusals: Refusals,
 }
 
 /// The end of the data if nothing is known of the records before `start`. The batch at `start`
@@ -48,6 +57,8 @@ impl DerivedState {
             group_members: GroupMembers::default(),
             group_bytes: GroupBytes::default(),
             data_end: data_end_before(log_start),
+            conditions: None,
+            refusals: Refusals::default(),
         }
     }
 
@@ -67,6 +78,10 @@ impl DerivedState {
         } else if let Some((group, members)) = group_members_in(batch) {
             self.group_bytes.add(header.base_offset, header.size);
             self.group_members.set(group, members);
+        } else if let Some(refusal) = LoggedRefusal::in_batch(batch) {
+            self.refusals.add(header.base_offset, refusal);
+        } else if let Some(settings) = ConditionSettings::in_batch(batch) {
+            self.conditions = Some(settings);
         } else if self.group_members.bytes() > 0 && ends_memberships(batch) {
             self.group_members = GroupMembers::default();
         }
@@ -87,11 +102,15 @@ impl DerivedState {
             group_members,
             group_bytes,
             data_end,
+            conditions,
+            refusals,
         } = self;
         producers.is_same(&other.producers)
             && *group_offsets == other.group_offsets
             && *group_members == other.group_members
             && *group_bytes == other.group_bytes
             && *data_end == other.data_end
+            && *conditions == other.conditions
+            && *refusals == other.refusals
     }
 }

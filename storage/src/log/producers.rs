@@ -334,6 +334,13 @@ impl Producers {
         self.by_id.contains_key(&producer_id)
     }
 
+    /// The offset of the last batch of a producer.
+    #[must_use]
+    pub fn last_offset_of(&self, producer_id: i64) -> Option<Offset> {
+        let slot = &self.slots[*self.by_id.get(&producer_id)? as usize];
+        Some(slot.producer.kept().last()?.base)
+    }
+
     /// Judges a batch that a producer sends.
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use quorate_format::{
     decode_quorum_state_voters, decode_voter_holders, encode_epoch_checkpoint,
     encode_quorum_state_v0, encode_quorum_state_v1, encode_voter_holders,
 };
-use quorate_raft::{DirectoryId, ElectionState, EpochStart, Holder, NodeId};
+use quorate_raft::{CONDITIONS_IN_LOG, DirectoryId, ElectionState, EpochStart, Holder, NodeId};
 use std::io;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
@@ -242,12 +242,12 @@ pub(crate) fn read_log_identity<D: Disk>(
     disk: &D,
     dir: &Path,
 ) -> Result<Option<LogIdentity>, StateFileError> {
-    read(disk, dir, LOG_IDENTITY_NAME, "0 and 1", decode_log_identity)
+    read(disk, dir, LOG_IDENTITY_NAME, "0 to 2", decode_log_identity)
 }
 
 /// Whether the log in `dir` names the voters, as its identity says.
 pub(crate) fn log_names_voters<D: Disk>(disk: &D, dir: &Path) -> Result<bool, StateFileError> {
-    let names = read(disk, dir, LOG_IDENTITY_NAME, "0 and 1", decode_names_voters)?;
+    let names = read(disk, dir, LOG_IDENTITY_NAME, "0 to 2", decode_names_voters)?;
     Ok(names.unwrap_or_default())
 }
 
@@ -275,15 +275,16 @@ pub(super) fn raise_log_version<D: Disk>(disk: &D, dir: &Path, version: u8) -> i
 }
 
 /// Gives a log that begins with a snapshot its identity. The first release would open it as an
-/// empty log, so it has version 1 from the start.
+/// empty log, so it has at least version 1 from the start.
 pub(crate) fn begin_log_format<D: Disk>(
     disk: &D,
     dir: &Path,
     names_voters: bool,
+    has_conditions: bool,
 ) -> io::Result<()> {
     let format = LogFormat {
         identity: LogIdentity(disk.unique_id()?),
-        version: 1,
+        version: if has_conditions { CONDITIONS_IN_LOG } else { 1 },
         names_voters,
     };
     write_file_atomically(disk, dir, LOG_IDENTITY_NAME, &format.encode())
@@ -306,7 +307,7 @@ fn change_log_format<D: Disk>(
 /// If its identity file is not whole.
 #[doc(hidden)]
 pub fn read_log_version<D: Disk>(disk: &D, dir: &Path) -> Result<u8, StateFileError> {
-    let format = read(disk, dir, LOG_IDENTITY_NAME, "0 and 1", LogFormat::decode)?;
+    let format = read(disk, dir, LOG_IDENTITY_NAME, "0 to 2", LogFormat::decode)?;
     Ok(format.map_or(0, |format| format.version))
 }
 

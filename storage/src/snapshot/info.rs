@@ -30,6 +30,9 @@ pub struct SnapshotInfo {
     pub(crate) earlier: Vec<(Offset, i64)>,
     /// See [`SnapshotHeader::first_tombstone`].
     pub(crate) first_tombstone: Option<Offset>,
+    /// No tombstone at or after this offset was removed.
+    #[doc(hidden)]
+    pub tombstones_from: Offset,
     /// Offsets of some batches, ascending, and where they stand.
     pub(crate) index: Arc<Vec<(Offset, u64)>>,
     /// Offsets, ascending, and the largest timestamp before each.
@@ -117,6 +120,7 @@ impl SnapshotInfo {
             voters: voters.map(|voters| LoggedSet { offset, voters }),
             earlier: header.earlier,
             first_tombstone: header.first_tombstone,
+            tombstones_from: header.tombstones_from.unwrap_or(id.offset),
             index: Arc::new(footer.index),
             times: Arc::new(footer.times),
             sums: Arc::new(footer.sums),

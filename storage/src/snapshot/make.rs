@@ -183,6 +183,12 @@ impl SnapshotPlan {
         previous.unwrap_or_else(|| self.index.log_start())
     }
 
+    fn tombstones_from(&self) -> Offset {
+        self.previous
+            .as_ref()
+            .map_or(Offset(0), |previous| previous.tombstones_from)
+    }
+
     /// Makes the snapshot, durably. `None` if it would cover nothing new.
     ///
     /// # Errors
@@ -271,6 +277,7 @@ impl SnapshotPlan {
             }),
             earlier: self.earlier(since.end.offset),
             first_tombstone: Some(Offset(i64::MAX)),
+            tombstones_from: Some(self.tombstones_from()),
             voters: since.voters.clone(),
         }
     }
@@ -418,6 +425,7 @@ impl SnapshotPlan {
         let last_record = last_record.unwrap_or_default();
         let tombstones_end = self.tombstones_end().min(last_record);
         let first_tombstone = Cell::new(Offset(i64::MAX));
+        let kept_from = Cell::new(self.tombstones_from());
         let mut retainer = Retainer::default();
         let mut failed = None;
         let mut keep = |header: &BatchHeader, batch: &[u8], is_new: bool| {
@@ -432,6 +440,10 @@ impl SnapshotPlan {
                 let stays = is_newest && (record.has_value || record.offset >= tombstones_end);
                 if stays && !record.has_value && record.offset < last_record {
                     first_tombstone.set(first_tombstone.get().min(record.offset));
+                }
+                if is_newest && !stays {
+                    // It rises with each removal, also where it was only assumed. Readers notice that.
+                    kept_from.set(Offset(record.offset.max(self.tombstones_from()).0 + 1));
                 }
                 stays
             };
@@ -482,7 +494,7 @@ impl SnapshotPlan {
             },
         )?;
         failed.map_or(Ok(()), Err)?;
-        Ok(writer.set_first_tombstone(first_tombstone.get())?)
+        Ok(writer.set_tombstones(first_tombstone.get(), kept_from.get())?)
     }
 
     /// The last data record of the snapshot before.

@@ -188,10 +188,15 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         write_all(&self.file, &first, 0).during(Operation::Write, &self.part)
     }
 
-    /// Corrects the first tombstone in the header, once everything was added.
-    pub(crate) fn set_first_tombstone(&mut self, offset: Offset) -> Result<(), StorageError> {
+    /// Corrects the offsets of tombstones in the header, once everything was added.
+    pub(crate) fn set_tombstones(
+        &mut self,
+        first: Offset,
+        kept_from: Offset,
+    ) -> Result<(), StorageError> {
         self.write()?;
-        self.header.first_tombstone = Some(offset);
+        self.header.first_tombstone = Some(first);
+        self.header.tombstones_from = Some(kept_from);
         let first = snapshot_header(&self.header, self.id.epoch);
         assert_eq!(first.len() as u64, self.header_bytes, "size of the header");
         write_all(&self.file, &first, 0).during(Operation::Write, &self.part)

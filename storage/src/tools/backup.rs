@@ -16,7 +16,9 @@ use crate::snapshot::check::{check_batches, data_end_in};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
 use crate::tools::fresh_start::{after_gap, begin_log};
-use quorate_format::{BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotPlace};
+use quorate_format::{
+    BatchHeader, CleanupPolicy, ConditionSettings, LoggedVoters, SnapshotHeader, SnapshotPlace,
+};
 use quorate_raft::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
@@ -89,9 +91,8 @@ pub struct Backup<'a> {
     made_ms: i64,
     /// Epoch and timestamp of the last batch.
     last: (Epoch, i64),
-    groups: GroupOffsets,
-    /// The end of the last data batch.
-    data_end: Offset,
+    /// A backup knows no producers.
+    state: DerivedState,
 }
 
 impl std::fmt::Debug for Backup<'_> {
@@ -106,14 +107,18 @@ impl<'a> Backup<'a> {
     ///
     /// # Errors
     /// What the file system says.
-    pub fn create(
+    #[doc(hidden)]
+    pub fn begin(
         path: &'a Path,
         start: Offset,
         cluster_id: &str,
         voters: LoggedVoters,
         groups: GroupOffsets,
+        conditions: Option<ConditionSettings>,
         made_ms: i64,
     ) -> Result<Self, StorageError> {
+        let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
+        (state.group_offsets, state.conditions, state.data_end) = (groups, conditions, start);
         let header = SnapshotHeader {
             place: Some(SnapshotPlace {
                 id: OffsetAndEpoch::new(Offset(i64::MAX), Epoch(0)),
@@ -122,7 +127,7 @@ impl<'a> Backup<'a> {
             cluster_id: Some(cluster_id.to_owned()),
             earlier: vec![(Offset(0), made_ms)],
             voters: Some(voters),
-            producers: Some(states_of(&groups, start, start)),
+            producers: Some(state.snapshot_newest(start)),
             ..SnapshotHeader::default()
         };
         Ok(Self {
@@ -130,8 +135,7 @@ impl<'a> Backup<'a> {
             path,
             made_ms,
             last: (Epoch(0), 0),
-            groups,
-            data_end: start,
+            state,
         })
     }
 
@@ -147,7 +151,7 @@ impl<'a> Backup<'a> {
         if header.is_control() {
             return Ok(());
         }
-        self.data_end = header.end_offset();
+        self.state.data_end = header.end_offset();
         self.writer.add(batch)
     }
 
@@ -164,7 +168,7 @@ impl<'a> Backup<'a> {
     pub fn finish(mut self, end: Offset) -> Result<SnapshotInfo, StorageError> {
         let (epoch, last_timestamp) = self.last;
         let id = OffsetAndEpoch { offset: end, epoch };
-        let states = states_of(&self.groups, self.data_end, end);
+        let states = self.state.snapshot_newest(end);
         let settled = self.writer.settle(id, last_timestamp, self.made_ms, states);
         settled.inspect_err(|_| self.writer.give_up())?;
         self.writer.finish()
@@ -174,13 +178,6 @@ impl<'a> Backup<'a> {
     pub fn give_up(self) {
         self.writer.give_up();
     }
-}
-
-/// The stored states at `end`. A backup knows no producers.
-fn states_of(groups: &GroupOffsets, data_end: Offset, end: Offset) -> Vec<u8> {
-    let mut states = DerivedState::new(ProducerLimits::default(), end);
-    (states.group_offsets, states.data_end) = (groups.clone(), data_end);
-    states.snapshot_newest(end)
 }
 
 fn parent(path: &Path) -> &Path {
@@ -277,6 +274,9 @@ pub fn restore_backup_with_gap(
     if let Some(states) = (producers.as_mut()).filter(|one| one.data_end > backup.id.offset) {
         states.data_end = data_end_in(&FileDisk, path).map_err(explain(path))?;
     }
+    let has_conditions = producers
+        .as_ref()
+        .is_some_and(|state| state.conditions.is_some());
     // Without earlier snapshots, the time of the tombstones starts with the first compaction.
     let header = SnapshotHeader {
         last_timestamp: backup.last_timestamp_ms,
@@ -306,7 +306,7 @@ pub fn restore_backup_with_gap(
         return Err(explain(path)(error));
     }
     let info = writer.finish()?;
-    begin_log(dir, id, origin, fixed)?;
+    begin_log(dir, id, origin, fixed, has_conditions)?;
     Ok(info)
 }
 

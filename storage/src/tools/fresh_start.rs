@@ -46,6 +46,7 @@ pub(super) fn begin_log(
     at: OffsetAndEpoch,
     origin: u64,
     fixed: Option<&[NodeId]>,
+    has_conditions: bool,
 ) -> Result<(), StorageError> {
     // The first start makes the segments, as after a snapshot that replaced the log.
     let start = LogStart {
@@ -63,7 +64,7 @@ pub(super) fn begin_log(
         Some(ids) => write_quorum_state(&FileDisk, dir, &election, ids),
     };
     written.during(Operation::WriteStateFile, dir)?;
-    begin_log_format(&FileDisk, dir, fixed.is_none())
+    begin_log_format(&FileDisk, dir, fixed.is_none(), has_conditions)
         .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_NAME))
 }
 

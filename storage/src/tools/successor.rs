@@ -80,7 +80,14 @@ impl Successor<'_> {
         })?;
         writer.finish()?;
         let random = FileDisk.unique_id().during(Operation::Read, new)?;
-        begin_log(new, self.start, u128::from_be_bytes(random) as u64, None)?;
+        let has_conditions = self.remains.found.producers.conditions.is_some();
+        begin_log(
+            new,
+            self.start,
+            u128::from_be_bytes(random) as u64,
+            None,
+            has_conditions,
+        )?;
         let kept = self.kept();
         let folder = kept.file_name().unwrap_or_default().display();
         let line = format!("{} {folder}\n", self.start.offset);

@@ -26,6 +26,7 @@ use crate::start::flush_probe;
 use quorate_config::format::{FormatError, Meta, check_formatted};
 use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_config::{ServerConfig, uuid};
+use quorate_format::{ConditionSettings, Conditions};
 use quorate_net::Limits;
 use quorate_net::connection_set::descriptors::ConnectionShares;
 use quorate_net::connection_set::{
@@ -81,6 +82,13 @@ pub enum Purpose {
 }
 
 impl Purpose {
+    fn first_conditions(self) -> Option<ConditionSettings> {
+        matches!(self, Self::Trial).then(|| ConditionSettings {
+            conditions: Conditions::On,
+            ..ConditionSettings::default()
+        })
+    }
+
     fn check_dir(self, dir: &Path) -> Result<DataDir, DataDirError> {
         if self == Self::Production {
             return check_data_dir(dir);
@@ -135,6 +143,7 @@ pub fn run(
     );
     warn_of_setup(&config);
     let node = Node {
+        purpose,
         engine,
         flush_method,
         metrics: Arc::new(Metrics::new(config.client_loops)),
@@ -188,6 +197,7 @@ fn proposed_cluster(formatted: &str) -> io::Result<String> {
 }
 
 struct Node {
+    purpose: Purpose,
     engine: Engine,
     flush_method: FlushMethod,
     config: ServerConfig,
@@ -539,6 +549,7 @@ impl Node {
             snapshot_interval_bytes: config.snapshot_interval_bytes,
             log_bytes_max: config.log_bytes_max,
             catch_up_bytes_per_s: config.catch_up_bytes_per_s,
+            first_conditions: self.purpose.first_conditions(),
         })
     }
 

@@ -1,11 +1,13 @@
 //! Every command and flag with its help text.
 
 mod group;
+mod keys;
 mod quorum_address;
 mod recover;
 mod security;
 
 pub(super) use group::{GroupCommand, Target};
+pub(super) use keys::KeyCommand;
 use quorum_address::addresses;
 pub(super) use quorum_address::{Access, Addresses, Bootstrap, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
@@ -26,6 +28,8 @@ use std::path::PathBuf;
     after_help = "\
 Start here:
   quorate dev                                        run three voters on this machine
+  quorate put color blue
+  quorate get color
   echo hello | quorate append
   quorate tail
 
@@ -95,6 +99,8 @@ pub(super) enum Command {
     Quorum(QuorumCommand),
     /// Make one surviving node the only voter, after a quorum has lost its majority for good
     Recover(RecoverArgs),
+    #[command(flatten)]
+    Key(KeyCommand),
     /// Append each line of standard input as one record
     Append(AppendArgs),
     /// Print committed records
@@ -158,6 +164,7 @@ impl Command {
                 QuorumCommand::Upgrade(bootstrap) => &bootstrap.quorum.access,
                 QuorumCommand::Policy(args) => &args.bootstrap.quorum.access,
             }),
+            Self::Key(command) => Some(&command.shared().quorum.access),
             Self::Append(args) => Some(&args.quorum.access),
             Self::Tail(args) => Some(&args.quorum.access),
             Self::Checkpoint(args) => Some(&args.quorum.access),
@@ -201,7 +208,7 @@ controller.quorum.bootstrap.servers on each node, with its next restart.
 Example:
   quorate quorum upgrade --bootstrap-server 127.0.0.1:9092")]
     Upgrade(Bootstrap),
-    /// Show or change how much of the log is kept
+    /// Show or change how much of the log is kept, and whether it serves conditions
     Policy(PolicyArgs),
 }
 
@@ -418,6 +425,9 @@ pub(super) struct ReassignArgs {
 #[command(after_help = "\
 A quorum whose voters stand in controller.quorum.voters needs `quorate quorum upgrade` first.
 
+conditions=on serves conditional writes and reads by key. All voters must run for the first switch,
+and release 0.2.0 cannot start on their data afterwards. It excludes cleanup.policy=delete.
+
 Examples:
   quorate quorum add-voter --bootstrap-server 127.0.0.1:9092 --id 4
   quorate quorum remove-voter --bootstrap-server 127.0.0.1:9092 --id 4")]
@@ -457,7 +467,7 @@ pub(super) struct PolicyArgs {
 #[command(after_help = "\
 The command prints a line as soon as its record is committed, which means that a majority of the
 voters has flushed it. From a pipe or a file, it sends several lines at a time. If the leader fails
-meanwhile, these lines may be appended twice or out of order.
+meanwhile, each line is still appended once, but their order may change.
 
 A record has all bytes of its line except the line feed. Convert text from Windows with dos2unix.
 

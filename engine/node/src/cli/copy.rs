@@ -2,7 +2,7 @@
 
 use super::CliError;
 use quorate_client::{Client, ClientError, OffsetSpec};
-use quorate_format::{BatchHeader, Cleanup, CleanupPolicy, batches};
+use quorate_format::{BatchHeader, Cleanup, CleanupPolicy, ConditionSettings, batches};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::OFFSET_GAP;
 use quorate_terminal::progress::Meter;
@@ -118,14 +118,27 @@ pub(super) async fn local_start(client: &mut Client) -> Result<Offset, CliError>
 
 /// How much of its log the quorum keeps; `None` if it is too old to say it.
 pub(super) async fn policy(client: &mut Client) -> Result<Option<CleanupPolicy>, CliError> {
-    let settings = match client.log_settings().await {
+    settings(client, CleanupPolicy::set).await
+}
+
+/// The settings for conditions, unless they have their defaults.
+pub(super) async fn conditions(client: &mut Client) -> Result<Option<ConditionSettings>, CliError> {
+    let found = settings(client, ConditionSettings::set).await?;
+    Ok(found.filter(|found| *found != ConditionSettings::default()))
+}
+
+async fn settings<T: Default, E>(
+    client: &mut Client,
+    set: fn(&mut T, &str, Option<&str>) -> Result<(), E>,
+) -> Result<Option<T>, CliError> {
+    let all = match client.log_settings().await {
         Err(ClientError::Unsupported { .. }) => return Ok(None),
-        settings => settings?,
+        all => all?,
     };
-    let mut policy = CleanupPolicy::default();
-    for (name, value) in settings {
-        // A later release may have more of them.
-        let _ = policy.set(&name, Some(&value));
+    let mut settings = T::default();
+    for (name, value) in all {
+        // The log has other settings too.
+        let _ = set(&mut settings, &name, Some(&value));
     }
-    Ok(Some(policy))
+    Ok(Some(settings))
 }

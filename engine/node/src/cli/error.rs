@@ -1,6 +1,6 @@
 //! What can go wrong in a command. Each message is one line that says what to do or where to look.
 
-use quorate_client::ClientError;
+use quorate_client::{ClientError, KeyError};
 use quorate_config::ConfigError;
 use quorate_config::format::FormatError;
 use quorate_config::meta_properties::FILE_NAME;
@@ -264,6 +264,30 @@ pub(super) enum Failure {
     Known(CliError),
     /// The whole message.
     Refused(String),
+    Key(KeyError),
+    /// This key has no value.
+    Absent(String),
+}
+
+impl Failure {
+    /// The exit code and the message.
+    pub(super) fn ending(&self) -> (u8, String) {
+        match self {
+            Self::Known(error) => (error.exit_code(), error.to_string()),
+            Self::Refused(reason) => (1, reason.clone()),
+            Self::Key(error @ KeyError::ConditionFailed(_)) => (4, error.to_string()),
+            Self::Absent(key) => (5, format!("the key \"{key}\" is absent")),
+            Self::Key(error @ KeyError::Unknown(_)) => (6, error.to_string()),
+            Self::Key(error @ KeyError::ListAgain(_)) => (7, error.to_string()),
+            Self::Key(error) => (1, error.to_string()),
+        }
+    }
+}
+
+impl From<KeyError> for Failure {
+    fn from(error: KeyError) -> Self {
+        Self::Key(error)
+    }
 }
 
 impl<E: Into<CliError>> From<E> for Failure {

@@ -3,7 +3,7 @@
 use super::CliError;
 use super::args::{Addresses, InspectArgs, SaveArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
-use super::copy::{copy_log, lowest_served, policy};
+use super::copy::{conditions, copy_log, lowest_served, policy};
 use super::error::Failure;
 use super::output::Output;
 use quorate_client::{Client, ClientError, OffsetSpec, Search};
@@ -93,7 +93,16 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     let mut meter = Meter::new("saved", args.progress);
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
     let served = lowest_served(client, start).await?;
-    let mut backup = Backup::create(file, served, &cluster_id, voters, groups, unix_ms())?;
+    let conditions = conditions(client).await?;
+    let mut backup = Backup::begin(
+        file,
+        served,
+        &cluster_id,
+        voters,
+        groups,
+        conditions,
+        unix_ms(),
+    )?;
     // Control records and the gap of a restore may follow the last record. Their offsets are used.
     let mut used = start;
     for partition in quorum.topics.iter().flat_map(|topic| &topic.partitions) {

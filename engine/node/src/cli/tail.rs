@@ -4,7 +4,7 @@ use super::CliError;
 use super::args::{Addresses, TailArgs};
 use super::connect::{connect, options, run as run_on_quorum};
 use super::copy::local_start;
-use super::output::Output;
+use super::output::{Output, printable, serialize_bytes};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, FetchResult, OffsetSpec, Search};
 use quorate_format::{Decompressor, MetadataRecord, Record, batches, decode_metadata_record};
@@ -129,18 +129,6 @@ fn text(record: &Record<'_>) -> String {
     }
 }
 
-fn printable(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for c in String::from_utf8_lossy(bytes).chars() {
-        if c.is_control() && c != '\t' {
-            text.extend(c.escape_default());
-        } else {
-            text.push(c);
-        }
-    }
-    text
-}
-
 /// A record as JSON: `offset`, `timestamp`, `key`, `value`, `headers`. Bytes that are no UTF-8
 /// stand in hexadecimal under the name with `_hex`. A value that is shown as a record of Kafka's
 /// metadata is under `metadata` instead.
@@ -177,24 +165,6 @@ impl Serialize for JsonHeader<'_> {
         serialize_bytes(&mut map, "key", Some(self.0))?;
         serialize_bytes(&mut map, "value", self.1)?;
         map.end()
-    }
-}
-
-fn serialize_bytes<M: SerializeMap>(
-    map: &mut M,
-    name: &str,
-    bytes: Option<&[u8]>,
-) -> Result<(), M::Error> {
-    match bytes.map(std::str::from_utf8) {
-        None => map.serialize_entry(name, &None::<()>),
-        Some(Ok(text)) => map.serialize_entry(name, text),
-        Some(Err(_)) => {
-            let hex = bytes
-                .unwrap_or_default()
-                .iter()
-                .map(|byte| format!("{byte:02x}"));
-            map.serialize_entry(&format!("{name}_hex"), &hex.collect::<String>())
-        }
     }
 }
 

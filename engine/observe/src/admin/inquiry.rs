@@ -7,7 +7,7 @@
 use quorate_raft::{
     Epoch, Instant, Lag, LeaderInfo, NodeId, Offset, QuorumDescription, Role, VoterSet,
 };
-use quorate_replica::replica::{GroupReport, LogKeeping, LogSize, SnapshotFailures};
+use quorate_replica::replica::{GroupReport, KeyReport, LogKeeping, LogSize, SnapshotFailures};
 use quorate_ring::Waker;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -91,6 +91,7 @@ type Answer = (u64, NodeStatus, Details);
 pub(crate) struct Details {
     pub(crate) failures: SnapshotFailures,
     pub(crate) groups: GroupReport,
+    pub(crate) keys: Option<KeyReport>,
     pub(crate) leader_view: Option<LeaderView>,
 }
 
@@ -234,6 +235,10 @@ impl Inquirer {
 
     pub(super) fn groups(&self) -> &GroupReport {
         &self.details.groups
+    }
+
+    pub(super) fn keys(&self) -> Option<KeyReport> {
+        self.details.keys
     }
 
     fn take_responses(&mut self) {

@@ -4,7 +4,7 @@ use super::exposition::{BYTES, Exposition, Kind, NUMBERS, SECONDS};
 use super::inquiry::NodeStatus;
 use super::process::LogFiles;
 use crate::metrics::LogMetrics;
-use quorate_replica::replica::{QuotaLevel, SnapshotFailures};
+use quorate_replica::replica::{KeyReport, QuotaLevel, SnapshotFailures};
 
 pub(super) fn write_log_size(page: &mut Exposition, status: &NodeStatus) {
     let size = status.log_size;
@@ -17,6 +17,17 @@ pub(super) fn write_log_size(page: &mut Exposition, status: &NodeStatus) {
     let help = "1 if the log has reached log.max.bytes, so that client appends are rejected.";
     let is_used_up = u8::from(size.level() == QuotaLevel::UsedUp);
     page.one("quorate_log_read_only", Kind::Gauge, help, is_used_up);
+}
+
+pub(super) fn write_keys(page: &mut Exposition, keys: KeyReport) {
+    let help = "Live keys; 0 without conditions=on.";
+    page.one("quorate_keys", Kind::Gauge, help, keys.count);
+    let help = "The value of conditions.keys.max; 0 without conditions=on.";
+    page.one("quorate_keys_max", Kind::Gauge, help, keys.max);
+    let help = "Memory of the index of the keys.";
+    page.one("quorate_key_index_bytes", Kind::Gauge, help, keys.bytes);
+    let help = "Offsets that the index of the keys has not read yet. A leader needs 0 for keys.";
+    page.one("quorate_key_index_lag", Kind::Gauge, help, keys.lag);
 }
 
 pub(super) fn write_snapshot(page: &mut Exposition, status: &NodeStatus) {

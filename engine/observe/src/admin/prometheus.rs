@@ -8,7 +8,7 @@ use super::exposition::{Exposition, Kind, SECONDS};
 use super::groups::write_groups;
 use super::inquiry::{NodeStatus, Silence};
 use super::log_metrics::{
-    write_log, write_log_files, write_log_size, write_snapshot, write_snapshot_failures,
+    write_keys, write_log, write_log_files, write_log_size, write_snapshot, write_snapshot_failures,
 };
 use super::process::{LogFiles, Process};
 use super::{Facts, Shared, health};
@@ -17,7 +17,7 @@ use crate::metrics::{
 };
 use quorate_net::peers::Traffic;
 use quorate_raft::{Instant, ReplicaDescription, Role};
-use quorate_replica::replica::{GroupReport, SnapshotFailures};
+use quorate_replica::replica::{GroupReport, KeyReport, SnapshotFailures};
 use std::sync::atomic::Ordering;
 
 /// What a scrape is made of.
@@ -34,6 +34,7 @@ pub(super) struct Scrape<'a> {
     /// The last state that is known.
     pub last: Option<&'a NodeStatus>,
     pub groups: &'a GroupReport,
+    pub keys: Option<KeyReport>,
     pub snapshot_failures: &'a SnapshotFailures,
     /// What the log takes on disk, if that is known.
     pub files: Option<LogFiles>,
@@ -59,6 +60,7 @@ impl Scrape<'_> {
             write_snapshot_failures(&mut page, self.snapshot_failures);
             write_replicas(&mut page, status);
             write_groups(&mut page, self.groups);
+            write_keys(&mut page, self.keys.unwrap_or_default());
         }
         write_kafka_sensors(&mut page, self.now, self.metrics);
         write_channel(&mut page, self.traffic);

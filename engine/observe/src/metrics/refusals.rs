@@ -82,6 +82,7 @@ pub fn refusal_of(response: &ApiResponse) -> ErrorCode {
         ApiResponse::Vote(response) => Some(response.error_code),
         ApiResponse::BeginQuorumEpoch(response) => Some(response.error_code),
         ApiResponse::EndQuorumEpoch(response) => Some(response.error_code),
+        ApiResponse::GetKey(response) => Some(response.error_code),
         ApiResponse::FetchSnapshot(response) => Some(response.error_code),
         ApiResponse::ApiVersions(response) => Some(response.error_code),
         ApiResponse::DescribeCluster(response) => Some(response.error_code),

@@ -7,7 +7,7 @@ use super::context::{Context, Requester, Waits};
 use super::held::Held;
 use super::produce::Commits;
 use crate::replica::Replica;
-use crate::work::batch_check::{BatchCheck, BatchChecked, Verdicts};
+use crate::work::batch_check::{BatchCheck, CheckId, Verdicts};
 use crate::work::response::Answer;
 use quorate_raft::{Instant, Offset};
 use quorate_wire::produce::ProduceRequest;
@@ -62,7 +62,7 @@ impl Appends {
         if !cx.broker.refuses_appends && self.held.must_wait(cx.now.instant, cx.replica) {
             return self.held.push(requester, request);
         }
-        let rules = (cx.broker.options.rules, cx.replica.needs_keys());
+        let rules = (cx.broker.options.rules, cx.replica.key_rules());
         // A node that does not lead refuses every batch, whatever is in it.
         let verdicts = match cx.broker.takes_appends(cx.replica) {
             true => self.checks.at_once(rules, &mut request),
@@ -78,15 +78,19 @@ impl Appends {
         self.checks.next()
     }
 
-    pub(super) fn on_checked(&mut self, cx: &mut Context, checked: BatchChecked) {
-        let Some(Line { first, mut others }) = self.checks.finish(checked.id) else {
+    pub(super) fn on_checked(
+        &mut self,
+        cx: &mut Context,
+        id: CheckId,
+        request: ProduceRequest,
+        verdicts: &Verdicts,
+    ) {
+        let Some(Line { first, mut others }) = self.checks.finish(id) else {
             return;
         };
         match self.held.must_wait(cx.now.instant, cx.replica) {
-            true => self.held.push(first, checked.request),
-            false => self
-                .commits
-                .produce(cx, first, &checked.request, &checked.verdicts),
+            true => self.held.push(first, request),
+            false => self.commits.produce(cx, first, &request, verdicts),
         }
         while let Some((requester, request)) = others.pop_front() {
             self.take(cx, requester, request);

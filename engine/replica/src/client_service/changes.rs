@@ -5,7 +5,7 @@
 //! one that it took gets a response after the commit.
 
 use super::broker::Broker;
-use super::configs::{PolicyResponse, policy_change, with_changes};
+use super::configs::{PolicyResponse, policy_change, sets_conditions, store_changes, with_changes};
 use super::context::{Context, Requester, Waits};
 use super::refusals::{
     Refusal, add_response, code_and_text, features_response, not_leader, reassignment_response,
@@ -325,6 +325,14 @@ impl Changes {
     /// Has the core do it, unless it has. What has to wait is kept.
     fn try_change(&mut self, cx: &mut Context, mut change: Change) {
         if change.written.is_none() {
+            // Another request may have made a setting that excludes this one.
+            if let Wish::Policy { changes, .. } = &change.wish
+                && let Err((error, message)) = with_changes(cx.replica, changes)
+            {
+                return cx
+                    .responses
+                    .push(change.respond(Err(Refusal::new(error, message))));
+            }
             match carry_out(cx.now, cx.replica, &change.wish) {
                 Ok(offset) => change.written = Some(offset),
                 Err(error) => {
@@ -383,10 +391,7 @@ fn carry_out(now: Now, replica: &mut Replica, wish: &Wish) -> Result<Offset, Vot
             written => written,
         },
         Wish::Cancel { .. } => replica.cancel_reassignment(now),
-        Wish::Policy { changes, .. } => {
-            let policy = with_changes(replica.cleanup_policy(), changes);
-            replica.change_policy(now, policy.expect("each setting was checked by itself"))
-        }
+        Wish::Policy { changes, .. } => store_changes(now, replica, changes),
         Wish::Reassign { target, .. } => {
             let raft = replica.raft();
             if target
@@ -478,7 +483,7 @@ fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) ->
             false,
             "the log names the voters already".to_owned(),
         ),
-        VoterChangeError::Unsupported(ids) => return unsupported(wish, &ids),
+        VoterChangeError::Unsupported(ids) => return unsupported(replica, wish, &ids),
         VoterChangeError::NotReady => (ErrorCode::REQUEST_TIMED_OUT, true, not_ready(now, replica)),
         VoterChangeError::Reassigning => (
             ErrorCode::REASSIGNMENT_IN_PROGRESS,
@@ -565,7 +570,7 @@ fn unclear_target(now: Now, replica: &Replica, wish: &Wish) -> String {
     .to_owned()
 }
 
-fn unsupported(wish: &Wish, ids: &[NodeId]) -> (Refusal, bool) {
+fn unsupported(replica: &Replica, wish: &Wish, ids: &[NodeId]) -> (Refusal, bool) {
     let named = named(ids);
     let (code, message) = match wish {
         // They may only have to introduce themselves to a new leader.
@@ -582,6 +587,13 @@ fn unsupported(wish: &Wish, ids: &[NodeId]) -> (Refusal, bool) {
                 "nodes {named} cannot be voters: their release does not support kraft.version 1, \
                  or the leader does not know their address. Upgrade them, and add Kafka's nodes \
                  with kafka-metadata-quorum.sh add-controller"
+            ),
+        ),
+        Wish::Policy { changes, .. } if sets_conditions(replica, changes) => (
+            ErrorCode::UNSUPPORTED_VERSION,
+            format!(
+                "these nodes have not confirmed that they support conditions: {named}. Start them \
+                 with release 0.3.0 or later, and try again"
             ),
         ),
         Wish::Policy { .. } => (

@@ -7,7 +7,7 @@
 //! What waits is bounded by the limit on bytes of requests in flight.
 
 use super::context::{LineId, Requester};
-use crate::work::batch_check::{BatchCheck, BatchRules, CheckId, Verdicts, without_key};
+use crate::work::batch_check::{BatchCheck, BatchRules, CheckId, CheckTask, KeyRules, Verdicts};
 use quorate_format::{BatchError, Decompressor};
 use quorate_wire::produce::ProduceRequest;
 use std::collections::{HashMap, VecDeque};
@@ -50,7 +50,7 @@ impl Checks {
     /// Checks a request, unless that takes too long.
     pub(super) fn at_once(
         &mut self,
-        (rules, needs_keys): (BatchRules, bool),
+        (rules, keys): (BatchRules, KeyRules),
         request: &mut ProduceRequest,
     ) -> Option<Verdicts> {
         let compressed: usize = rules.batches(request).map(|(_, batch)| batch.len()).sum();
@@ -58,24 +58,14 @@ impl Checks {
             return None;
         }
         let mut left = AT_ONCE_BYTES_MAX.min(rules.bytes_max);
-        let mut faults = Vec::new();
-        for (place, batch) in rules.batches(request) {
-            match rules.check(batch, left, &mut self.decompressor) {
-                Ok(bytes) => {
-                    left = left.saturating_sub(bytes);
-                    if needs_keys {
-                        let keyless = without_key(batch, &mut self.decompressor);
-                        faults.extend(keyless.map(|fault| (place, fault)));
-                    }
-                }
+        let mut verdicts = Verdicts::begun();
+        for batch in rules.batches(request) {
+            match verdicts.check((rules, keys), batch, left, &mut self.decompressor) {
                 Err(BatchError::Decompressed(_)) => return None,
-                Err(fault) => faults.push((place, fault)),
+                checked => left = left.saturating_sub(checked.unwrap_or(0)),
             }
         }
-        Some(Verdicts {
-            are_known: true,
-            faults,
-        })
+        Some(verdicts)
     }
 
     /// Drops the requests of those that are gone. None of these was appended.
@@ -109,7 +99,7 @@ impl Checks {
 
     pub(super) fn hand_out(
         &mut self,
-        (rules, needs_keys): (BatchRules, bool),
+        (rules, keys): (BatchRules, KeyRules),
         requester: Requester,
         request: ProduceRequest,
     ) {
@@ -128,9 +118,7 @@ impl Checks {
         self.handed_out.insert(id, line);
         self.ready.push_back(BatchCheck {
             id,
-            request,
-            rules,
-            needs_keys,
+            task: CheckTask::Request(request, rules, keys),
         });
     }
 
@@ -207,20 +195,32 @@ mod tests {
         };
         let mut order = Vec::new();
         for greedy in [0, 1] {
-            checks.hand_out((rules, false), requester(greedy), ProduceRequest::default());
+            checks.hand_out(
+                (rules, KeyRules::default()),
+                requester(greedy),
+                ProduceRequest::default(),
+            );
         }
         for _ in 0..4 {
             let done = next(&mut checks);
             order.push(done);
             let Lane::Loop(greedy) = done else { panic!() };
-            checks.hand_out((rules, false), requester(greedy), ProduceRequest::default());
+            checks.hand_out(
+                (rules, KeyRules::default()),
+                requester(greedy),
+                ProduceRequest::default(),
+            );
         }
         assert_eq!(order, [0, 1, 0, 1].map(Lane::Loop));
-        checks.hand_out((rules, false), requester(2), ProduceRequest::default());
+        checks.hand_out(
+            (rules, KeyRules::default()),
+            requester(2),
+            ProduceRequest::default(),
+        );
         assert_eq!(next(&mut checks), Lane::Loop(2));
         for newcomer in [3, 4, 5] {
             checks.hand_out(
-                (rules, false),
+                (rules, KeyRules::default()),
                 requester(newcomer),
                 ProduceRequest::default(),
             );

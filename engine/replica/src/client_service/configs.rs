@@ -3,9 +3,13 @@
 
 use super::broker::Broker;
 use super::context::{Context, Requester};
+use crate::now::Now;
 use crate::replica::Replica;
-use quorate_format::{BATCH_BYTES_MAX, Cleanup, CleanupPolicy, POLICY_SETTINGS};
-use quorate_raft::ErrorCode;
+use quorate_format::{
+    BATCH_BYTES_MAX, Cleanup, CleanupPolicy, ConditionSettings, Conditions, POLICY_SETTINGS,
+    PolicyError,
+};
+use quorate_raft::{ErrorCode, Offset, Role, VoterChangeError};
 use quorate_wire::describe_configs::{
     ConfigSynonym, DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
     DescribeConfigsResult, DescribedConfig, NODE_RESOURCE, TOPIC_RESOURCE,
@@ -25,6 +29,7 @@ const SET: i8 = 0;
 /// Where a value comes from, and of what type it is.
 const SET_FOR_TOPIC: i8 = 1;
 const DEFAULT: i8 = 5;
+const STRING: i8 = 2;
 const LONG: i8 = 5;
 const LIST: i8 = 7;
 
@@ -52,11 +57,12 @@ impl PolicyResponse {
 /// Why a change of the policy is refused.
 type Refused = (ErrorCode, String);
 
-/// `policy` with these settings changed.
+/// The settings of the log with these changes.
 pub(super) fn with_changes(
-    mut policy: CleanupPolicy,
+    replica: &Replica,
     configs: &[AlteredConfig],
-) -> Result<CleanupPolicy, Refused> {
+) -> Result<(CleanupPolicy, ConditionSettings), Refused> {
+    let (mut policy, mut settings) = (replica.cleanup_policy(), replica.condition_settings());
     for config in configs {
         let value = match config.config_operation {
             SET => config.value.as_deref().or(Some("")),
@@ -67,10 +73,55 @@ pub(super) fn with_changes(
                 return Err((ErrorCode::INVALID_CONFIG, message));
             }
         };
-        let set = policy.set(&config.name, value);
-        set.map_err(|error| (ErrorCode::INVALID_CONFIG, error.to_string()))?;
+        let set = match is_of_conditions(config) {
+            true => settings.set(&config.name, value),
+            false => policy.set(&config.name, value),
+        };
+        set.map_err(|error| match error {
+            PolicyError::UnknownSetting { .. } => {
+                format!("{error}, {}", ConditionSettings::NAMES.join(", "))
+            }
+            PolicyError::InvalidValue { .. } => error.to_string(),
+        })
+        .map_err(|message| (ErrorCode::INVALID_CONFIG, message))?;
     }
-    Ok(policy)
+    if settings.conditions == Conditions::On && policy.cleanup == Cleanup::Delete {
+        let message = "conditions=on and cleanup.policy=delete exclude each other, because \
+                       retention would remove live keys. Set cleanup.policy=compact, or set \
+                       conditions=off or conditions=end";
+        return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
+    }
+    Ok((policy, settings))
+}
+
+fn is_of_conditions(config: &AlteredConfig) -> bool {
+    ConditionSettings::NAMES.contains(&config.name.trim())
+}
+
+/// Whether these changes need a record of the conditions. Their defaults switch no format.
+pub(super) fn sets_conditions(replica: &Replica, configs: &[AlteredConfig]) -> bool {
+    let is_new =
+        with_changes(replica, configs).is_ok_and(|(_, new)| new != ConditionSettings::default());
+    let has_had_them = replica
+        .derived_state()
+        .is_none_or(|state| state.conditions.is_some());
+    configs.iter().any(is_of_conditions) && (is_new || has_had_them)
+}
+
+/// Appends the records for changes that [`with_changes`] has just accepted.
+pub(super) fn store_changes(
+    now: Now,
+    replica: &mut Replica,
+    configs: &[AlteredConfig],
+) -> Result<Offset, VoterChangeError> {
+    if replica.derived_state().is_none() && replica.raft().role() == Role::Leader {
+        return Err(VoterChangeError::NotReady);
+    }
+    let (policy, settings) = with_changes(replica, configs).expect("they were accepted");
+    match sets_conditions(replica, configs) {
+        true => replica.change_conditions(now, settings, policy),
+        false => replica.change_policy(now, policy),
+    }
 }
 
 /// Judges a request. A change of the policy has to wait, and the rest gets its response.
@@ -109,7 +160,9 @@ pub(super) fn policy_change(
     let raft = cx.replica.raft();
     let is_current = raft.leads_for_sure(cx.now.instant) && raft.high_watermark().is_some()
         || !raft.has_voters_in_log();
-    let is_set = policy == cx.replica.cleanup_policy() && policy == cx.replica.committed_policy();
+    let is_set = policy == cx.replica.cleanup_policy()
+        && policy == cx.replica.committed_policy()
+        && !sets_conditions(cx.replica, &request.resources[place].configs);
     if request.validate_only || is_set && is_current {
         cx.respond(requester, response);
         return None;
@@ -135,11 +188,15 @@ impl Broker {
         replica: &Replica,
         configs: &[AlteredConfig],
     ) -> Result<CleanupPolicy, Refused> {
-        let policy = with_changes(replica.cleanup_policy(), configs)?;
+        let (policy, settings) = with_changes(replica, configs)?;
         let is_shared = self.options.rules.for_kraft;
         if is_shared && policy.cleanup != Cleanup::Keep {
             let message = "with records=kraft the log keeps everything: Kafka's nodes decide what \
                            a snapshot holds";
+            return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
+        }
+        if is_shared && settings != ConditionSettings::default() {
+            let message = "with records=kraft there are no conditions: records have no headers";
             return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
         }
         Ok(policy)
@@ -202,9 +259,9 @@ impl Broker {
     ) -> Result<Vec<DescribedConfig>, Refused> {
         let (own, name) = (self.identity.node_id, &asked.resource_name);
         match asked.resource_type {
-            kind if self.is_log(kind, name) => Ok(described(replica.committed_policy())
-                .chain(fixed(replica))
-                .collect()),
+            kind if self.is_log(kind, name) => {
+                Ok(described(replica).chain(fixed(replica)).collect())
+            }
             TOPIC_RESOURCE => Err((
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                 "the quorum has no such topic".to_owned(),
@@ -272,12 +329,15 @@ fn fixed(replica: &Replica) -> [DescribedConfig; 6] {
 
 fn is_policy(resource: &AlteredResource) -> bool {
     let mut configs = resource.configs.iter();
-    configs.any(|config| POLICY_SETTINGS.contains(&config.name.trim()))
+    configs.any(|config| POLICY_SETTINGS.contains(&config.name.trim()) || is_of_conditions(config))
 }
 
-fn described(policy: CleanupPolicy) -> impl Iterator<Item = DescribedConfig> {
-    let defaults = CleanupPolicy::default().settings();
-    let settings = policy.settings().into_iter().zip(defaults);
+fn described(replica: &Replica) -> impl Iterator<Item = DescribedConfig> {
+    let all = |policy: CleanupPolicy, conditions: ConditionSettings| {
+        policy.settings().into_iter().chain(conditions.settings())
+    };
+    let defaults = all(CleanupPolicy::default(), ConditionSettings::default());
+    let settings = all(replica.committed_policy(), replica.condition_settings()).zip(defaults);
     settings.map(|((name, value), (_, default))| DescribedConfig {
         name: name.to_owned(),
         config_source: if value == default {
@@ -287,6 +347,8 @@ fn described(policy: CleanupPolicy) -> impl Iterator<Item = DescribedConfig> {
         },
         config_type: if name == POLICY_SETTINGS[0] {
             LIST
+        } else if name == ConditionSettings::NAMES[0] {
+            STRING
         } else {
             LONG
         },
@@ -307,7 +369,9 @@ fn without_policy(resource: &AlteredResource) -> AlteredResourceResponse {
         false => format!(
             "{:.100} cannot be set here. A quorum has only these settings, of the log's topic: {}",
             config.name,
-            POLICY_SETTINGS.join(", ")
+            [&POLICY_SETTINGS[..], &ConditionSettings::NAMES]
+                .concat()
+                .join(", ")
         ),
     });
     AlteredResourceResponse {

@@ -46,9 +46,10 @@ impl Waits for Confirmations {
 
 fn refusal(requester: Requester, request: &ApiRequest) -> Answer {
     let error = match request {
-        ApiRequest::ListOffsets(_) | ApiRequest::OffsetForLeaderEpoch(_) | ApiRequest::Fetch(_) => {
-            ErrorCode::NOT_LEADER_OR_FOLLOWER
-        }
+        ApiRequest::ListOffsets(_)
+        | ApiRequest::OffsetForLeaderEpoch(_)
+        | ApiRequest::Fetch(_)
+        | ApiRequest::GetKey(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         _ => ErrorCode::NOT_COORDINATOR,
     };
     let text = "no majority of the voters confirms that this node leads. Look for the leader";
@@ -63,6 +64,7 @@ pub(super) fn is_needed(cx: &Context, request: &ApiRequest) -> bool {
             super::list_offsets::depends_on_end(request) && broker.serves_reads(replica)
         }
         ApiRequest::OffsetForLeaderEpoch(_) => broker.serves_reads(replica),
+        ApiRequest::GetKey(_) => true,
         // OFFSET_OUT_OF_RANGE would reset a consumer that has read from a newer leader.
         ApiRequest::Fetch(request) => {
             let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);

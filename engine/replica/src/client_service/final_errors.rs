@@ -9,7 +9,8 @@
 //!    arrival on one connection: its producer has then skipped the refused numbers (`refused.rs`).
 //! 3. No final error overtakes an earlier batch that the producer must send again (`open.rs`).
 //!
-//! `produce.rs` applies them. All state is in the memory of one node, and bounded (`recent.rs`).
+//! `admission.rs` and `produce.rs` apply them. Their state is bounded (`recent.rs`). A log that
+//! serves conditions also stores the refusals, so rules 1 and 2 hold under the next leader.
 
 mod open;
 mod recent;

@@ -1,26 +1,20 @@
-//! Appends of clients: they are checked and appended, and get their responses after the commit.
+//! Appends of clients: `admission.rs` takes their batches, and they get their responses after the
+//! commit.
 
+use super::admission::{Admission, Refusal};
 use super::broker::Broker;
 use super::context::{Context, Requester, Waits, positive_ms};
-use super::final_errors::{
-    Judgement, Numbered, OpenBatches, RefusedBatches, is_promise, is_retriable,
-};
-use super::known_errors::{known_error, tell_kafka_python};
-use crate::replica::{ProduceError, Produced, Replica};
-use crate::work::batch_check::{Verdicts, without_key};
+use super::final_errors::{Numbered, is_promise, is_retriable};
+use super::known_errors::tell_kafka_python;
+use crate::replica::{Produced, Replica};
+use crate::work::batch_check::Verdicts;
 use crate::work::response::{Answer, Reply};
-use quorate_format::{BatchError, BatchInfo, Codec, Decompressor, check_produced};
 use quorate_raft::{ErrorCode, Instant, Offset};
-use quorate_storage::SequenceError;
 use quorate_wire::produce::{
-    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse, RecordError,
+    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
 };
-use quorate_wire::{ApiKey, ApiResponse, Few};
+use quorate_wire::{ApiResponse, Few};
 use std::collections::VecDeque;
-
-/// First version in which zstd is known to all readers (KIP-110;
-/// `ProduceRequest.validateRecords`).
-const ZSTD_SINCE_VERSION: i16 = 7;
 
 /// How often appends that wait are looked at for their time-out.
 const TIMEOUT_SWEEP_MS: u64 = 100;
@@ -48,65 +42,12 @@ impl Append {
     }
 }
 
-/// A batch that is not taken.
-struct Refusal {
-    error_code: ErrorCode,
-    message: Option<String>,
-    records: Vec<RecordError>,
-}
-
-impl Refusal {
-    fn bare(error_code: ErrorCode) -> Self {
-        Self {
-            error_code,
-            message: None,
-            records: Vec::new(),
-        }
-    }
-
-    fn new(error_code: ErrorCode, message: impl ToString) -> Self {
-        Self {
-            message: Some(message.to_string()),
-            ..Self::bare(error_code)
-        }
-    }
-
-    fn of_replica(requester: Requester, error: ProduceError) -> Self {
-        let version = requester.origin.version;
-        Self::new(
-            known_error(ApiKey::Produce, version, error.error_code()),
-            error,
-        )
-    }
-
-    fn of_batch(error: BatchError) -> Self {
-        Self::new(error.error_code(), &error).naming(error)
-    }
-
-    fn naming(mut self, error: BatchError) -> Self {
-        if let BatchError::Record { index, fault } = error {
-            self.records.push(RecordError {
-                batch_index: index,
-                batch_index_error_message: Some(fault.to_owned()),
-            });
-        }
-        self
-    }
-
-    /// Refuses a batch if it has any of these errors.
-    fn if_any(mut errors: impl Iterator<Item = BatchError>) -> Result<(), Self> {
-        let first = errors.next().map(Self::of_batch);
-        first.map_or(Ok(()), |first| Err(errors.fold(first, Self::naming)))
-    }
-}
-
 /// The appends that wait for their commit.
 #[derive(Default)]
 pub(super) struct Commits {
     /// In the order of their ends.
     appends: VecDeque<Append>,
-    refused: RefusedBatches,
-    open: OpenBatches,
+    admission: Admission,
     next_sweep: Instant,
 }
 
@@ -153,8 +94,7 @@ impl Commits {
         for topic in &request.topic_data {
             let mut partitions = Few::with_capacity(topic.partition_data.len());
             for partition in &topic.partition_data {
-                let place = batches.len();
-                let fault_of = || verdicts.of(place);
+                let checked = (verdicts, batches.len());
                 let fault = cx.broker.topic_fault(
                     requester.origin,
                     &topic.name,
@@ -166,12 +106,15 @@ impl Commits {
                 let taken = match fault.or_else(|| node_fault(cx.broker, cx.replica, request.acks))
                 {
                     Some(error) => Err(Refusal::bare(error)),
-                    None => self.append(cx, requester, records, numbered, fault_of),
+                    None => self
+                        .admission
+                        .append(cx, requester, records, numbered, checked),
                 };
                 match &taken {
                     Ok(taken) => end = end.max(Some(taken.end())),
                     Err(refusal) => {
                         refused = Some(refusal.error_code);
+                        end = end.max(refusal.logged_at.map(|offset| Offset(offset.0 + 1)));
                         if numbered.is_some() && !is_retriable(refusal.error_code) {
                             // An append before it may still get a retriable error.
                             let awaited = self.end_awaited_by(requester);
@@ -228,97 +171,6 @@ impl Commits {
         self.appends.insert(place, append);
     }
 
-    /// Checks a batch whole and appends it, unless it is there already. `fault_of` says what is
-    /// wrong with its records if check_produced does not see it.
-    fn append<I: Iterator<Item = BatchError>>(
-        &mut self,
-        cx: &mut Context,
-        requester: Requester,
-        records: Option<&[u8]>,
-        numbered: Option<Numbered>,
-        fault_of: impl Fn() -> I,
-    ) -> Result<Produced, Refusal> {
-        let Some(records) = records else {
-            return Err(Refusal::new(
-                ErrorCode::INVALID_RECORD,
-                "the request has no record batch",
-            ));
-        };
-        let checked = match requester.origin.slot.is_discarded() {
-            true => Err(Refusal::new(
-                ErrorCode::MESSAGE_TOO_LARGE,
-                "the request is larger than quorate.frame.max.bytes. Send smaller batches",
-            )),
-            false => check_produced(records).map_err(Refusal::of_batch),
-        };
-        let is_malformed = checked.is_err() && !requester.origin.slot.is_discarded();
-        let checked = checked.and_then(|info| check_rules(cx, requester, records, info, fault_of));
-        let now = cx.now;
-        let append = |replica: &mut Replica, info: BatchInfo| {
-            let produced = replica.append_produced(now, records, &info);
-            produced.map_err(|error| Refusal::of_replica(requester, error))
-        };
-        // The numbers of a corrupt batch prove nothing, and its retry may be sound.
-        let is_corrupt = matches!(&checked, Err(no) if no.error_code == ErrorCode::CORRUPT_MESSAGE);
-        let Some(batch) = numbered.filter(|_| !is_corrupt) else {
-            return append(cx.replica, checked?);
-        };
-        let out_of_order = match cx.replica.find_produced(cx.now, &batch.numbers) {
-            // The log has it, even if the rules have changed since. It has no malformed batch.
-            Ok(Some(found)) => {
-                let malformed = checked.err().filter(|_| is_malformed);
-                return malformed.map_or(Ok(found), Err);
-            }
-            // The log takes any numbers of a producer that it may have forgotten. This one is new.
-            Ok(None)
-                if self
-                    .open
-                    .is_behind_first(cx.now.instant, requester.line(), &batch)
-                    && !cx.replica.knows_producer(batch.numbers.producer_id) =>
-            {
-                Some(SequenceError::OutOfOrder {
-                    producer_id: batch.numbers.producer_id,
-                    expected: 0,
-                    found: batch.numbers.first_sequence,
-                })
-            }
-            Ok(None) => None,
-            Err(ProduceError::Sequence(error @ SequenceError::OutOfOrder { .. })) => Some(error),
-            Err(error) => return Err(Refusal::of_replica(requester, error)),
-        };
-        let (line, epoch) = (requester.line(), cx.replica.raft().epoch());
-        let judgement = self
-            .refused
-            .judge(cx.now.instant, line, epoch, &batch, out_of_order);
-        let gap_start = match judgement {
-            Judgement::Next { gap_start } => gap_start,
-            Judgement::Sequence(error) => return Err(Refusal::of_replica(requester, error.into())),
-            Judgement::BehindRefused => {
-                return Err(Refusal::new(
-                    ErrorCode::NOT_ENOUGH_REPLICAS,
-                    "an earlier batch of this producer was refused. Send this batch again",
-                ));
-            }
-            Judgement::Again(code, message) => {
-                // Only a new check names the records.
-                let same = checked.err().filter(|fresh| fresh.error_code == code);
-                return Err(same.unwrap_or_else(|| Refusal::new(code, message)));
-            }
-        };
-        let produced = checked.and_then(|info| append(cx.replica, info));
-        match &produced {
-            Ok(_) => self.refused.on_appended(&batch),
-            Err(refusal) if is_retriable(refusal.error_code) => {}
-            Err(refusal) => {
-                let message = refusal.message.clone().unwrap_or_default();
-                let error = (refusal.error_code, message);
-                self.refused
-                    .remember(cx.now.instant, line, epoch, batch, gap_start, error);
-            }
-        }
-        produced
-    }
-
     /// Makes the response. Every response to a Produce leaves through here.
     fn finish_append(&mut self, mut append: Append) -> Answer {
         let (requester, arrived) = (append.requester, append.arrived);
@@ -326,6 +178,7 @@ impl Commits {
             let Some(batch) = batch else { continue };
             let error = partition.error_code;
             if self
+                .admission
                 .open
                 .holds_back(arrived, requester.line(), &batch, error)
             {
@@ -376,11 +229,15 @@ impl Commits {
         error: ErrorCode,
     ) -> Answer {
         for (partition, batch) in append.results() {
-            if is_promise(partition.error_code) {
+            // The refusal of a condition counts only once it is committed.
+            if is_promise(partition.error_code)
+                || partition.error_code == ErrorCode::OFFSET_OUT_OF_RANGE
+            {
+                partition.error_message = None;
                 partition.error_code = error;
                 partition.base_offset = Offset(-1);
             } else if batch.is_some() && !is_retriable(partition.error_code) {
-                // It waited for an earlier append, whose result is not known.
+                // It waited for its record or an earlier append, whose result is not known.
                 hold_back(partition);
             }
         }
@@ -396,28 +253,7 @@ fn node_fault(broker: &Broker, replica: &Replica, acks: i16) -> Option<ErrorCode
     }
     (!broker.takes_appends(replica)).then_some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
 }
-/// Checks a well-formed batch against the rules of this log and of the request's version.
-fn check_rules<I: Iterator<Item = BatchError>>(
-    cx: &Context,
-    requester: Requester,
-    records: &[u8],
-    info: BatchInfo,
-    fault_of: impl Fn() -> I,
-) -> Result<BatchInfo, Refusal> {
-    if info.codec == Codec::Zstd && requester.origin.version < ZSTD_SINCE_VERSION {
-        return Err(Refusal::new(
-            ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
-            "zstd compression needs Produce version 7 or later",
-        ));
-    }
-    if info.codec != Codec::None || cx.broker.options.rules.for_kraft {
-        Refusal::if_any(fault_of())?;
-    }
-    if cx.replica.needs_keys() && info.codec == Codec::None {
-        Refusal::if_any(without_key(records, &mut Decompressor::new()))?;
-    }
-    Ok(info)
-}
+
 fn name_leader(broker: &Broker, replica: &Replica, append: &mut Append) {
     let (leader, response) = (&replica.raft().leader_info(), &mut append.response);
     let partitions = response

@@ -24,6 +24,8 @@ pub(super) struct Reader {
     /// The part of `fetch.min.bytes` that is still missing.
     pub lacking: usize,
     pub bytes_max: usize,
+    /// The consumer needs all tombstones from here on; negative if it does not say.
+    pub tombstones_from: Offset,
     pub hides_control: bool,
     /// Another node repairs its log, and needs the batches as they stand in the segments.
     pub is_repair: bool,
@@ -41,6 +43,13 @@ pub(super) fn shows_control_records(requester: Requester, request: &FetchRequest
 impl Reader {
     pub(super) fn partition_mut(&mut self) -> &mut FetchPartitionResponse {
         &mut self.response.responses[self.at.0].partitions[self.at.1]
+    }
+
+    pub(super) fn misses_tombstones(&self, replica: &Replica) -> bool {
+        self.tombstones_from >= Offset(0)
+            && replica
+                .snapshot()
+                .is_some_and(|info| self.tombstones_from < info.tombstones_from)
     }
 
     /// The end of the log for this reader. Repairs, on controller listeners, need all records.

@@ -42,7 +42,7 @@ pub(super) struct Readers {
     busy_retry: Instant,
     ahead: ReadAhead,
     /// What readers may be given until the loop says anew.
-    room: AnswerRoom,
+    pub room: AnswerRoom,
 }
 
 impl Default for Readers {
@@ -89,10 +89,6 @@ impl Waits for Readers {
 impl Readers {
     pub(super) fn len(&self) -> usize {
         self.parked.len() + self.reading.len() + self.busy.len()
-    }
-
-    pub(super) fn set_room(&mut self, room: AnswerRoom) {
-        self.room = room;
     }
 
     pub(super) fn fetch(&mut self, cx: &mut Context, requester: Requester, request: &FetchRequest) {
@@ -154,6 +150,7 @@ impl Readers {
                 .unwrap_or(0)
                 .min(bytes_max),
             bytes_max,
+            tombstones_from: asked.tombstones_from,
             hides_control: shows_control_records(requester, request),
             is_repair: asked.is_repair && requester.lane == Lane::Controllers,
             deadline: cx.now.instant.plus_ms(wait_ms),
@@ -180,6 +177,9 @@ impl Readers {
         let error = loop {
             if !cx.broker.serves_reads(cx.replica) {
                 break ErrorCode::NOT_LEADER_OR_FOLLOWER;
+            }
+            if reader.misses_tombstones(cx.replica) {
+                break ErrorCode::OFFSET_OUT_OF_RANGE;
             }
             let is_kept = reader.next >= cx.replica.earliest_offset();
             let ahead = self.ahead.take(cx.now.instant, &reader).filter(|_| is_kept);
@@ -265,6 +265,7 @@ impl Readers {
         };
         match records {
             _ if reader.is_repair => cx.responses.push(self.repair_response(reader, records)),
+            _ if reader.misses_tombstones(cx.replica) => self.read(cx, reader),
             // A compacted log may have nothing more from there on.
             Ok(records) if records.is_empty() && reader.deadline > cx.now.instant => {
                 self.park_reader(reader);

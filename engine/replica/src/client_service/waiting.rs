@@ -7,6 +7,7 @@ use super::confirmations::Confirmations;
 use super::context::{Requester, Waits};
 use super::forwards::Forwards;
 use super::groups::Groups;
+use super::key_reads::KeyReads;
 use super::list_offsets::Searches;
 use super::reads::Readers;
 use crate::replica::Replica;
@@ -46,6 +47,8 @@ waiting! {
     appends: Appends,
     /// Fetch waits for records or for the disk.
     readers: Readers,
+    /// GetKey waits for the index, for a commit or for the disk.
+    key_reads: KeyReads,
     /// A change of the voters or of the policy waits for the core and for its commit.
     changes: Changes,
     /// A read that must be current waits for a majority.

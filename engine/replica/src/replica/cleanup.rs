@@ -168,6 +168,12 @@ impl Replica {
         }
     }
 
+    /// A consumer that starts now gets no value whose tombstone is before this offset and gone.
+    pub(crate) fn tombstones_needed_from(&self) -> Offset {
+        let kept_from = self.snapshot().map(|info| info.tombstones_from);
+        self.reported_end().max(kept_from.unwrap_or_default())
+    }
+
     fn may_repeat_keys(&self) -> bool {
         self.snapshot().is_some_and(SnapshotInfo::may_repeat_keys)
     }

@@ -103,6 +103,14 @@ impl Replica {
         }
     }
 
+    /// The batch that has the committed record at `offset`, unless a later record replaces that.
+    pub(crate) fn read_batch_at(&mut self, offset: Offset) -> CommittedRead {
+        match self.tail.read(offset, 1, self.raft.log_end_offset()) {
+            Some(batch) => CommittedRead::Records(batch),
+            None => self.read_below(offset, 1, self.raft.high_watermark()),
+        }
+    }
+
     /// Reads what the snapshot has of the records from `from` to the segments.
     fn read_snapshot(&mut self, id: ReadId, from: Offset, bytes_max: usize) {
         let snapshot = self.snapshots.newest().expect("it has what is asked for");

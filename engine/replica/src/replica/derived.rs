@@ -1,15 +1,19 @@
-//! All that a replica derives from its log: producers, consumer groups, voters and policy.
+//! All that a replica derives from its log: producers, consumer groups, voters, policy and keys.
 //!
 //! Each change of the log passes through here, on leaders, followers and observers alike. A part
 //! that snapshots must keep belongs into [`DerivedState`]. Voters and policy count from their
 //! append on, so they follow a truncation at once.
 
 mod control_runs;
+mod key_index;
+mod keys;
 mod policies;
 mod replay;
 mod voter_details;
 
 use crate::now::Now;
+pub(super) use key_index::KeyIndex;
+use keys::Keys;
 use policies::Policies;
 use quorate_format::BatchHeader;
 use quorate_raft::Offset;
@@ -22,6 +26,7 @@ pub(crate) struct Derived {
     pub replay: Replay,
     pub voters: VoterDetails,
     pub policies: Policies,
+    pub keys: Keys,
 }
 
 impl Derived {
@@ -31,6 +36,7 @@ impl Derived {
             replay: Replay::new(now, state, end, copy_interval),
             voters: VoterDetails::default(),
             policies: Policies::default(),
+            keys: Keys::default(),
         }
     }
 
@@ -47,10 +53,12 @@ impl Derived {
             self.note_set(&set);
         }
         self.replay.on_append(now, header, batch);
+        self.keys.on_append(header, batch);
     }
 
     pub(super) fn on_truncate(&mut self, log_start: Offset, end: Offset) {
         self.policies.on_truncate(end);
+        self.keys.on_truncate(end);
         self.replay.on_truncate(log_start, end);
     }
 
@@ -63,6 +71,7 @@ impl Derived {
         voters: Option<&LoggedSet>,
     ) {
         self.replay.restart(now, end, state);
+        self.keys.clear();
         self.policies = Policies::default();
         if let Some(set) = voters {
             self.note_set(set);

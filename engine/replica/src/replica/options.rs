@@ -1,6 +1,7 @@
 //! What a replica starts with.
 
 use crate::work::snapshot_tasks::WholeSnapshot;
+use quorate_format::ConditionSettings;
 use quorate_raft::Offset;
 use quorate_storage::{DerivedState, LoggedSet, ProducerLimits, SegmentIndex};
 
@@ -22,6 +23,8 @@ pub struct ReplicaOptions {
     pub log_bytes_max: Option<u64>,
     /// The rate for lagging replicas while clients append.
     pub catch_up_bytes_per_s: u64,
+    /// The first leader of a log stores these with its voters. All voters must read them.
+    pub first_conditions: Option<ConditionSettings>,
 }
 
 impl Default for ReplicaOptions {
@@ -35,6 +38,7 @@ impl Default for ReplicaOptions {
             snapshot_interval_bytes: 20 << 20,
             log_bytes_max: None,
             catch_up_bytes_per_s: quorate_raft::Pacer::BYTES_PER_S,
+            first_conditions: None,
         }
     }
 }

@@ -85,6 +85,16 @@ impl ProduceError {
 }
 
 impl Replica {
+    pub(crate) fn check_room(&self, batch: &[u8]) -> Result<(), ProduceError> {
+        if self.is_disk_full() && !self.frees_space(batch) {
+            return Err(ProduceError::DiskFull);
+        }
+        if let Some(max) = self.used_up_quota().filter(|_| !self.frees_space(batch)) {
+            return Err(ProduceError::QuotaUsedUp { max });
+        }
+        Ok(())
+    }
+
     /// Appends a checked batch, whatever its sequence numbers are.
     pub(crate) fn append_produced(
         &mut self,
@@ -92,12 +102,6 @@ impl Replica {
         batch: &[u8],
         info: &BatchInfo,
     ) -> Result<Produced, ProduceError> {
-        if self.is_disk_full() && !self.frees_space(batch) {
-            return Err(ProduceError::DiskFull);
-        }
-        if let Some(max) = self.used_up_quota().filter(|_| !self.frees_space(batch)) {
-            return Err(ProduceError::QuotaUsedUp { max });
-        }
         let placed = self.append_as_leader(now, batch, info.count.unsigned_abs());
         let placed = placed.map_err(ProduceError::NotLeader)?;
         self.catch_up.on_append(now.instant, batch.len());

@@ -21,6 +21,10 @@ impl Replica {
                 return self.on_piece_read(token, response, result);
             }
             PendingRead::SnapshotCheck => return self.on_snapshot_checked(id, result.err()),
+            PendingRead::SnapshotKeys => {
+                let batches = result.map_err(|error| self.on_snapshot_unreadable(error));
+                return self.derived.keys.on_read(id, batches.ok());
+            }
             other => other,
         };
         let is_current = generation == self.raft.generation() && self.may_read_disk();
@@ -46,7 +50,9 @@ impl Replica {
             PendingRead::Consumer => self.emitted.push(Emitted::ConsumerRead(id, records)),
             PendingRead::Scrub => self.on_scrubbed(records.as_ref().ok(), damaged),
             PendingRead::Replay => self.derived.replay.on_read(id, records.ok()),
+            PendingRead::Keys => self.derived.keys.on_read(id, records.ok()),
             PendingRead::Compacted { .. }
+            | PendingRead::SnapshotKeys
             | PendingRead::Piece { .. }
             | PendingRead::SnapshotCheck => {
                 unreachable!("it was handled")

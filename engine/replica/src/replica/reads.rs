@@ -36,6 +36,9 @@ pub(super) enum PendingRead {
     SnapshotCheck,
     /// To make the derived state anew.
     Replay,
+    /// For the index of the keys, out of the log and out of the snapshot.
+    Keys,
+    SnapshotKeys,
 }
 
 /// Each read with the generation of the log in which it began.

@@ -180,5 +180,12 @@ impl Replica {
             epoch,
         };
         self.append(now, batch);
+        // A new log has only the record of its leader before its voters.
+        if let Some(settings) = self
+            .first_conditions
+            .filter(|_| begins && base_offset == Offset(1))
+        {
+            let _ = self.append_condition_settings(now, settings);
+        }
     }
 }

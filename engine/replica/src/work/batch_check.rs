@@ -1,7 +1,10 @@
 //! The check of the batches of one Produce request, for a thread that may take its time.
 
+use super::batch_keys::{BatchKeys, ENTRIES_MAX, KeyHasher};
 use bytes::Bytes;
-use quorate_format::{BatchError, BatchHeader, Codec, Decompressor, for_kraft, with_max_timestamp};
+use quorate_format::{
+    BatchError, BatchHeader, CheckedRecords, Codec, Decompressor, for_kraft, with_max_timestamp,
+};
 use quorate_wire::produce::ProduceRequest;
 
 /// A request may make a thread decompress so many times what one batch may hold: neighbours of one
@@ -15,58 +18,134 @@ const NAMED_RECORDS_MAX: usize = 100;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CheckId(pub(crate) u64);
 
-/// A request to check, handed out.
+/// What the log wants to know of the keys of a batch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct KeyRules {
+    /// Each record must have a key.
+    pub(crate) needs_keys: bool,
+    pub(crate) is_indexed: bool,
+    pub(crate) hasher: KeyHasher,
+}
+
+/// Work on compressed batches, handed out.
 #[derive(Debug)]
 pub struct BatchCheck {
     pub(crate) id: CheckId,
-    pub(crate) request: ProduceRequest,
-    pub(crate) rules: BatchRules,
-    pub(crate) needs_keys: bool,
+    pub(crate) task: CheckTask,
+}
+
+#[derive(Debug)]
+pub(crate) enum CheckTask {
+    /// Check the batches of a producer.
+    Request(ProduceRequest, BatchRules, KeyRules),
+    /// Hash the keys of a batch of the log.
+    Keys(BatchHeader, Bytes, KeyHasher),
 }
 
 impl BatchCheck {
     /// Checks it. Takes up to some hundred milliseconds.
     #[must_use]
-    pub fn run(mut self, decompressor: &mut Decompressor) -> BatchChecked {
-        let mut left = self.rules.bytes_max.saturating_mul(BATCHES_PER_REQUEST);
-        let mut faults = Vec::new();
-        for (place, batch) in self.rules.batches(&mut self.request) {
-            let allowed = left.min(self.rules.bytes_max);
-            let checked = self.rules.check(batch, allowed, decompressor);
-            if self.needs_keys && checked.is_ok() {
-                faults.extend(without_key(batch, decompressor).map(|fault| (place, fault)));
+    pub fn run(self, decompressor: &mut Decompressor) -> BatchChecked {
+        let result = match self.task {
+            CheckTask::Request(mut request, rules, keys) => {
+                let mut left = rules.bytes_max.saturating_mul(BATCHES_PER_REQUEST);
+                let mut verdicts = Verdicts::begun();
+                for (place, batch) in rules.batches(&mut request) {
+                    let allowed = left.min(rules.bytes_max);
+                    let checked =
+                        verdicts.check((rules, keys), (place, batch), allowed, decompressor);
+                    left = left.saturating_sub(checked.unwrap_or(allowed));
+                }
+                CheckResult::Request(request, verdicts)
             }
-            left = left.saturating_sub(*checked.as_ref().unwrap_or(&allowed));
-            faults.extend(checked.err().map(|fault| (place, fault)));
-        }
+            CheckTask::Keys(header, batch, hasher) => {
+                let mut keys = BatchKeys::default();
+                let plain = decompressor.plain(&header, &batch, u64::MAX);
+                let read = plain.and_then(|plain| keys.read(hasher, &header, plain, None));
+                CheckResult::Keys(header, read.map(|()| keys))
+            }
+        };
+        decompressor.shrink();
         BatchChecked {
             id: self.id,
-            request: self.request,
-            verdicts: Verdicts {
-                are_known: true,
-                faults,
-            },
+            result,
         }
     }
 }
 
-/// A checked request.
+/// The result of a [`BatchCheck`].
 #[derive(Debug)]
 pub struct BatchChecked {
     pub(crate) id: CheckId,
-    pub(crate) request: ProduceRequest,
-    pub(crate) verdicts: Verdicts,
+    pub(crate) result: CheckResult,
+}
+
+#[derive(Debug)]
+pub(crate) enum CheckResult {
+    Request(ProduceRequest, Verdicts),
+    Keys(BatchHeader, Result<BatchKeys, BatchError>),
 }
 
 /// What is known of the compressed batches of a request.
 #[derive(Debug, Default)]
 pub(crate) struct Verdicts {
-    pub(crate) are_known: bool,
+    are_known: bool,
     /// What is wrong, by the place of the batch in the request, ascending.
-    pub(crate) faults: Vec<(usize, BatchError)>,
+    faults: Vec<(usize, BatchError)>,
+    /// The keys of the batches that have conditions or go into the index, likewise.
+    keys: Vec<(usize, BatchKeys)>,
+    key_count: usize,
 }
 
 impl Verdicts {
+    pub(crate) fn begun() -> Self {
+        Self {
+            are_known: true,
+            ..Self::default()
+        }
+    }
+
+    /// Checks the next batch. Returns how many bytes were decompressed.
+    pub(crate) fn check(
+        &mut self,
+        (rules, key_rules): (BatchRules, KeyRules),
+        (place, batch): (usize, &mut Bytes),
+        bytes_max: u64,
+        decompressor: &mut Decompressor,
+    ) -> Result<u64, BatchError> {
+        let checked = rules
+            .check(batch, bytes_max, decompressor)
+            .and_then(|checked| {
+                let header = BatchHeader::parse(batch)?;
+                if header.codec() != Codec::None && (checked.has_conditions || key_rules.is_indexed)
+                {
+                    let (mut keys, limit) = (BatchKeys::default(), ENTRIES_MAX - self.key_count);
+                    let plain = decompressor.plain(&header, batch, bytes_max)?;
+                    keys.read(key_rules.hasher, &header, plain, Some(limit))?;
+                    self.key_count += keys.len();
+                    self.keys.push((place, keys));
+                }
+                Ok(checked.bytes)
+            });
+        match &checked {
+            Err(fault) => self.faults.push((place, fault.clone())),
+            Ok(_) if key_rules.needs_keys => {
+                let keyless = without_key(batch, decompressor);
+                self.faults.extend(keyless.map(|fault| (place, fault)));
+            }
+            Ok(_) => {}
+        }
+        checked
+    }
+
+    pub(crate) fn keys_of(&self, place: usize) -> Option<&BatchKeys> {
+        let at = self
+            .keys
+            .binary_search_by_key(&place, |(place, _)| *place)
+            .ok()?;
+        Some(&self.keys[at].1)
+    }
+
     /// What is wrong with the records of the compressed batch at `place`.
     ///
     /// # Panics
@@ -107,24 +186,27 @@ impl BatchRules {
         })
     }
 
-    /// Looks at one of them, and puts it into the form that is wanted. How many bytes were
-    /// decompressed.
-    pub(crate) fn check(
+    /// Looks at one of them, and puts it into the form that is wanted.
+    fn check(
         self,
         batch: &mut Bytes,
         bytes_max: u64,
         decompressor: &mut Decompressor,
-    ) -> Result<u64, BatchError> {
+    ) -> Result<CheckedRecords, BatchError> {
         if !self.for_kraft {
-            let bytes = decompressor.check(batch, bytes_max)?;
+            let checked = decompressor.inspect(batch, bytes_max)?;
             if lacks_max_timestamp(&BatchHeader::parse(batch)?) {
                 *batch = with_max_timestamp(batch, decompressor)?.into();
             }
-            return Ok(bytes);
+            return Ok(checked);
         }
         let readable = for_kraft(batch, bytes_max, decompressor)?;
         *batch = readable.into();
-        Ok(batch.len() as u64)
+        // Such a batch has no headers.
+        Ok(CheckedRecords {
+            bytes: batch.len() as u64,
+            has_conditions: false,
+        })
     }
 }
 

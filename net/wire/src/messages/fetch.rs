@@ -134,6 +134,9 @@ message! {
         compacted_end: Offset [12 +] [tag 10060] [default Offset(-1)] [ignorable];
         /// With `compacted_end`: the replica's time of day, in ms since 1970.
         wall_ms: i64 [12 +] [tag 10061] [ignorable];
+        /// The consumer needs all tombstones from this offset on, or OFFSET_OUT_OF_RANGE; -1: it
+        /// does not say. Quorate's own as well.
+        tombstones_from: Offset [12 +] [tag 10062] [default Offset(-1)];
     }
 
     /// A topic to take out of the session.

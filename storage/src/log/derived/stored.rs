@@ -18,6 +18,9 @@
 //! The second part:
 //!
 //! ```text
+//! only in a log that has had settings for conditions:
+//!        uint8 255, and the settings as in `format/condition_settings.rs`
+//!        uint32 refusals; of each: int64 offset of its record, and as in `format/refusal.rs`
 //! int64  end of the last data record (exclusive)
 //! uint64 bytes of all records of groups
 //! uint16 marks; of each: int64 offset of such a record, uint64 bytes of those before it
@@ -31,12 +34,16 @@ use crate::log::consumer_groups::bytes::GroupBytes;
 use crate::log::consumer_groups::members::GroupMembers;
 use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::producers::{ProducerLimits, Producers};
+use crate::log::refusals::Refusals;
 use bytes::{Buf, BufMut};
-use quorate_format::{crc32c, join_states, split_states};
+use quorate_format::{ConditionSettings, crc32c, join_states, split_states};
 use quorate_raft::Offset;
 use std::sync::Arc;
 
 const VERSION: i16 = 0;
+
+/// No offset begins with this byte.
+const HAS_CONDITIONS: u8 = 255;
 
 /// Longest file that is read. The largest `producer.ids.max` needs 1.7 GB.
 pub(crate) const PRODUCERS_FILE_BYTES_MAX: usize = 1 << 31;
@@ -95,16 +102,22 @@ impl DerivedState {
         self.group_offsets.encode(&mut content);
         let sum = crc32c(&content[4..]);
         content[..4].copy_from_slice(&sum.to_be_bytes());
-        let mut second = self.data_end.0.to_be_bytes().to_vec();
+        let mut second = Vec::new();
+        if let Some(settings) = self.conditions {
+            second.put_u8(HAS_CONDITIONS);
+            settings.put(&mut second);
+            self.refusals.encode(&mut second);
+        }
+        second.put_i64(self.data_end.0);
         self.group_bytes.encode(&mut second);
         self.group_members.encode(&mut second);
         join_states(&content, &second)
     }
 
     /// The same, with no more producers than a snapshot of the log has room for: those that wrote
-    /// last.
+    /// last. A refusal takes the room of one producer.
     pub(crate) fn snapshot_newest(&self, end: Offset) -> Vec<u8> {
-        self.encode_newest(end, IN_SNAPSHOT_MAX)
+        self.encode_newest(end, IN_SNAPSHOT_MAX - self.refusals.count())
     }
 
     /// As [`Self::restore`], but `None` for a file of release 0.2.0. That lacks the members of
@@ -133,6 +146,11 @@ impl DerivedState {
         states.group_offsets = GroupOffsets::decode(rest)?;
         states.data_end = data_end_before(end);
         if let Some(mut rest) = second {
+            if let Some(after) = rest.strip_prefix(&[HAS_CONDITIONS]) {
+                rest = after;
+                states.conditions = Some(ConditionSettings::take(&mut rest)?);
+                states.refusals = Refusals::decode(&mut rest)?;
+            }
             states.data_end = Offset(rest.try_get_i64().ok()?);
             states.group_bytes = GroupBytes::decode(&mut rest)?;
             states.group_members = GroupMembers::decode(rest)?;

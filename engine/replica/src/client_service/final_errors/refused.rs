@@ -2,13 +2,14 @@
 //!
 //! A refusal does not use up its sequence numbers: librdkafka would take the success of the next
 //! batch for a success of the refused one. The numbers form a gap, which the producer may fill or
-//! skip. The log does not record refusals, so another leader does not know the gap.
+//! skip. Another leader knows the gap only if the log has the refusal.
 
 use super::recent::Recent;
 use super::{Numbered, is_before};
 use crate::client_service::context::LineId;
-use quorate_raft::{Epoch, ErrorCode, Instant};
-use quorate_storage::{SequenceError, sequence_after};
+use quorate_format::LoggedRefusal;
+use quorate_raft::{Epoch, ErrorCode, Instant, Offset};
+use quorate_storage::{DerivedState, SequenceError, sequence_after};
 
 /// After this time, the same bytes on the same connection are a new batch. An application may retry
 /// a record, and some clients then build the same batch with the same numbers.
@@ -22,8 +23,8 @@ pub(in crate::client_service) enum Judgement {
         /// The sequence number that the log expects. The numbers up to the batch were refused.
         gap_start: i32,
     },
-    /// It was refused before, with this error and message.
-    Again(ErrorCode, String),
+    /// It was refused before, with this error and message. The log may have that at this offset.
+    Again(ErrorCode, String, Option<Offset>),
     /// It follows a refused batch, and its producer may not know of the refusal yet.
     BehindRefused,
     /// No refusal explains its numbers.
@@ -31,15 +32,13 @@ pub(in crate::client_service) enum Judgement {
 }
 
 struct Refused {
-    batch: Numbered,
-    error: (ErrorCode, String),
+    record: LoggedRefusal,
+    message: String,
+    /// The producer's last refusal in the log at that time: this one, an earlier one, or none.
+    logged: Option<(Offset, LoggedRefusal)>,
     at: Instant,
     /// The connection of its last arrival.
     line: LineId,
-    /// The first of the refused sequence numbers. Several batches in a row may have been refused.
-    gap_start: i32,
-    /// The CRC of the refused batch at `gap_start`.
-    gap_crc: u32,
     /// The leader's epoch, until the producer appends again. In that epoch, the gap is certain.
     last_in: Option<Epoch>,
     /// The connection on which the next batch has arrived once.
@@ -51,6 +50,35 @@ struct Refused {
 pub(in crate::client_service) struct RefusedBatches(Recent<i64, Refused>);
 
 impl RefusedBatches {
+    /// Makes the memory of a producer agree with the log, which other leaders may have changed.
+    pub(in crate::client_service) fn follow(
+        &mut self,
+        now: Instant,
+        line: LineId,
+        leader_epoch: Epoch,
+        id: i64,
+        state: &DerivedState,
+    ) {
+        let logged = state.refusals.get(id);
+        if self.0.get_mut(&id).and_then(|known| known.logged) != logged {
+            let Some((_, record)) = logged else {
+                return self.0.remove(&id);
+            };
+            let earlier = || "an earlier leader has refused this batch".to_owned();
+            let message = record
+                .failed
+                .map_or_else(earlier, |failed| failed.to_string());
+            self.remember(now, line, leader_epoch, (record, message), state);
+        }
+        if logged.is_some()
+            && let Some(known) = self.0.get_mut(&id)
+            && let Some(offset) = known.offset()
+        {
+            let is_last = state.producers.last_offset_of(id) < Some(offset);
+            known.last_in = is_last.then_some(leader_epoch);
+        }
+    }
+
     /// Judges a batch that the log does not have. `out_of_order` is what the log says of it.
     pub(in crate::client_service) fn judge(
         &mut self,
@@ -66,7 +94,7 @@ impl RefusedBatches {
         let Some(refused) = self.0.get_mut(&numbers.producer_id) else {
             return by_log;
         };
-        let old = refused.batch.numbers;
+        let old = refused.record;
         if numbers.producer_epoch > old.producer_epoch {
             return by_log;
         }
@@ -77,20 +105,22 @@ impl RefusedBatches {
                 found: numbers.producer_epoch,
             });
         }
-        if *batch == refused.batch {
+        if (first, numbers.last_sequence, batch.crc)
+            == (old.first_sequence, old.last_sequence, old.crc)
+        {
             refused.next_arrived = None;
             let is_same_line = std::mem::replace(&mut refused.line, line) == line;
             if !is_same_line || now.ms_since(refused.at) < SAME_REFUSAL_MS {
                 return refused.again();
             }
         }
-        let gap_start = refused.gap_start;
+        let gap_start = old.gap_start;
         let is_gap_open = match out_of_order {
             Some(SequenceError::OutOfOrder { expected, .. }) => expected == gap_start,
             // The log accepts any number from a producer that it may have forgotten.
             _ => refused.last_in == Some(leader_epoch),
         };
-        let fills_gap = first == gap_start && batch.crc != refused.gap_crc;
+        let fills_gap = first == gap_start && batch.crc != old.gap_crc;
         if !is_gap_open || fills_gap || is_before(first, gap_start) {
             return by_log;
         }
@@ -106,32 +136,48 @@ impl RefusedBatches {
         Judgement::BehindRefused
     }
 
-    /// A batch that was [`Judgement::Next`] got a final error.
+    /// The numbers for the refusal of a batch that was [`Judgement::Next`].
+    pub(in crate::client_service) fn record_of(
+        &mut self,
+        batch: &Numbered,
+        gap_start: i32,
+    ) -> LoggedRefusal {
+        let Numbered { numbers, crc } = *batch;
+        let earlier = self
+            .0
+            .get_mut(&numbers.producer_id)
+            .filter(|_| gap_start != numbers.first_sequence);
+        LoggedRefusal {
+            producer_id: numbers.producer_id,
+            producer_epoch: numbers.producer_epoch,
+            first_sequence: numbers.first_sequence,
+            last_sequence: numbers.last_sequence,
+            crc,
+            gap_start,
+            gap_crc: earlier.map_or(crc, |earlier| earlier.record.gap_crc),
+            ..LoggedRefusal::default()
+        }
+    }
+
+    /// Such a batch got a final error. `state` has the refusal, if the log has it.
     pub(in crate::client_service) fn remember(
         &mut self,
         now: Instant,
         line: LineId,
         leader_epoch: Epoch,
-        batch: Numbered,
-        gap_start: i32,
-        error: (ErrorCode, String),
+        (record, message): (LoggedRefusal, String),
+        state: &DerivedState,
     ) {
-        let id = batch.numbers.producer_id;
-        let gap_crc = match self.0.get_mut(&id) {
-            Some(earlier) if gap_start != batch.numbers.first_sequence => earlier.gap_crc,
-            _ => batch.crc,
-        };
         let refused = Refused {
-            batch,
-            error,
+            record,
+            message,
+            logged: state.refusals.get(record.producer_id),
             at: now,
             line,
-            gap_start,
-            gap_crc,
             last_in: Some(leader_epoch),
             next_arrived: None,
         };
-        self.0.insert(id, refused);
+        self.0.insert(record.producer_id, refused);
     }
 
     /// A batch that was [`Judgement::Next`] is in the log. The refusal stays, for delayed copies
@@ -144,7 +190,13 @@ impl RefusedBatches {
 }
 
 impl Refused {
+    /// Where the log has this refusal.
+    fn offset(&self) -> Option<Offset> {
+        let (offset, logged) = self.logged?;
+        (logged == self.record).then_some(offset)
+    }
+
     fn again(&self) -> Judgement {
-        Judgement::Again(self.error.0, self.error.1.clone())
+        Judgement::Again(self.record.error, self.message.clone(), self.offset())
     }
 }

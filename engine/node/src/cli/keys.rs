@@ -1,0 +1,230 @@
+//! `quorate put`, `get`, `delete`, `list` and `watch`.
+
+use super::args::{Addresses, KeyCommand};
+use super::connect::{connect, options, run as run_on_quorum};
+use super::error::Failure;
+use super::output::{Output, printable, serialize_bytes};
+use quorate_client::{Client, ClientError, Condition, Entry, KeyError, Watch, Write};
+use quorate_format::BATCH_BYTES_MAX;
+use quorate_raft::Offset;
+use quorate_terminal::logging;
+use quorate_wire::ListenerKind;
+use serde::ser::SerializeMap;
+use serde::{Serialize, Serializer};
+use serde_json::json;
+use std::ffi::OsString;
+use std::io::{self, IsTerminal, Read};
+use std::os::unix::ffi::OsStrExt;
+
+pub(super) fn run(command: &KeyCommand) -> Result<(), Failure> {
+    let input = match command {
+        KeyCommand::Put { value: None, .. } => read_value()?,
+        _ => Vec::new(),
+    };
+    let quorum = &command.shared().quorum;
+    let Addresses(bootstrap) = &quorum.bootstrap_server;
+    run_on_quorum(async |search| {
+        let client = connect(
+            bootstrap,
+            ListenerKind::Client,
+            options(&quorum.topic),
+            search,
+        )
+        .await?;
+        let mut printer = Printer {
+            out: Output::new(),
+            json: command.shared().json,
+        };
+        let done = carry_out(&client, command, &input, &mut printer).await;
+        let flushed = printer.out.flush();
+        Ok(done.and(flushed.map_err(Failure::from)))
+    })?
+}
+
+/// One byte more than a batch holds is enough for the refusal.
+fn read_value() -> io::Result<Vec<u8>> {
+    if io::stdin().is_terminal() {
+        logging::say("type the value, and end it with Ctrl-D\n");
+    }
+    let mut value = Vec::new();
+    io::stdin()
+        .take(BATCH_BYTES_MAX as u64 + 1)
+        .read_to_end(&mut value)?;
+    Ok(value)
+}
+
+fn bytes_or<'a>(argument: &'a Option<OsString>, default: &'a [u8]) -> &'a [u8] {
+    argument.as_ref().map_or(default, |text| text.as_bytes())
+}
+
+async fn carry_out(
+    client: &Client,
+    command: &KeyCommand,
+    input: &[u8],
+    printer: &mut Printer,
+) -> Result<(), Failure> {
+    match command {
+        KeyCommand::Put {
+            key,
+            value,
+            if_absent,
+            conditions,
+            ..
+        } => {
+            let all = conditions
+                .all()
+                .chain(if_absent.then_some(Condition::Absent));
+            let write = all.fold(
+                Write::put(key.as_bytes(), bytes_or(value, input)),
+                Write::only_if,
+            );
+            printer.written(client.write(&[write]).await)
+        }
+        KeyCommand::Delete {
+            key, conditions, ..
+        } => {
+            let write = conditions
+                .all()
+                .fold(Write::delete(key.as_bytes()), Write::only_if);
+            printer.written(client.write(&[write]).await)
+        }
+        KeyCommand::Get { key, .. } => {
+            let (key, found) = (key.as_bytes(), client.get(key.as_bytes()).await?);
+            let shown = found.entry.as_ref().map_or(
+                Shown {
+                    key,
+                    value: None,
+                    offset: None,
+                    end: None,
+                },
+                Shown::of,
+            );
+            match shown.value {
+                _ if printer.json => printer.out.json(&Shown {
+                    end: Some(found.end),
+                    ..shown
+                })?,
+                Some(value) => printer.out.value(value)?,
+                None => {}
+            }
+            found
+                .entry
+                .map(drop)
+                .ok_or_else(|| Failure::Absent(printable(key)))
+        }
+        KeyCommand::List { prefix, .. } => {
+            let listing = client.list(bytes_or(prefix, &[])).await?;
+            let mut entries = listing.entries.iter().map(Shown::of);
+            Ok(match printer.json {
+                true => printer.out.json(&ShownListing {
+                    entries: entries.collect(),
+                    end: listing.end.0,
+                }),
+                false => entries.try_for_each(|entry| printer.record(&entry)),
+            }?)
+        }
+        KeyCommand::Watch { prefix, from, .. } => {
+            follow(client.watch(bytes_or(prefix, &[]), *from).await?, printer).await
+        }
+    }
+}
+
+/// Waits for a leader as long as it takes.
+async fn follow(mut watch: Watch, printer: &mut Printer) -> Result<(), Failure> {
+    loop {
+        let changes = match watch.next().await {
+            Err(KeyError::Failed(error)) if matches!(*error, ClientError::GaveUp { .. }) => {
+                tracing::warn!(%error, "no leader responded: trying again");
+                continue;
+            }
+            changes => changes?,
+        };
+        for change in &changes {
+            printer.record(&Shown {
+                key: &change.key,
+                value: change.value.as_deref(),
+                offset: Some(change.offset),
+                end: None,
+            })?;
+        }
+        printer.out.flush()?;
+    }
+}
+
+struct Printer {
+    out: Output,
+    json: bool,
+}
+
+impl Printer {
+    fn written(&mut self, result: Result<Offset, KeyError>) -> Result<(), Failure> {
+        match &result {
+            Ok(offset) if self.json => self.out.json(&json!({ "offset": offset.0 }))?,
+            Ok(offset) => self.out.line(offset)?,
+            Err(KeyError::ConditionFailed(failed)) if self.json => {
+                let actual = failed.actual.map(|offset| offset.0);
+                self.out
+                    .json(&json!({ "failed": failed.name, "actual_offset": actual }))?;
+            }
+            Err(_) => {}
+        }
+        Ok(result.map(drop)?)
+    }
+
+    /// `offset: key = value`, or `offset: key deleted`.
+    fn record(&mut self, shown: &Shown<'_>) -> io::Result<()> {
+        if self.json {
+            return self.out.json(shown);
+        }
+        let offset = format!("{}: ", shown.offset.unwrap_or_default());
+        let verb = if shown.value.is_some() {
+            " = "
+        } else {
+            " deleted"
+        };
+        self.out.bytes_line(&[
+            offset.as_bytes(),
+            shown.key,
+            verb.as_bytes(),
+            shown.value.unwrap_or_default(),
+        ])
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Shown<'a> {
+    key: &'a [u8],
+    value: Option<&'a [u8]>,
+    offset: Option<Offset>,
+    end: Option<Offset>,
+}
+
+impl<'a> Shown<'a> {
+    fn of(entry: &'a Entry) -> Self {
+        Self {
+            key: &entry.key,
+            value: Some(&entry.value),
+            offset: Some(entry.offset),
+            end: None,
+        }
+    }
+}
+
+impl Serialize for Shown<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        serialize_bytes(&mut map, "key", Some(self.key))?;
+        serialize_bytes(&mut map, "value", self.value)?;
+        map.serialize_entry("offset", &self.offset.map(|offset| offset.0))?;
+        if let Some(end) = self.end {
+            map.serialize_entry("end", &end.0)?;
+        }
+        map.end()
+    }
+}
+
+#[derive(Serialize)]
+struct ShownListing<'a> {
+    entries: Vec<Shown<'a>>,
+    end: i64,
+}

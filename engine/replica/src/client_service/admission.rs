@@ -1,0 +1,272 @@
+//! Decides the fate of one batch of a producer. The order of the checks is: duplicate, sequence,
+//! conditions.
+
+use super::context::{Context, Requester};
+use super::final_errors::{Judgement, Numbered, OpenBatches, RefusedBatches, is_retriable};
+use super::known_errors::known_error;
+use crate::replica::{AppendError, ProduceError, Produced, Replica};
+use crate::work::batch_check::{Verdicts, without_key};
+use quorate_format::{
+    BatchError, BatchInfo, Codec, Decompressor, FailedCondition, LoggedRefusal, inspect_produced,
+};
+use quorate_raft::{ErrorCode, Offset};
+use quorate_storage::SequenceError;
+use quorate_wire::ApiKey;
+use quorate_wire::produce::RecordError;
+
+/// First version in which zstd is known to all readers (KIP-110;
+/// `ProduceRequest.validateRecords`).
+const ZSTD_SINCE_VERSION: i16 = 7;
+
+/// A batch that is not taken.
+pub(super) struct Refusal {
+    pub error_code: ErrorCode,
+    pub message: Option<String>,
+    pub records: Vec<RecordError>,
+    failed: Option<FailedCondition>,
+    /// The response waits for the commit of the record at this offset.
+    pub logged_at: Option<Offset>,
+}
+
+impl Refusal {
+    pub(super) fn bare(error_code: ErrorCode) -> Self {
+        Self {
+            error_code,
+            message: None,
+            records: Vec::new(),
+            failed: None,
+            logged_at: None,
+        }
+    }
+
+    fn new(error_code: ErrorCode, message: impl ToString) -> Self {
+        Self {
+            message: Some(message.to_string()),
+            ..Self::bare(error_code)
+        }
+    }
+
+    fn of_replica(requester: Requester, error: ProduceError) -> Self {
+        let version = requester.origin.version;
+        Self::new(
+            known_error(ApiKey::Produce, version, error.error_code()),
+            error,
+        )
+    }
+
+    fn of_append(requester: Requester, error: AppendError) -> Self {
+        match error {
+            AppendError::Produce(error) => Self::of_replica(requester, error),
+            AppendError::Invalid(error) => Self::of_batch(error),
+            // Produce has this code for nothing else, and some clients show only the code.
+            AppendError::Failed(failed) => Self {
+                failed: Some(failed),
+                ..Self::new(ErrorCode::OFFSET_OUT_OF_RANGE, error)
+            },
+            AppendError::NotReady => Self::new(ErrorCode::NOT_ENOUGH_REPLICAS, error),
+            AppendError::NotServed(_) | AppendError::TooManyKeys(_) => {
+                Self::new(ErrorCode::POLICY_VIOLATION, error)
+            }
+        }
+    }
+
+    fn of_batch(error: BatchError) -> Self {
+        Self::new(error.error_code(), &error).naming(error)
+    }
+
+    fn naming(mut self, error: BatchError) -> Self {
+        if let BatchError::Record { index, fault } = error {
+            self.records.push(RecordError {
+                batch_index: index,
+                batch_index_error_message: Some(fault.to_owned()),
+            });
+        }
+        self
+    }
+
+    /// Refuses a batch if it has any of these errors.
+    fn if_any(mut errors: impl Iterator<Item = BatchError>) -> Result<(), Self> {
+        let first = errors.next().map(Self::of_batch);
+        first.map_or(Ok(()), |first| Err(errors.fold(first, Self::naming)))
+    }
+}
+
+/// The refused and the open batches of idempotent producers.
+#[derive(Default)]
+pub(super) struct Admission {
+    refused: RefusedBatches,
+    pub open: OpenBatches,
+}
+
+impl Admission {
+    /// Checks a batch whole and appends it, unless it is there already. `verdicts` know the
+    /// compressed records of the batch at `place`.
+    pub(super) fn append(
+        &mut self,
+        cx: &mut Context,
+        requester: Requester,
+        records: Option<&[u8]>,
+        numbered: Option<Numbered>,
+        (verdicts, place): (&Verdicts, usize),
+    ) -> Result<Produced, Refusal> {
+        let Some(records) = records else {
+            return Err(Refusal::new(
+                ErrorCode::INVALID_RECORD,
+                "the request has no record batch",
+            ));
+        };
+        let checked = match requester.origin.slot.is_discarded() {
+            true => Err(Refusal::new(
+                ErrorCode::MESSAGE_TOO_LARGE,
+                "the request is larger than quorate.frame.max.bytes. Send smaller batches",
+            )),
+            false => inspect_produced(records).map_err(Refusal::of_batch),
+        };
+        let is_malformed = checked.is_err() && !requester.origin.slot.is_discarded();
+        let checked = checked.and_then(|found| {
+            check_rules(cx, requester, records, found.0, || verdicts.of(place)).map(|()| found)
+        });
+        let now = cx.now;
+        let append = |replica: &mut Replica, found| {
+            let produced = replica.append_if_met(now, records, found, verdicts.keys_of(place));
+            produced.map_err(|error| Refusal::of_append(requester, error))
+        };
+        // The numbers of a corrupt batch prove nothing, and its retry may be sound.
+        let is_corrupt = matches!(&checked, Err(no) if no.error_code == ErrorCode::CORRUPT_MESSAGE);
+        let Some(batch) = numbered.filter(|_| !is_corrupt) else {
+            return append(cx.replica, checked?).map_err(|refusal| {
+                let nobody = LoggedRefusal {
+                    producer_id: -1,
+                    producer_epoch: -1,
+                    ..LoggedRefusal::default()
+                };
+                self.refuse(cx, requester, refusal, nobody)
+            });
+        };
+        let out_of_order = match cx.replica.find_produced(cx.now, &batch.numbers) {
+            // The log has it, even if the rules have changed since. It has no malformed batch.
+            Ok(Some(found)) => {
+                let malformed = checked.err().filter(|_| is_malformed);
+                return malformed.map_or(Ok(found), Err);
+            }
+            // The log takes any numbers of a producer that it may have forgotten. This one is new.
+            Ok(None)
+                if self
+                    .open
+                    .is_behind_first(cx.now.instant, requester.line(), &batch)
+                    && !cx.replica.knows_producer(batch.numbers.producer_id) =>
+            {
+                Some(SequenceError::OutOfOrder {
+                    producer_id: batch.numbers.producer_id,
+                    expected: 0,
+                    found: batch.numbers.first_sequence,
+                })
+            }
+            Ok(None) => None,
+            Err(ProduceError::Sequence(error @ SequenceError::OutOfOrder { .. })) => Some(error),
+            Err(error) => return Err(Refusal::of_replica(requester, error)),
+        };
+        let (line, epoch) = (requester.line(), cx.replica.raft().epoch());
+        let state = cx
+            .replica
+            .derived_state()
+            .expect("it has judged the sequence");
+        self.refused
+            .follow(now.instant, line, epoch, batch.numbers.producer_id, state);
+        let judgement = self
+            .refused
+            .judge(cx.now.instant, line, epoch, &batch, out_of_order);
+        let gap_start = match judgement {
+            Judgement::Next { gap_start } => gap_start,
+            Judgement::Sequence(error) => return Err(Refusal::of_replica(requester, error.into())),
+            Judgement::BehindRefused => {
+                return Err(Refusal::new(
+                    ErrorCode::NOT_ENOUGH_REPLICAS,
+                    "an earlier batch of this producer was refused. Send this batch again",
+                ));
+            }
+            Judgement::Again(code, message, logged_at) => {
+                // Only a new check names the records.
+                let same = checked.err().filter(|fresh| fresh.error_code == code);
+                let refusal = same.unwrap_or_else(|| Refusal::new(code, message));
+                return Err(Refusal {
+                    logged_at,
+                    ..refusal
+                });
+            }
+        };
+        match checked.and_then(|found| append(cx.replica, found)) {
+            Ok(produced) => {
+                self.refused.on_appended(&batch);
+                Ok(produced)
+            }
+            Err(refusal) => {
+                let numbers = self.refused.record_of(&batch, gap_start);
+                Err(self.refuse(cx, requester, refusal, numbers))
+            }
+        }
+    }
+
+    /// Stores a final error, so that a retry gets the same one. `numbers` name the batch.
+    fn refuse(
+        &mut self,
+        cx: &mut Context,
+        requester: Requester,
+        mut refusal: Refusal,
+        numbers: LoggedRefusal,
+    ) -> Refusal {
+        if is_retriable(refusal.error_code) {
+            return refusal;
+        }
+        let record = LoggedRefusal {
+            error: refusal.error_code,
+            failed: refusal.failed,
+            ..numbers
+        };
+        refusal.logged_at = match cx.replica.log_refusal(cx.now, &record) {
+            Ok(offset) => offset,
+            Err(error) => return Refusal::of_replica(requester, error),
+        };
+        if let Some(state) = cx
+            .replica
+            .derived_state()
+            .filter(|_| record.producer_id >= 0)
+        {
+            let (epoch, message) = (
+                cx.replica.raft().epoch(),
+                refusal.message.clone().unwrap_or_default(),
+            );
+            self.refused.remember(
+                cx.now.instant,
+                requester.line(),
+                epoch,
+                (record, message),
+                state,
+            );
+        }
+        refusal
+    }
+}
+
+/// Checks a well-formed batch against the rules of this log and of the request's version.
+fn check_rules<I: Iterator<Item = BatchError>>(
+    cx: &Context,
+    requester: Requester,
+    records: &[u8],
+    info: BatchInfo,
+    fault_of: impl Fn() -> I,
+) -> Result<(), Refusal> {
+    if info.codec == Codec::Zstd && requester.origin.version < ZSTD_SINCE_VERSION {
+        return Err(Refusal::new(
+            ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
+            "zstd compression needs Produce version 7 or later",
+        ));
+    }
+    if info.codec != Codec::None || cx.broker.options.rules.for_kraft {
+        Refusal::if_any(fault_of())?;
+    }
+    if cx.replica.needs_keys() && info.codec == Codec::None {
+        Refusal::if_any(without_key(records, &mut Decompressor::new()))?;
+    }
+    Ok(())
+}

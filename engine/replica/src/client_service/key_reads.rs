@@ -1,0 +1,246 @@
+//! Reads by key, after a majority has confirmed this leader (`confirmations.rs`).
+//!
+//! The index has the state at the end of the log. A read takes the key's state from there, and
+//! waits until that is committed. So it was the committed state at some moment of the request.
+
+use super::broker::Broker;
+use super::context::{Context, Requester, Waits};
+use crate::replica::{CommittedRead, KeyState, ReadId, Replica};
+use crate::work::batch_keys::KeyHash;
+use crate::work::response::Answer;
+use bytes::Bytes;
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, Codec, Conditions, keyed_records};
+use quorate_net::connection_set::AnswerRoom;
+use quorate_raft::{Epoch, ErrorCode, Instant, Offset, Role};
+use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
+use std::collections::{HashMap, VecDeque};
+
+/// How long a read waits. Then its client asks again.
+const WAIT_MS: u64 = 2_000;
+
+/// How soon a read tries again if nothing else happens.
+const RETRY_MS: u64 = 5;
+
+/// Reads that may wait. Further clients ask again.
+const WAITING_MAX: usize = 16_384;
+
+/// A larger value is not sent while the memory for responses is tight.
+const SMALL_BYTES: usize = 4 << 10;
+
+#[derive(Clone, Copy)]
+struct KeyRead {
+    requester: Requester,
+    key: Option<KeyHash>,
+    /// The epoch in which this leader was confirmed.
+    epoch: Epoch,
+    state: Option<KeyState>,
+    deadline: Instant,
+}
+
+#[derive(Default)]
+pub(super) struct KeyReads {
+    /// They wait for the index, for a commit, or for their turn at the disk.
+    waiting: VecDeque<KeyRead>,
+    reading: HashMap<ReadId, KeyRead>,
+    retry_at: Instant,
+}
+
+impl Waits for KeyReads {
+    fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.waiting.retain(|read| !is_gone(read.requester));
+        self.reading.retain(|_, read| !is_gone(read.requester));
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        (!self.waiting.is_empty()).then_some(self.retry_at)
+    }
+
+    fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
+        let all = self.waiting.drain(..);
+        responses.extend(all.map(|read| read.requester.answer(not_leader().into())));
+    }
+}
+
+impl KeyReads {
+    pub(super) fn get(
+        &mut self,
+        cx: &mut Context,
+        room: &mut AnswerRoom,
+        requester: Requester,
+        request: &GetKeyRequest,
+    ) {
+        if request.topic != cx.broker.identity.topic_name {
+            let error = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+            return cx.respond(requester, refusal(error, "the quorum has no such topic"));
+        }
+        let wait_ms = if self.waiting.len() < WAITING_MAX {
+            WAIT_MS
+        } else {
+            0
+        };
+        let hasher = cx.replica.key_rules().hasher;
+        let read = KeyRead {
+            requester,
+            key: request.key.as_deref().map(|key| hasher.hash(key)),
+            epoch: cx.replica.raft().epoch(),
+            state: None,
+            deadline: cx.now.instant.plus_ms(wait_ms),
+        };
+        let waiting = self.advance(cx, room, read);
+        self.waiting.extend(waiting);
+    }
+
+    /// Serves the reads in their order, until one has to wait.
+    pub(super) fn on_tick(&mut self, cx: &mut Context, room: &mut AnswerRoom) {
+        while let Some(read) = self.waiting.pop_front() {
+            if let Some(read) = self.advance(cx, room, read) {
+                return self.waiting.push_front(read);
+            }
+        }
+    }
+
+    pub(super) fn awaits(&self, id: ReadId) -> bool {
+        self.reading.contains_key(&id)
+    }
+
+    pub(super) fn on_read(
+        &mut self,
+        cx: &mut Context,
+        room: &mut AnswerRoom,
+        id: ReadId,
+        batch: Result<Bytes, ErrorCode>,
+    ) {
+        let read = self.reading.remove(&id).expect("it was awaited");
+        let state = read.state.expect("only a known offset is read");
+        let is_live = cx
+            .replica
+            .key_state(read.key)
+            .is_some_and(|now| now.offset == state.offset);
+        // Compaction may have removed a replaced record meanwhile.
+        if !is_live {
+            self.retry_at = cx.now.instant;
+            return self.waiting.push_back(KeyRead {
+                state: None,
+                ..read
+            });
+        }
+        let response = match batch {
+            Ok(batch) => found(cx.replica, room, state, &batch),
+            Err(ErrorCode::CORRUPT_MESSAGE) => refusal(ErrorCode::CORRUPT_MESSAGE, UNREADABLE),
+            Err(_) => refusal(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE),
+        };
+        cx.respond(read.requester, response);
+        self.on_tick(cx, room);
+    }
+
+    /// Takes the next steps of a read. Returns it if it has to wait.
+    fn advance(
+        &mut self,
+        cx: &mut Context,
+        room: &mut AnswerRoom,
+        mut read: KeyRead,
+    ) -> Option<KeyRead> {
+        let raft = cx.replica.raft();
+        let committed = raft.high_watermark();
+        read.state = read.state.or_else(|| cx.replica.key_state(read.key));
+        let response = match read.state.filter(|state| Some(state.end) <= committed) {
+            _ if raft.role() != Role::Leader || raft.epoch() != read.epoch => Some(not_leader()),
+            None => cx
+                .replica
+                .lacks_conditions(Conditions::On)
+                .map(|text| refusal(ErrorCode::POLICY_VIOLATION, text)),
+            Some(state @ KeyState { offset: None, .. }) => Some(offsets(cx.replica, state)),
+            Some(
+                state @ KeyState {
+                    offset: Some(offset),
+                    ..
+                },
+            ) => match cx.replica.read_batch_at(offset) {
+                CommittedRead::Records(batches) => {
+                    Some(found(cx.replica, room, state, &batches[0]))
+                }
+                CommittedRead::Pending(id) => {
+                    self.reading.insert(id, read);
+                    return None;
+                }
+                _ => None,
+            },
+        };
+        let text = "the leader is still reading its keys, or waits for its disk. Ask again";
+        let late = || {
+            (read.deadline <= cx.now.instant)
+                .then(|| refusal(ErrorCode::OFFSET_NOT_AVAILABLE, text))
+        };
+        let Some(response) = response.or_else(late) else {
+            self.retry_at = cx.now.instant.plus_ms(RETRY_MS);
+            return Some(read);
+        };
+        cx.respond(read.requester, response);
+        None
+    }
+}
+
+const UNREADABLE: &str = "the leader cannot read the record of this key. Its log says why";
+
+fn refusal(error_code: ErrorCode, text: &str) -> GetKeyResponse {
+    GetKeyResponse {
+        error_code,
+        error_message: Some(text.to_owned()),
+        ..Default::default()
+    }
+}
+
+fn not_leader() -> GetKeyResponse {
+    refusal(
+        ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        "this node is not the leader",
+    )
+}
+
+/// The response without a value.
+fn offsets(replica: &Replica, state: KeyState) -> GetKeyResponse {
+    GetKeyResponse {
+        offset: state.offset.unwrap_or(Offset(-1)),
+        end: state.end,
+        leader_epoch: replica.raft().epoch(),
+        earliest: replica.earliest_offset(),
+        latest: replica.visible_end().unwrap_or_default(),
+        snapshot_end: replica.snapshot().map_or(Offset(0), |info| info.id.offset),
+        tombstones_from: replica.tombstones_needed_from(),
+        ..Default::default()
+    }
+}
+
+/// The response with the value out of `batch`. The client decompresses, so that no loop has to.
+fn found(
+    replica: &Replica,
+    room: &mut AnswerRoom,
+    state: KeyState,
+    batch: &Bytes,
+) -> GetKeyResponse {
+    let value = BatchHeader::parse(batch).ok().and_then(|header| {
+        if header.codec() != Codec::None {
+            return Some((&batch[..header.size], true));
+        }
+        let records = keyed_records(&header, &batch[BATCH_HEADER_BYTES..header.size]);
+        let record = records
+            .map_while(Result::ok)
+            .find(|one| Some(one.offset) == state.offset)?;
+        Some((record.value()?, false))
+    });
+    let Some((value, is_batch)) = value else {
+        return refusal(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE);
+    };
+    if room.last == 0 || room.plenty == 0 && value.len() > SMALL_BYTES {
+        let text = "the leader's memory for responses is full. Ask again";
+        return refusal(ErrorCode::OFFSET_NOT_AVAILABLE, text);
+    }
+    room.take(value.len());
+    // A copy, so that a small value keeps no large batch in memory.
+    let value = Some(Bytes::copy_from_slice(value));
+    GetKeyResponse {
+        value,
+        is_batch,
+        ..offsets(replica, state)
+    }
+}

@@ -1,0 +1,238 @@
+//! Conditional appends. The leader checks them against its whole log, committed or not.
+//!
+//! A batch that passes is committed after all that it has seen. A batch that fails leaves a refusal
+//! in the log, and its producer hears of that after the commit. So neither result can rest on
+//! records that are truncated later.
+
+use super::derived::KeyIndex;
+use super::{ProduceError, Produced, Replica};
+use crate::now::Now;
+use crate::work::batch_keys::{BatchKeys, ENTRIES_MAX};
+use quorate_format::{
+    BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchInfo, Cleanup, CleanupPolicy, Codec,
+    Condition, ConditionSettings, Conditions, FailedCondition, LoggedRefusal,
+};
+use quorate_raft::{CONDITIONS_IN_LOG, Offset, VoterChangeError};
+use std::ops::RangeInclusive;
+
+/// The reason why a checked batch is not appended.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AppendError {
+    #[error(transparent)]
+    Produce(#[from] ProduceError),
+    #[error(transparent)]
+    Invalid(#[from] BatchError),
+    #[error("{0}")]
+    Failed(FailedCondition),
+    #[error("{0}")]
+    NotServed(&'static str),
+    #[error("this leader is still reading its keys. Send the batch again")]
+    NotReady,
+    #[error(
+        "the log has reached conditions.keys.max ({0} keys). Delete keys, or raise the limit with \
+         quorate quorum policy"
+    )]
+    TooManyKeys(i64),
+}
+
+impl Replica {
+    /// The newest settings in the log, committed or not.
+    pub(crate) fn condition_settings(&self) -> ConditionSettings {
+        self.derived.replay.state().conditions.unwrap_or_default()
+    }
+
+    /// A change of both settings takes two records, and the log may end between them.
+    pub(super) fn served_conditions(&self) -> Conditions {
+        match self.condition_settings().conditions {
+            Conditions::On if self.cleanup_policy().cleanup == Cleanup::Delete => Conditions::End,
+            conditions => conditions,
+        }
+    }
+
+    /// The text for a client if the log is known to serve less than `needed`.
+    pub(crate) fn lacks_conditions(&self, needed: Conditions) -> Option<&'static str> {
+        self.derived_state()?;
+        match self.served_conditions() {
+            served if served >= needed => None,
+            Conditions::Off => Some(
+                "conditions and reads by key are switched off. Switch them on with: quorate \
+                 quorum policy --set conditions=on",
+            ),
+            _ => Some(
+                "the log serves only quorate.if.end and quorate.if.part. Keys need conditions=on, \
+                 and a cleanup.policy other than delete",
+            ),
+        }
+    }
+
+    /// Has the log store these settings, and `policy` if that is new. Done once the returned offset
+    /// is committed.
+    pub(crate) fn change_conditions(
+        &mut self,
+        now: Now,
+        settings: ConditionSettings,
+        policy: CleanupPolicy,
+    ) -> Result<Offset, VoterChangeError> {
+        let changes_policy = policy != self.cleanup_policy();
+        if changes_policy && !self.raft.has_voters_in_log() {
+            return self.change_policy(now, policy);
+        }
+        let prepared =
+            self.raft
+                .prepare_log_version(now.instant, CONDITIONS_IN_LOG, &mut self.outputs);
+        self.carry_out(now);
+        prepared?;
+        if changes_policy {
+            self.change_policy(now, policy)?;
+        }
+        self.append_condition_settings(now, settings)
+    }
+
+    pub(super) fn append_condition_settings(
+        &mut self,
+        now: Now,
+        settings: ConditionSettings,
+    ) -> Result<Offset, VoterChangeError> {
+        let placed = self.append_as_leader(now, &settings.batch(now.wall_ms), 1);
+        self.obey_condition_settings();
+        Ok(placed.map_err(VoterChangeError::NotLeader)?.start)
+    }
+
+    /// Appends a checked batch if its conditions hold. `hashed`: its keys, if it is compressed.
+    pub(crate) fn append_if_met(
+        &mut self,
+        now: Now,
+        batch: &[u8],
+        (info, has_conditions): (BatchInfo, bool),
+        hashed: Option<&BatchKeys>,
+    ) -> Result<Produced, AppendError> {
+        self.check_room(batch)?;
+        let base = self.raft.log_end_offset();
+        if let Some(keys) = hashed {
+            self.check_conditions(keys, info.count)?;
+        } else if info.codec == Codec::None && (has_conditions || self.derived.keys.index.is_some())
+        {
+            let (header, hasher) = (BatchHeader::parse(batch)?, self.derived.keys.hasher);
+            let mut keys = std::mem::take(&mut self.derived.keys.scratch);
+            keys.read(
+                hasher,
+                &header,
+                &batch[BATCH_HEADER_BYTES..],
+                Some(ENTRIES_MAX),
+            )?;
+            let checked = self.check_conditions(&keys, info.count);
+            self.derived.keys.scratch = keys;
+            checked?;
+        }
+        let produced = self.append_produced(now, batch, &info);
+        Ok(produced.inspect_err(|_| self.derived.keys.on_truncate(base))?)
+    }
+
+    /// Checks the next batch, which has `count` records. If it passes, the index has it.
+    fn check_conditions(&mut self, keys: &BatchKeys, count: i32) -> Result<(), AppendError> {
+        let is_indexed = self.current_keys().is_some();
+        let needs = keys
+            .conditions
+            .iter()
+            .map(|(_, condition)| match condition {
+                Condition::End(_) | Condition::Part { .. } => Conditions::End,
+                _ => Conditions::On,
+            });
+        if let Some(needed) = needs.max() {
+            if let Some(text) = self.lacks_conditions(needed) {
+                return Err(AppendError::NotServed(text));
+            }
+            if self.derived_state().is_none() || needed == Conditions::On && !is_indexed {
+                return Err(AppendError::NotReady);
+            }
+        }
+        let (base, max) = (
+            self.raft.log_end_offset(),
+            self.condition_settings().keys_max,
+        );
+        let data_end = self.derived.replay.state().data_end.min(base);
+        check_places(keys, data_end..=base).map_err(AppendError::Failed)?;
+        let Some(index) = self.derived.keys.index.as_mut().filter(|_| is_indexed) else {
+            return Ok(());
+        };
+        let before = index.count();
+        check_keys(keys, index).map_err(AppendError::Failed)?;
+        if index.count() > before.max(usize::try_from(max).unwrap_or(usize::MAX)) {
+            assert!(index.truncate(base), "the last batch can be undone");
+            return Err(AppendError::TooManyKeys(max));
+        }
+        index.advance(Offset(base.0 + i64::from(count)));
+        Ok(())
+    }
+
+    /// Appends a refusal. `None` if only the memory of this leader keeps it. The refusal of a
+    /// condition is always stored: it takes the room that its batch had.
+    pub(crate) fn log_refusal(
+        &mut self,
+        now: Now,
+        refusal: &LoggedRefusal,
+    ) -> Result<Option<Offset>, ProduceError> {
+        let is_kept = || {
+            refusal.producer_id >= 0
+                && self.served_conditions() != Conditions::Off
+                && !self.is_disk_full()
+                && self.used_up_quota().is_none()
+        };
+        if refusal.failed.is_none() && !is_kept() {
+            return Ok(None);
+        }
+        let placed = self.append_as_leader(now, &refusal.batch(now.wall_ms), 1);
+        Ok(Some(placed.map_err(ProduceError::NotLeader)?.start))
+    }
+}
+
+/// Checks the conditions on the end and on parts. `ends`: from the end of the data to that of the
+/// log.
+fn check_places(keys: &BatchKeys, ends: RangeInclusive<Offset>) -> Result<(), FailedCondition> {
+    // The part that must come next, and the failure if it does not.
+    let mut open = None;
+    for &(record, condition) in &keys.conditions {
+        let failed = |actual| FailedCondition::new(record, condition.name(), actual);
+        match condition {
+            // The earlier records of the batch count as data.
+            Condition::End(end) if record > 0 || !ends.contains(&end) => {
+                return Err(failed(Some(*ends.start())));
+            }
+            Condition::Part { number, count } => {
+                if (number, count) != open.map_or((1, count), |(next, _)| next) {
+                    return Err(failed(None));
+                }
+                open = (number < count).then(|| ((number + 1, count), failed(None)));
+            }
+            _ => {}
+        }
+    }
+    open.map_or(Ok(()), |(_, failed)| Err(failed))
+}
+
+/// Checks the conditions on keys, and puts the batch into `index` if they hold. Each record sees
+/// those before it, because libraries merge unrelated sends.
+fn check_keys(keys: &BatchKeys, index: &mut KeyIndex) -> Result<(), FailedCondition> {
+    let (base, mut changes) = (index.end(), &keys.changes[..]);
+    for &(record, condition) in &keys.conditions {
+        let (earlier, rest) = changes.split_at(changes.partition_point(|one| one.record < record));
+        index.apply(base, earlier);
+        changes = rest;
+        let (key, expected) = match condition {
+            Condition::Offset(offset) => (changes[0].key, Some(offset)),
+            Condition::Absent => (changes[0].key, None),
+            Condition::Other(key, offset) => (key, Some(offset)),
+            _ => continue,
+        };
+        if index.get(key) != expected {
+            assert!(index.truncate(base), "the last batch can be undone");
+            return Err(FailedCondition::new(
+                record,
+                condition.name(),
+                index.get(key),
+            ));
+        }
+    }
+    index.apply(base, changes);
+    Ok(())
+}

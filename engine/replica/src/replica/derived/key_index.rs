@@ -1,0 +1,215 @@
+//! The offset of the newest record of each live key.
+//!
+//! A tombstone removes its entry, so the time of a compaction changes no result. The newest changes
+//! can be undone: after a truncation, and for a batch whose condition fails.
+
+use crate::work::batch_keys::{KeyChange, KeyHash};
+use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
+use quorate_raft::Offset;
+use std::collections::VecDeque;
+
+/// Each shard grows by itself, so that the loop never pauses for long.
+const SHARDS: usize = 1024;
+
+/// A shard that takes more for each key shrinks. One that has just grown takes 58 bytes.
+const KEY_BYTES_MAX: usize = 64;
+
+/// A smaller shard does not shrink.
+const SHARD_BYTES_MIN: usize = 256;
+
+/// Changes that can be undone. After a longer truncation, the index is built again.
+const UNDO_MAX: usize = 32_768;
+
+struct Undo {
+    key: KeyHash,
+    offset: Offset,
+    before: Option<Offset>,
+}
+
+pub(crate) struct KeyIndex {
+    shards: Vec<HashTable<(KeyHash, Offset)>>,
+    count: usize,
+    /// It has all records before this offset.
+    end: Offset,
+    /// It has no tombstone at or after this offset.
+    tombstones_end: Offset,
+    /// The changes from `undo_from` on, ascending.
+    undo: VecDeque<Undo>,
+    undo_from: Offset,
+}
+
+impl KeyIndex {
+    /// The index of a log that begins at `start`, before its first record.
+    pub(crate) fn new(start: Offset) -> Self {
+        Self {
+            shards: vec![HashTable::new(); SHARDS],
+            count: 0,
+            end: start,
+            tombstones_end: start,
+            undo: VecDeque::new(),
+            undo_from: start,
+        }
+    }
+
+    pub(crate) fn end(&self) -> Offset {
+        self.end
+    }
+
+    pub(crate) fn tombstones_end(&self) -> Offset {
+        self.tombstones_end
+    }
+
+    /// Live keys.
+    pub(crate) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The memory of the entries.
+    pub(crate) fn bytes(&self) -> usize {
+        self.shards.iter().map(HashTable::allocation_size).sum()
+    }
+
+    pub(crate) fn get(&self, key: KeyHash) -> Option<Offset> {
+        let found = self.shards[shard_of(key)].find(key.1, |(known, _)| *known == key);
+        found.map(|(_, offset)| *offset)
+    }
+
+    /// Takes the next records of the batch at `base`.
+    pub(crate) fn apply(&mut self, base: Offset, changes: &[KeyChange]) {
+        for &KeyChange {
+            key,
+            record,
+            has_value,
+        } in changes
+        {
+            let offset = Offset(base.0 + i64::from(record));
+            // A snapshot may have had the first part of this batch as a batch of its own.
+            if offset < self.end {
+                continue;
+            }
+            let before = self.set(key, has_value.then_some(offset));
+            self.undo.push_back(Undo {
+                key,
+                offset,
+                before,
+            });
+            self.end = Offset(offset.0 + 1);
+            if !has_value {
+                self.tombstones_end = self.end;
+            }
+        }
+    }
+
+    /// No further record with a key is before `end`.
+    pub(crate) fn advance(&mut self, end: Offset) {
+        self.end = self.end.max(end);
+        if let Some(last) = self.undo.len().checked_sub(UNDO_MAX + 1) {
+            self.forget_undo(Offset(self.undo[last].offset.0 + 1));
+            self.undo.shrink_to(2 * UNDO_MAX);
+        }
+    }
+
+    /// No record before `committed` will be undone.
+    pub(crate) fn forget_undo(&mut self, committed: Offset) {
+        while let Some(undo) = self.undo.pop_front_if(|undo| undo.offset < committed) {
+            self.undo_from = Offset(undo.offset.0 + 1);
+        }
+    }
+
+    /// Undoes the records from `end` on. False if that is too far back.
+    #[must_use]
+    pub(crate) fn truncate(&mut self, end: Offset) -> bool {
+        while let Some(undo) = self.undo.pop_back_if(|undo| undo.offset >= end) {
+            self.set(undo.key, undo.before);
+        }
+        self.end = self.end.min(end);
+        self.tombstones_end = self.tombstones_end.min(end);
+        self.undo_from <= end
+    }
+
+    /// Returns the offset before.
+    fn set(&mut self, key: KeyHash, offset: Option<Offset>) -> Option<Offset> {
+        let shard = &mut self.shards[shard_of(key)];
+        let hash = |(key, _): &(KeyHash, Offset)| key.1;
+        let before = match (shard.entry(key.1, |(known, _)| *known == key, hash), offset) {
+            (Entry::Occupied(mut entry), Some(offset)) => {
+                Some(std::mem::replace(&mut entry.get_mut().1, offset))
+            }
+            (Entry::Occupied(entry), None) => Some(entry.remove().0.1),
+            (Entry::Vacant(entry), Some(offset)) => {
+                entry.insert((key, offset));
+                None
+            }
+            (Entry::Vacant(_), None) => None,
+        };
+        if shard.allocation_size() > (shard.len() * KEY_BYTES_MAX).max(SHARD_BYTES_MIN) {
+            shard.shrink_to_fit(hash);
+        }
+        self.count = self.count + usize::from(offset.is_some()) - usize::from(before.is_some());
+        before
+    }
+}
+
+fn shard_of(key: KeyHash) -> usize {
+    key.0 as usize % SHARDS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::work::batch_keys::KeyHasher;
+
+    fn write(index: &mut KeyIndex, key: KeyHash, has_value: bool) {
+        index.apply(
+            index.end(),
+            &[KeyChange {
+                key,
+                record: 0,
+                has_value,
+            }],
+        );
+        index.advance(index.end());
+    }
+
+    #[test]
+    fn key_takes_at_most_64_bytes_while_keys_come_and_go() {
+        let (mut index, hasher) = (KeyIndex::new(Offset(0)), KeyHasher::default());
+        for step in 0..500_000_i32 {
+            if step < 300_000 {
+                write(&mut index, hasher.hash(&step.to_be_bytes()), true);
+            }
+            write(
+                &mut index,
+                hasher.hash(&(step - 200_000).to_be_bytes()),
+                false,
+            );
+            if step % 1000 == 0 {
+                let spare = if index.count() < 30_000 {
+                    SHARDS * SHARD_BYTES_MIN
+                } else {
+                    0
+                };
+                assert!(index.bytes() <= 64 * index.count() + spare, "at {step}");
+            }
+        }
+        assert_eq!(index.count(), 0);
+        assert!(!index.truncate(Offset(5)), "that is too far back");
+    }
+
+    #[test]
+    fn truncation_brings_replaced_and_deleted_keys_back() {
+        let (mut index, keys) = (KeyIndex::new(Offset(0)), [(1, 1), (2, 2), (3, 3)]);
+        for (key, has_value) in [(0, true), (1, true), (0, true), (1, false), (2, true)] {
+            write(&mut index, keys[key], has_value);
+        }
+        let offsets = |index: &KeyIndex| keys.map(|key| index.get(key).map(|offset| offset.0));
+        assert_eq!(offsets(&index), [Some(2), None, Some(4)]);
+        index.forget_undo(Offset(2));
+        assert!(index.truncate(Offset(2)));
+        assert_eq!(
+            (offsets(&index), index.count()),
+            ([Some(0), Some(1), None], 2)
+        );
+    }
+}

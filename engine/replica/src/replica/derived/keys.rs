@@ -1,0 +1,195 @@
+//! Keeps the index of the keys at the end of the log.
+//!
+//! A new index reads the snapshot and the log, one step in each turn. An index also falls behind
+//! at a batch that takes long to decompress, while another thread hashes its keys.
+
+use super::key_index::KeyIndex;
+use crate::work::batch_check::{BatchCheck, CheckId, CheckTask};
+use crate::work::batch_keys::{BatchKeys, KeyHasher};
+use crate::work::read_id::ReadId;
+use bytes::Bytes;
+use quorate_format::{BatchError, BatchHeader, Codec, Decompressor};
+use quorate_raft::{Instant, Offset};
+use std::collections::VecDeque;
+
+/// The loop decompresses so many bytes of one batch, and so many in one turn.
+const BATCH_BYTES_MAX: u64 = 128 << 10;
+const TURN_BYTES_MAX: usize = 2 << 20;
+
+/// The pause after a read that has failed.
+const RETRY_MS: u64 = 100;
+
+/// The reason why an index that is behind takes no step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wait {
+    Time(Instant),
+    /// After an empty read of a snapshot, the index goes on at this offset.
+    Read(ReadId, Option<Offset>),
+    Hashes(CheckId),
+    Failed,
+}
+
+/// The index, while the log serves conditions on keys.
+#[derive(Default)]
+pub(crate) struct Keys {
+    pub index: Option<KeyIndex>,
+    pub hasher: KeyHasher,
+    /// The memory for the keys of one batch.
+    pub scratch: BatchKeys,
+    /// The earliest offset when the index began.
+    pub start: Offset,
+    /// The index has no value whose tombstone is before this offset and gone.
+    pub tombstones_from: Offset,
+    /// Batches from the end of the index on.
+    unread: VecDeque<Bytes>,
+    wait: Option<Wait>,
+    decompressor: Decompressor,
+    decompressed: usize,
+    hashing: Option<BatchCheck>,
+    hashings: u64,
+}
+
+impl Keys {
+    pub(crate) fn begin(&mut self, start: Offset) {
+        self.clear();
+        (self.start, self.tombstones_from) = (start, Offset(i64::MAX));
+        self.index = Some(KeyIndex::new(start));
+    }
+
+    pub(crate) fn clear(&mut self) {
+        (self.index, self.wait) = (None, None);
+        self.unread.clear();
+    }
+
+    pub(crate) fn on_truncate(&mut self, end: Offset) {
+        let index = self.index.take();
+        self.clear();
+        self.index = index.and_then(|mut index| index.truncate(end).then_some(index));
+    }
+
+    /// A leader has put the keys of a producer's batch into the index before.
+    pub(super) fn on_append(&mut self, header: &BatchHeader, batch: &[u8]) {
+        if self
+            .index
+            .as_ref()
+            .is_some_and(|index| index.end() == header.base_offset)
+            && self.decompressed < TURN_BYTES_MAX
+        {
+            self.tombstones_from = Offset(0);
+            self.take(header, batch);
+        }
+    }
+
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        match self.wait? {
+            Wait::Time(at) => Some(at),
+            Wait::Read(..) | Wait::Hashes(_) | Wait::Failed => None,
+        }
+    }
+
+    /// Follows a log that ends at `end` by one step. Returns the offset from which it needs batches.
+    pub(crate) fn step(&mut self, now: Instant, end: Offset) -> Option<Offset> {
+        self.decompressed = 0;
+        match self.wait {
+            Some(Wait::Failed) => self.wait = Some(Wait::Time(now.plus_ms(RETRY_MS))),
+            Some(Wait::Time(at)) if at <= now => self.wait = None,
+            _ => {}
+        }
+        self.take_unread(now);
+        let next = self.index.as_ref()?.end();
+        (next < end && self.wait.is_none()).then_some(next)
+    }
+
+    /// The batches that [`Self::step`] has asked for were in memory.
+    pub(crate) fn on_batches(&mut self, now: Instant, batches: Vec<Bytes>) {
+        self.unread.extend(batches);
+        self.take_unread(now);
+        self.wait.get_or_insert(Wait::Time(now));
+    }
+
+    /// They are being read, perhaps from a snapshot that ends at `snapshot_end`.
+    pub(crate) fn on_reading(&mut self, id: ReadId, snapshot_end: Option<Offset>) {
+        self.wait = Some(Wait::Read(id, snapshot_end));
+    }
+
+    pub(crate) fn on_read(&mut self, id: ReadId, batches: Option<Bytes>) {
+        let (Some(Wait::Read(awaited, snapshot_end)), Some(index)) = (self.wait, &mut self.index)
+        else {
+            return;
+        };
+        if awaited != id {
+            return;
+        }
+        self.wait = None;
+        match (batches, snapshot_end) {
+            (Some(batches), _) if !batches.is_empty() => self.unread.push_back(batches),
+            (Some(_), Some(end)) => index.advance(end),
+            _ => self.wait = Some(Wait::Failed),
+        }
+    }
+
+    pub(crate) fn next_hashing(&mut self) -> Option<BatchCheck> {
+        self.hashing.take()
+    }
+
+    pub(crate) fn on_hashed(
+        &mut self,
+        id: CheckId,
+        header: &BatchHeader,
+        keys: Result<BatchKeys, BatchError>,
+    ) {
+        if let Some(index) = &mut self.index
+            && self
+                .wait
+                .take_if(|wait| *wait == Wait::Hashes(id))
+                .is_some()
+        {
+            let keys = keys.unwrap_or_else(|error| {
+                // Consumers cannot read it either, and all replicas skip the same batch.
+                tracing::error!(%error, offset = %header.base_offset, "the keys of a malformed batch are not indexed");
+                BatchKeys::default()
+            });
+            index.apply(header.base_offset, &keys.changes);
+            index.advance(header.end_offset());
+        }
+    }
+
+    fn take_unread(&mut self, now: Instant) {
+        while self.wait.is_none()
+            && let Some(batches) = self.unread.front_mut()
+        {
+            let header = BatchHeader::parse(batches).expect("reads give whole batches");
+            let batch = batches.split_to(header.size);
+            self.unread.pop_front_if(|batches| batches.is_empty());
+            if !self.take(&header, &batch) {
+                self.hashings += 1;
+                let (id, task) = (
+                    CheckId(self.hashings),
+                    CheckTask::Keys(header, batch, self.hasher),
+                );
+                (self.hashing, self.wait) = (Some(BatchCheck { id, task }), Some(Wait::Hashes(id)));
+            } else if self.decompressed >= TURN_BYTES_MAX {
+                self.wait = Some(Wait::Time(now));
+            }
+        }
+    }
+
+    /// Puts the next batch into the index. False if that is work for another thread.
+    fn take(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
+        let index = self.index.as_mut().expect("only an index has batches");
+        if !header.is_control() {
+            let Ok(plain) = self.decompressor.plain(header, batch, BATCH_BYTES_MAX) else {
+                return false;
+            };
+            if header.codec() != Codec::None {
+                self.decompressed += plain.len();
+            }
+            if self.scratch.read(self.hasher, header, plain, None).is_err() {
+                return false;
+            }
+            index.apply(header.base_offset, &self.scratch.changes);
+        }
+        index.advance(header.end_offset());
+        true
+    }
+}

@@ -1,0 +1,113 @@
+//! Which conditions a log serves, as a control record of type 10002. It needs log version 2.
+//!
+//! | bytes | field of the value |
+//! |---|---|
+//! | 2 | version, 0 |
+//! | 1 | `conditions`: 0 off, 1 end, 2 on |
+//! | 8 | `conditions.keys.max` |
+
+use crate::control::{control_batch, first_value};
+use crate::policy::{PolicyError, number};
+use bytes::{Buf, BufMut};
+use quorate_raft::{Epoch, Offset};
+
+const CONDITION_SETTINGS: i16 = 10_002;
+
+/// The value of the setting `conditions`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[doc(hidden)]
+pub enum Conditions {
+    Off,
+    /// Only those that need no index of the keys.
+    End,
+    On,
+}
+
+const VALUES: [(Conditions, &str); 3] = [
+    (Conditions::Off, "off"),
+    (Conditions::End, "end"),
+    (Conditions::On, "on"),
+];
+
+/// The settings of a log for conditions and reads by key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct ConditionSettings {
+    pub conditions: Conditions,
+    /// A batch must not raise the number of live keys above this.
+    pub keys_max: i64,
+}
+
+impl Default for ConditionSettings {
+    fn default() -> Self {
+        Self {
+            conditions: Conditions::Off,
+            keys_max: 16_000_000,
+        }
+    }
+}
+
+impl ConditionSettings {
+    pub const NAMES: [&str; 2] = ["conditions", "conditions.keys.max"];
+
+    /// As [`CleanupPolicy::set`](crate::CleanupPolicy::set).
+    pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), PolicyError> {
+        let (value, [conditions, keys_max]) = (value.map(str::trim), Self::NAMES);
+        if name.trim() == conditions {
+            let text = value.unwrap_or("off");
+            let known = VALUES
+                .iter()
+                .find(|(_, known)| known.eq_ignore_ascii_case(text));
+            let invalid = || PolicyError::InvalidValue {
+                name: conditions,
+                value: text.to_owned(),
+                allowed: "on, end or off",
+            };
+            self.conditions = known.ok_or_else(invalid)?.0;
+        } else if name.trim() == keys_max {
+            self.keys_max = number(keys_max, value, 0, Self::default().keys_max)?;
+        } else {
+            return Err(PolicyError::UnknownSetting {
+                name: name.to_owned(),
+            });
+        }
+        Ok(())
+    }
+
+    /// The settings and their values.
+    #[must_use]
+    pub fn settings(&self) -> [(&'static str, String); 2] {
+        let [conditions, keys_max] = Self::NAMES;
+        [
+            (conditions, VALUES[self.conditions as usize].1.to_owned()),
+            (keys_max, self.keys_max.to_string()),
+        ]
+    }
+
+    /// The batch that sets them. It has no place in the log yet.
+    #[must_use]
+    pub fn batch(&self, time_ms: i64) -> Vec<u8> {
+        let mut value = vec![0, 0];
+        self.put(&mut value);
+        control_batch((Offset(0), Epoch(0)), time_ms, CONDITION_SETTINGS, &value)
+    }
+
+    /// The settings, if `batch` is one of [`Self::batch`].
+    #[must_use]
+    pub fn in_batch(batch: &[u8]) -> Option<Self> {
+        Self::take(&mut first_value(batch, CONDITION_SETTINGS)?.strip_prefix(&[0, 0])?)
+    }
+
+    pub fn put(&self, out: &mut Vec<u8>) {
+        out.put_u8(self.conditions as u8);
+        out.put_i64(self.keys_max);
+    }
+
+    pub fn take(rest: &mut &[u8]) -> Option<Self> {
+        let conditions = VALUES.get(usize::from(rest.try_get_u8().ok()?))?.0;
+        Some(Self {
+            conditions,
+            keys_max: rest.try_get_i64().ok()?,
+        })
+    }
+}

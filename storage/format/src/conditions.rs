@@ -1,0 +1,224 @@
+//! The conditions of an append: record headers whose names begin with `quorate.if.`.
+//!
+//! Numbers are decimal text, so that every Kafka client can write them. `docs/keys.md` says when
+//! each condition holds.
+
+use quorate_raft::Offset;
+use std::{fmt, str};
+
+/// The start of all such names. Other capitals count too, so that they get a refusal.
+pub(crate) const CONDITION_PREFIX: &[u8; 11] = b"quorate.if.";
+
+/// The names of the headers. The log stores a place in this list.
+pub(crate) const NAMES: [&str; 5] = [OFFSET, ABSENT, OTHER, END, PART];
+const OFFSET: &str = "quorate.if.offset";
+const ABSENT: &str = "quorate.if.absent";
+const OTHER: &str = "quorate.if.other";
+const END: &str = "quorate.if.end";
+const PART: &str = "quorate.if.part";
+
+/// A fact that must hold for a record to be stored. `K` stands for a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Condition<K> {
+    /// The newest record of this key is at this offset, and has a value.
+    Offset(Offset),
+    /// This key has no record, or its newest one is a tombstone.
+    Absent,
+    /// The newest record of another key is at this offset, and has a value.
+    Other(K, Offset),
+    /// The log has reached this offset, and has no data record at or after it.
+    End(Offset),
+    /// The batch has all of so many parts, in order. The first part has number 1.
+    Part {
+        /// The number of this record.
+        number: u32,
+        /// The number of the last part.
+        count: u32,
+    },
+}
+
+impl<K> Condition<K> {
+    /// The name of its header.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Offset(_) => OFFSET,
+            Self::Absent => ABSENT,
+            Self::Other(..) => OTHER,
+            Self::End(_) => END,
+            Self::Part { .. } => PART,
+        }
+    }
+
+    /// The value of its header.
+    #[must_use]
+    pub fn value(&self) -> Vec<u8>
+    where
+        K: AsRef<[u8]>,
+    {
+        match self {
+            Self::Offset(offset) | Self::End(offset) => offset.0.to_string().into_bytes(),
+            Self::Absent => Vec::new(),
+            Self::Other(key, offset) => {
+                [format!("{}:", offset.0).as_bytes(), key.as_ref()].concat()
+            }
+            Self::Part { number, count } => format!("{number}/{count}").into_bytes(),
+        }
+    }
+
+    /// Reads a header. `None` if it is no condition, and an error if it is a malformed one.
+    #[doc(hidden)]
+    pub fn parse<'a>(
+        name: &[u8],
+        value: &'a [u8],
+        key: impl FnOnce(&'a [u8]) -> K,
+    ) -> Option<Result<Self, &'static str>> {
+        if !name
+            .get(..CONDITION_PREFIX.len())?
+            .eq_ignore_ascii_case(CONDITION_PREFIX)
+        {
+            return None;
+        }
+        let offset = |text| decimal(text).map(Offset);
+        Some(match str::from_utf8(name).unwrap_or_default() {
+            OFFSET => offset(value)
+                .map(Self::Offset)
+                .ok_or("quorate.if.offset needs an offset in decimal text, such as 17"),
+            END => offset(value)
+                .map(Self::End)
+                .ok_or("quorate.if.end needs an offset in decimal text, such as 17"),
+            ABSENT => matches!(value, b"" | b"1" | b"true")
+                .then_some(Self::Absent)
+                .ok_or("quorate.if.absent needs an empty value"),
+            OTHER => split(value, b':')
+                .and_then(|(at, other)| Some(Self::Other(key(other), offset(at)?)))
+                .ok_or("quorate.if.other needs an offset and a key, such as 17:leader"),
+            PART => split(value, b'/')
+                .and_then(|(number, count)| decimal(number).zip(decimal(count)))
+                .filter(|(number, count)| (1..=*count).contains(number))
+                .map(|(number, count)| Self::Part { number, count })
+                .ok_or("quorate.if.part needs a number from 1 on and a count, such as 1/2"),
+            _ => Err(
+                "it has an unknown quorate.if. header. Use quorate.if.offset, .absent, \
+                      .other, .end or .part, in small letters",
+            ),
+        })
+    }
+}
+
+fn split(value: &[u8], separator: u8) -> Option<(&[u8], &[u8])> {
+    let at = value.iter().position(|byte| *byte == separator)?;
+    Some((&value[..at], &value[at + 1..]))
+}
+
+fn decimal<T: str::FromStr>(text: &[u8]) -> Option<T> {
+    text.first().filter(|first| first.is_ascii_digit())?;
+    str::from_utf8(text).ok()?.parse().ok()
+}
+
+/// The first condition of a batch that does not hold. Its text is the message of the refusal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FailedCondition {
+    /// The place of the record in its batch, from 0 on.
+    pub record: u32,
+    /// The name of the header.
+    pub name: &'static str,
+    /// The offset of the key's newest record, or the end of the data, without the refused batch.
+    /// `None` if the key is absent, and for a part.
+    pub actual: Option<Offset>,
+}
+
+impl FailedCondition {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(record: u32, name: &'static str, actual: Option<Offset>) -> Self {
+        Self {
+            record,
+            name,
+            actual,
+        }
+    }
+
+    /// Reads the message of a refusal.
+    #[must_use]
+    pub fn from_message(message: &str) -> Option<Self> {
+        let (record, rest) = message.strip_prefix("record ")?.split_once(" fails ")?;
+        let (name, reason) = rest.split_once(": ")?;
+        let actual = match reason.strip_prefix("the actual offset is ") {
+            Some(offset) => Some(Offset(offset.parse().ok()?)),
+            None => None,
+        };
+        let name = NAMES.into_iter().find(|known| *known == name)?;
+        Some(Self::new(record.parse().ok()?, name, actual))
+    }
+}
+
+impl fmt::Display for FailedCondition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "record {} fails {}: ", self.record, self.name)?;
+        match (self.actual, self.name) {
+            (Some(actual), _) => write!(f, "the actual offset is {}", actual.0),
+            (None, PART) => f.write_str("the batch lacks a part. Send all parts in one batch"),
+            (None, ABSENT) => f.write_str("an earlier record of the batch sets the key"),
+            (None, _) => f.write_str("the key is absent"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn conditions_and_their_failures_come_back_from_their_text() {
+        let at = Offset(17);
+        for condition in [
+            Condition::Offset(at),
+            Condition::Absent,
+            Condition::Other(&b"a:\xff"[..], at),
+            Condition::End(Offset(i64::MAX)),
+            Condition::Part {
+                number: 2,
+                count: 2,
+            },
+        ] {
+            let (name, value) = (condition.name(), condition.value());
+            assert_eq!(
+                Condition::parse(name.as_bytes(), &value, |key| key),
+                Some(Ok(condition))
+            );
+            for actual in [None, Some(at)] {
+                let failed = FailedCondition::new(3, name, actual);
+                assert_eq!(
+                    FailedCondition::from_message(&failed.to_string()),
+                    Some(failed)
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn malformed_header_is_an_error_and_another_header_is_none() {
+        let parse =
+            |name: &str, value: &str| Condition::parse(name.as_bytes(), value.as_bytes(), drop);
+        for (name, values) in [
+            (
+                OFFSET,
+                &["", "-1", "+1", "1 ", "0x1", "9223372036854775808"][..],
+            ),
+            (ABSENT, &["false", "0"]),
+            (OTHER, &["17", ":key", "key:17"]),
+            (PART, &["0/1", "2/1", "1", "1/"]),
+            ("quorate.if.", &[""]),
+            ("quorate.if.ofset", &["1"]),
+            ("Quorate.If.Offset", &["1"]),
+        ] {
+            for value in values {
+                assert!(matches!(parse(name, value), Some(Err(_))), "{name}={value}");
+            }
+        }
+        assert_eq!(parse("quorate.iffy", "1"), None);
+    }
+}

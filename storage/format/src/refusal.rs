@@ -1,0 +1,88 @@
+//! A refused batch, as a control record of type 10003. It needs log version 2.
+//!
+//! | bytes | field of the value |
+//! |---|---|
+//! | 2 | version, 0 |
+//! | 8, 2 | id and epoch of the producer; -1 if it is not idempotent |
+//! | 4, 4, 4 | first and last sequence number, and CRC of the batch |
+//! | 4, 4 | first sequence number and CRC of the first of several refused batches in a row |
+//! | 2 | error code |
+//! | 1 | the failed condition: 0 offset, 1 absent, 2 other, 3 end, 4 part, 255 none |
+//! | 4, 8 | its record, and the actual offset or -1 |
+
+use crate::conditions::{FailedCondition, NAMES};
+use crate::control::{control_batch, first_value};
+use bytes::{Buf, BufMut};
+use quorate_raft::{Epoch, ErrorCode, Offset};
+
+const REFUSAL: i16 = 10_003;
+
+/// All that a later leader needs to refuse the same batch again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct LoggedRefusal {
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+    pub first_sequence: i32,
+    pub last_sequence: i32,
+    pub crc: u32,
+    /// The first of the refused sequence numbers. Several batches in a row may have been refused.
+    pub gap_start: i32,
+    /// The CRC of the refused batch at `gap_start`.
+    pub gap_crc: u32,
+    pub error: ErrorCode,
+    pub failed: Option<FailedCondition>,
+}
+
+impl LoggedRefusal {
+    /// The size of its fields.
+    pub const BYTES: usize = 45;
+
+    /// The batch that stores it. It has no place in the log yet.
+    #[must_use]
+    pub fn batch(&self, time_ms: i64) -> Vec<u8> {
+        let mut value = vec![0, 0];
+        self.put(&mut value);
+        control_batch((Offset(0), Epoch(0)), time_ms, REFUSAL, &value)
+    }
+
+    /// The refusal, if `batch` is one of [`Self::batch`].
+    #[must_use]
+    pub fn in_batch(batch: &[u8]) -> Option<Self> {
+        Self::take(&mut first_value(batch, REFUSAL)?.strip_prefix(&[0, 0])?)
+    }
+
+    pub fn put(&self, out: &mut Vec<u8>) {
+        out.put_i64(self.producer_id);
+        out.put_i16(self.producer_epoch);
+        out.put_i32(self.first_sequence);
+        out.put_i32(self.last_sequence);
+        out.put_u32(self.crc);
+        out.put_i32(self.gap_start);
+        out.put_u32(self.gap_crc);
+        out.put_i16(self.error.0);
+        let failed = self.failed.unwrap_or(FailedCondition::new(0, "", None));
+        let kind = NAMES.iter().position(|name| *name == failed.name);
+        out.put_u8(kind.map_or(u8::MAX, |kind| kind as u8));
+        out.put_u32(failed.record);
+        out.put_i64(failed.actual.map_or(-1, |actual| actual.0));
+    }
+
+    pub fn take(rest: &mut &[u8]) -> Option<Self> {
+        let mut fields = rest.split_off(..Self::BYTES)?;
+        Some(Self {
+            producer_id: fields.get_i64(),
+            producer_epoch: fields.get_i16(),
+            first_sequence: fields.get_i32(),
+            last_sequence: fields.get_i32(),
+            crc: fields.get_u32(),
+            gap_start: fields.get_i32(),
+            gap_crc: fields.get_u32(),
+            error: ErrorCode(fields.get_i16()),
+            failed: NAMES.get(usize::from(fields.get_u8())).map(|name| {
+                let (record, actual) = (fields.get_u32(), fields.get_i64());
+                FailedCondition::new(record, name, (actual >= 0).then_some(Offset(actual)))
+            }),
+        })
+    }
+}
