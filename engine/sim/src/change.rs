@@ -1,7 +1,7 @@
 //! The changes that the operator can ask for, as requests and responses of the client service.
 
 use crate::setup::TOPIC;
-use quorate_format::CleanupPolicy;
+use quorate_format::{Cleanup, CleanupPolicy};
 use quorate_raft::{NodeId, ReplicaKey};
 use quorate_wire::add_raft_voter::AddRaftVoterRequest;
 use quorate_wire::alter_partition_reassignments::{
@@ -28,11 +28,15 @@ pub(crate) enum Change {
     Reassign(Vec<NodeId>),
     Cancel,
     Policy(CleanupPolicy),
+    /// Switches conditions on, perhaps together with compaction.
+    Conditions {
+        compacts: bool,
+    },
 }
 
 impl Change {
     pub(crate) fn changes_voters(&self) -> bool {
-        !matches!(self, Self::Policy(_))
+        !matches!(self, Self::Policy(_) | Self::Conditions { .. })
     }
 
     pub(crate) fn request(&self) -> (ApiKey, ApiRequest) {
@@ -70,25 +74,35 @@ impl Change {
             Self::Reassign(target) => reassignment(Some(target.clone())),
             Self::Cancel => reassignment(None),
             Self::Policy(policy) => {
-                let config = |(name, value): (&str, String)| AlteredConfig {
-                    name: name.to_owned(),
-                    value: Some(value),
-                    ..Default::default()
-                };
-                let resource = AlteredResource {
-                    resource_type: TOPIC_RESOURCE,
-                    resource_name: TOPIC.to_owned(),
-                    configs: policy.settings().map(config).into(),
-                };
-                let request = IncrementalAlterConfigsRequest {
-                    sender: Vec::new(),
-                    resources: vec![resource],
-                    validate_only: false,
-                };
-                (ApiKey::IncrementalAlterConfigs, request.into())
+                let off =
+                    (policy.cleanup == Cleanup::Delete).then(|| ("conditions", "off".to_owned()));
+                settings(policy.settings().into_iter().chain(off))
+            }
+            Self::Conditions { compacts } => {
+                let policy = compacts.then(|| ("cleanup.policy", "compact".to_owned()));
+                settings([("conditions", "on".to_owned())].into_iter().chain(policy))
             }
         }
     }
+}
+
+fn settings(all: impl Iterator<Item = (&'static str, String)>) -> (ApiKey, ApiRequest) {
+    let config = |(name, value): (&str, String)| AlteredConfig {
+        name: name.to_owned(),
+        value: Some(value),
+        ..Default::default()
+    };
+    let resource = AlteredResource {
+        resource_type: TOPIC_RESOURCE,
+        resource_name: TOPIC.to_owned(),
+        configs: all.map(config).collect(),
+    };
+    let request = IncrementalAlterConfigsRequest {
+        sender: Vec::new(),
+        resources: vec![resource],
+        validate_only: false,
+    };
+    (ApiKey::IncrementalAlterConfigs, request.into())
 }
 
 fn reassignment(replicas: Option<Vec<NodeId>>) -> (ApiKey, ApiRequest) {

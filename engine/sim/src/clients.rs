@@ -74,7 +74,7 @@ impl World {
     }
 
     /// Stands for a client that does not listen.
-    fn nobody(&self) -> usize {
+    pub(crate) fn nobody(&self) -> usize {
         self.clients.len() + self.idempotent.len()
     }
 
@@ -82,7 +82,7 @@ impl World {
         true_wall_ms(self.now)
     }
 
-    fn on_sent(&mut self, produced: &Produced) {
+    pub(crate) fn on_sent(&mut self, produced: &Produced) {
         let acknowledged = &mut self.checkers.acknowledged;
         acknowledged.on_sent(produced.op, produced.content);
         let states = &mut self.checkers.states;
@@ -118,6 +118,7 @@ impl World {
         self.sweep_idempotent();
         self.sweep_readers();
         self.ask_for_latest();
+        self.ask_for_conditions();
         if let Some(leader) = self.leader() {
             self.follow_policy(leader);
         }

@@ -103,11 +103,13 @@ pub enum Mutant {
     ClockUnchecked,
     /// A damaged snapshot is neither reported nor replaced.
     SnapshotNeverRepaired,
+    /// A leader takes no notice of conditions.
+    ConditionsIgnored,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 47] = [
+    pub const ALL: [Self; 48] = [
         Self::VoteNotPersisted,
         Self::VoteBeforeFlush,
         Self::CommitsOldEpoch,
@@ -155,6 +157,7 @@ impl Mutant {
         Self::FollowerExpires,
         Self::ClockUnchecked,
         Self::SnapshotNeverRepaired,
+        Self::ConditionsIgnored,
     ];
 
     /// Whether it can only be made where Fetches are pipelined.

@@ -60,7 +60,7 @@ impl World {
             .say(self.now, node, format_args!("{change:?}: {outcome}"));
         *match (refusal, change) {
             (Some(_), _) => &mut self.stats.refused_changes,
-            (None, Change::Policy(_)) => &mut self.stats.policy_changes,
+            (None, Change::Policy(_) | Change::Conditions { .. }) => &mut self.stats.policy_changes,
             (None, _) => &mut self.stats.voter_changes,
         } += 1;
     }

@@ -160,7 +160,11 @@ impl World {
         }
         let commits_wanted = COMMITS_PER_S_MIN * self.now / S;
         let is_short = self.now < self.scenario.ends_at;
-        let is_idle = self.scenario.ends_at > 0 && self.stats.acknowledged < commits_wanted;
+        // Only a shortened run ends before the operator has switched conditions on.
+        let lacks_keys = self.scenario.ends_at >= 60 * S
+            && self.stats.conditions_failed.min(self.stats.conditions_met) == 0;
+        let is_idle =
+            self.scenario.ends_at > 0 && (self.stats.acknowledged < commits_wanted || lacks_keys);
         if is_short || is_idle {
             if self.now > since.max(self.scenario.ends_at) + CALM_MAX {
                 return Err(self.stuck(since, "clients make too little progress"));
@@ -278,6 +282,13 @@ impl World {
 
     /// After everything: what do the disks say?
     pub(crate) fn check_final_logs(&mut self) -> Result<(), Violation> {
+        let checkers = &mut self.checkers;
+        checkers.states.follow(checkers.committed.log());
+        checkers.keys.on_final(
+            checkers.committed.log(),
+            &checkers.states,
+            checkers.kept.removable(),
+        )?;
         for node in 0..self.scenario.nodes() {
             let running = self.nodes[node].running.as_ref();
             let producers =

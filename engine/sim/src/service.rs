@@ -2,15 +2,16 @@
 //! node runs; here its requests are made, and its responses are taken apart and judged.
 
 use crate::checkers::{OpId, Violation};
+use crate::key_steps::KEY_CLIENTS;
 use crate::member_steps::MEMBERS;
 use crate::mutant::Mutant;
 use crate::node::{Asked, Reading, Running};
+use crate::produce_request::{PRODUCE_VERSION, produce_request};
 use crate::setup::{TOPIC_ID, id_of, origin};
 use crate::slow_reader::SLOW_READER;
 use crate::trace::Who;
 use crate::workload::{Produced, ReaderTold, Told};
 use crate::world::World;
-use bytes::Bytes;
 use quorate_format::CommittedOffset;
 use quorate_net::connection_set::{AnswerRoom, ConnectionId};
 use quorate_raft::{ErrorCode, NodeId, Offset, Role};
@@ -20,7 +21,7 @@ use quorate_replica::replica::Replica;
 use quorate_wire::fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
 };
-use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
+use quorate_wire::produce::ProduceResponse;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, Uuid};
 
 /// Producers' connections; each batch has one of its own, which is named after it.
@@ -30,36 +31,13 @@ pub(crate) const CONSUMERS: Lane = Lane::Loop(0);
 /// The operator's connections, one for each request.
 pub(crate) const OPERATOR: Lane = Lane::Controllers;
 
-/// Requests name the topic by its id in it.
-const PRODUCE_VERSION: i16 = 13;
 /// The first one whose refusal names the leader.
 const FETCH_VERSION: i16 = 16;
-/// How long a producer lets a node wait for the commit.
-const PRODUCE_TIMEOUT_MS: i32 = 600;
 /// How long a consumer lets it wait for records.
 const FETCH_WAIT_MS: i32 = 200;
 const FETCH_BYTES: i32 = 4096;
 /// Bytes that are appended and not flushed above which a node takes nothing more.
 const UNFLUSHED_BYTES_MAX: usize = 64 * 1024;
-
-fn produce_request(batch: Bytes) -> ApiRequest {
-    let partition = ProducePartition {
-        index: 0,
-        records: Some(batch),
-    };
-    let topic = ProduceTopic {
-        topic_id: Uuid(TOPIC_ID),
-        partition_data: [partition].into(),
-        ..Default::default()
-    };
-    let request = ProduceRequest {
-        acks: -1,
-        timeout_ms: PRODUCE_TIMEOUT_MS,
-        topic_data: [topic].into(),
-        ..Default::default()
-    };
-    request.into()
-}
 
 fn fetch_request(from: Offset, bytes: i32) -> ApiRequest {
     let partition = FetchPartition {
@@ -126,6 +104,9 @@ impl World {
             return Ok(());
         }
         running.asked.insert(op, asked);
+        if op.0 % 8 == 4 {
+            self.step_keys(node, running);
+        }
         if op.0 % 16 == 8 {
             self.step_member(node, running);
         }
@@ -228,6 +209,9 @@ impl World {
         match answer.reply {
             Reply::Response(response) if answer.lane == MEMBERS => {
                 self.on_member_response(node, running, (number, response))
+            }
+            Reply::Response(response) if answer.lane == KEY_CLIENTS => {
+                self.on_key_response(node, number, response)
             }
             Reply::Response(ApiResponse::Produce(response)) => {
                 self.on_produce_response(node, running, OpId(number), &response)

@@ -81,6 +81,12 @@ counts! {
     lulls: "commits after faults",
     /// Latest offsets that were reported and checked.
     latest_offsets: "latest offsets",
+    /// Reads by key that were checked.
+    key_reads: "reads by key",
+    /// Conditional writes that were stored.
+    conditions_met: "conditions met",
+    /// Conditional writes that were refused.
+    conditions_failed: "conditions failed",
     /// Heartbeats and commits of a group's member that succeeded.
     member_requests: "requests of a member",
     /// Final maps of the slow reader that were checked.

@@ -207,7 +207,10 @@ impl World {
             Input::SnapshotDone(done) => replica.on_snapshot_done(now, *done),
             Input::Produce(produced) => return self.produce(node, running, produced),
             Input::Consume { reader, from } => return self.consume(node, running, reader, from),
-            Input::Latest(question) => self.list_latest(node, running, question),
+            Input::Latest(question) => {
+                self.list_latest(node, running, question);
+                self.step_keys(node, running);
+            }
             Input::Change(number) => self.take_change(node, running, number),
             Input::HangUp { lane, number } => Self::hang_up(running, lane, number),
             Input::Shutdown => {

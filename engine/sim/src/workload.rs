@@ -4,11 +4,11 @@
 //! wants to send at a certain pace, and catches up with it when it was held up. A consumer reads on
 //! from where it was, and starts again at a random place now and then.
 
-use crate::checkers::{OpId, ReaderMap, content_of};
+use crate::checkers::{KeyAt, OpId, ReaderMap, content_of};
 use crate::queue::{MS, Nanos, US};
 use crate::rng::Rng;
 use bytes::Bytes;
-use quorate_format::{BatchBuilder, BatchHeader, NewRecord};
+use quorate_format::{BatchBuilder, BatchHeader, Condition, NewRecord};
 use quorate_raft::{NodeId, Offset};
 use std::collections::VecDeque;
 
@@ -203,6 +203,40 @@ impl Batches {
         self.fill(client, timestamp, 60, builder)
     }
 
+    /// A key to read: one that all write, one that is seldom written, or one only for conditions.
+    pub(crate) fn some_key(&mut self) -> [u8; 8] {
+        let passing = self.passing.get(self.rng.index(4 * PASSING_KEYS));
+        let others = [self.rng.below(KEYS), u64::MAX - self.rng.below(2)];
+        passing
+            .copied()
+            .unwrap_or(self.rng.pick(&others))
+            .to_be_bytes()
+    }
+
+    /// The first batch of a producer's epoch. It sets or deletes a key that has the expected state.
+    pub(crate) fn next_conditional(
+        &mut self,
+        client: usize,
+        timestamp: i64,
+        (id, epoch): (i64, i16),
+        (key, expected): KeyAt,
+        has_header: bool,
+    ) -> Produced {
+        let condition = expected.map_or(Condition::<&[u8]>::Absent, Condition::Offset);
+        let (op, text) = (self.next_op(), condition.value());
+        self.made += 1;
+        let mut builder = BatchBuilder::produced().idempotent(id, epoch, 0);
+        builder.push(NewRecord {
+            timestamp,
+            key: Some(&key),
+            value: self.rng.chance(600).then_some(&op.0.to_be_bytes()),
+            headers: has_header
+                .then_some((condition.name(), Some(&*text)))
+                .as_slice(),
+        });
+        Self::finish(client, op, builder)
+    }
+
     fn fill(
         &mut self,
         client: usize,
@@ -225,10 +259,14 @@ impl Batches {
                 ..NewRecord::value(timestamp, &value)
             });
         }
+        Self::finish(client, op, builder)
+    }
+
+    fn finish(client: usize, op: OpId, builder: BatchBuilder) -> Produced {
         let batch = Bytes::from(builder.build());
         let header = BatchHeader::parse(&batch).expect("a batch was made");
         let content = content_of(&header);
-        let records = u32::try_from(records).expect("at most 5");
+        let records = header.count.unsigned_abs();
         Produced {
             client,
             op,

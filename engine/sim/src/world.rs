@@ -7,10 +7,11 @@
 
 use crate::change::Change;
 use crate::checkers::{
-    Acknowledged, Committed, Contents, DurableLog, History, Kept, Leaders, Leaderships, OpId,
+    Acknowledged, Committed, Contents, DurableLog, History, Kept, Keys, Leaders, Leaderships, OpId,
     Reads, States, Violation, Votes,
 };
 use crate::clocks::Clocks;
+use crate::key_clients::KeyClients;
 use crate::network::{ExchangeId, Network};
 use crate::node::{GroupStep, Input, Node};
 use crate::plan::{Phase, Planned};
@@ -114,6 +115,7 @@ pub(crate) struct Checkers {
     pub(crate) states: States,
     pub(crate) reads: Reads,
     pub(crate) kept: Kept,
+    pub(crate) keys: Keys,
     /// By node.
     pub(crate) logs: Vec<DurableLog>,
     /// Of disks that were lost and replaced. What a voter had acknowledged counts until it is
@@ -142,6 +144,7 @@ pub(crate) struct World {
     pub(crate) pass: Option<Pass>,
     /// Requests of readers and of the operator so far.
     pub(crate) questions: u64,
+    pub(crate) key_clients: KeyClients,
     pub(crate) member: crate::member::GroupMember,
     /// The newest batch that a client knows to be committed.
     pub(crate) newest_acknowledged: Option<OpId>,
@@ -194,6 +197,7 @@ impl World {
             states: States::default(),
             reads: Reads::default(),
             kept: Kept::default(),
+            keys: Keys::default(),
             lost: BTreeMap::new(),
             logs: (0..=scenario.nodes())
                 .map(|index| DurableLog::new(id_of(index)))
@@ -212,6 +216,7 @@ impl World {
             readers: Vec::new(),
             questions: 0,
             member: Default::default(),
+            key_clients: KeyClients::default(),
             pass: None,
             newest_acknowledged: None,
             joining: None,

@@ -35,6 +35,7 @@ fn seeds_do_enough_and_break_no_promise() {
         assert!(stats.acknowledged >= commits_wanted, "seed {seed}: {stats}");
         assert!(stats.lulls > 0, "seed {seed}: {stats}");
         assert!(stats.latest_offsets > 0, "seed {seed}: {stats}");
+        assert!(stats.conditions_failed > 0, "seed {seed}: {stats}");
         totals += stats;
     }
     println!("{totals}");

@@ -26,8 +26,8 @@ pub struct States {
     committed: Vec<Option<Record>>,
     /// For each of them, the offset of the next record with its key.
     replaced_at: Vec<Option<Offset>>,
-    /// The latest record of each key among them.
-    latest: BTreeMap<Vec<u8>, Offset>,
+    /// The records of each key among them.
+    by_key: BTreeMap<Vec<u8>, Vec<Offset>>,
     /// Ends of snapshots, and the true times at which they were made, in ms.
     made: Vec<(Offset, i64)>,
     /// The bytes of each snapshot that a node made, as a sum.
@@ -98,10 +98,12 @@ impl States {
             }
             for (index, offset) in (entry.base.0..entry.end.0).enumerate() {
                 let record = sent.map(|records| records[index].clone());
-                if let Some((key, _)) = &record
-                    && let Some(before) = self.latest.insert(key.clone(), Offset(offset))
-                {
-                    self.replaced_at[place_of(before)] = Some(Offset(offset));
+                if let Some((key, _)) = &record {
+                    let offsets = self.by_key.entry(key.clone()).or_default();
+                    if let Some(before) = offsets.last() {
+                        self.replaced_at[place_of(*before)] = Some(Offset(offset));
+                    }
+                    offsets.push(Offset(offset));
                 }
                 self.replaced_at.push(None);
                 self.committed.push(record);
@@ -112,6 +114,20 @@ impl States {
     fn at(&self, offset: Offset) -> Option<&Record> {
         let index = usize::try_from(offset.0).ok()?;
         self.committed.get(index)?.as_ref()
+    }
+
+    /// The offset of the value that `key` has after the records before `end`.
+    #[must_use]
+    pub fn value_before(&self, key: &[u8], end: Offset) -> Option<Offset> {
+        let offsets = self.by_key.get(key)?;
+        let last = *offsets[..offsets.partition_point(|offset| *offset < end)].last()?;
+        self.at(last)?.1.map(|_| last)
+    }
+
+    /// Whether the record at `offset` has this value.
+    #[must_use]
+    pub fn has_value(&self, offset: Offset, value: Option<&[u8]>) -> bool {
+        self.at(offset).and_then(|record| record.1) == value.map(sum)
     }
 
     /// What the committed records from `start` to `end` stand for.

@@ -408,6 +408,16 @@ pub enum Violation {
         /// Where the record stands.
         offset: Offset,
     },
+    /// A read, a refusal or a committed condition has a state of a key that is not true.
+    #[error("a key had its value at {found:?}, which is not true anywhere from {from} to {to}")]
+    WrongKey {
+        /// The offset of its value, if it had one.
+        found: Option<Offset>,
+        /// The first end of the log that could count.
+        from: Offset,
+        /// The last one.
+        to: Offset,
+    },
     /// The latest offset hides a record that a client knew before it asked.
     #[error("node {node} reported the latest offset {end}, but clients knew {known} before")]
     StaleLatestOffset {
