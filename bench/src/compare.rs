@@ -6,7 +6,7 @@
 
 mod contestant;
 #[cfg_attr(not(feature = "peers"), path = "compare/no_peers.rs")]
-mod peers;
+pub(crate) mod peers;
 
 use crate::commit::Plan;
 use crate::latency::Latencies;

@@ -14,6 +14,9 @@ mod disturbed;
 mod echo;
 mod failover;
 mod floor;
+mod key_calls;
+mod key_index;
+mod keys;
 mod latency;
 mod log;
 mod meter;
@@ -81,6 +84,12 @@ enum Command {
     /// Run `bench/peers/get` first, and build with `--features peers`. The command starts the nodes
     /// of all systems on this machine and measures the systems in turn.
     Compare(compare::Arguments),
+    /// Compare conditional puts and reads by key with those of etcd and NATS, in one run
+    ///
+    /// Run `bench/peers/get` first, and build with `--features peers`.
+    Keys(keys::Arguments),
+    /// Measure memory, start, get and list of one voter, by the number of its keys
+    KeyIndex(key_index::Arguments),
     /// Measure how long clients wait for a new leader after a fault
     ///
     /// The command starts three voters with default timeouts and one client for each. It measures
@@ -136,6 +145,8 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         Command::EchoServer => echo::serve(),
         Command::Failover(arguments) => failover::run(&arguments),
         Command::Floor(arguments) => floor::run(&arguments),
+        Command::KeyIndex(arguments) => key_index::run(&arguments),
+        Command::Keys(arguments) => keys::run(&arguments),
         Command::Log(arguments) => log::run(&arguments),
         Command::Open(arguments) => open::run(&arguments),
         Command::Report(arguments) => report::run(&arguments),

@@ -159,7 +159,7 @@ impl Quorum {
     }
 
     /// Starts a voter, mostly kept to one CPU where there are few, as `quorate dev` does it.
-    fn run(&mut self, id: i32) -> io::Result<()> {
+    pub(crate) fn run(&mut self, id: i32) -> io::Result<()> {
         self.voters_mut().start(id)?;
         let process = self.voters().process(id).map(u32::cast_signed);
         if let Some(process) = process.and_then(Pid::from_raw)
@@ -337,6 +337,16 @@ impl Quorum {
             true => Ok(()),
             false => Err(String::from_utf8_lossy(&output.stderr).into()),
         }
+    }
+
+    pub(crate) fn switch_conditions_on(&self) -> Result<(), Box<dyn Error>> {
+        self.wait_until_whole()?;
+        self.change(&["policy", "--set", "conditions=on"])
+    }
+
+    /// Kills a voter, and waits for its end.
+    pub(crate) fn kill(&mut self, id: i32) -> Result<(), Box<dyn Error>> {
+        self.voters_mut().kill(id)
     }
 
     /// Moves the leadership to this voter.

@@ -170,7 +170,7 @@ fn commit(leader: &Leader, latencies: &mut Latencies) -> Result<(), Box<dyn Erro
     Ok(())
 }
 
-fn forget_pages(files: &[PathBuf]) -> io::Result<()> {
+pub(crate) fn forget_pages(files: &[PathBuf]) -> io::Result<()> {
     files
         .iter()
         .try_for_each(|path| Ok(fadvise(File::open(path)?, 0, None, Advice::DontNeed)?))

@@ -1,14 +1,14 @@
 //! Reports: measures a topic, and writes its page with CSV files and pictures beside it.
 //!
-//! `performance`, `storage`, `functions`, `failover`, `snapshots` and `security` write one page
-//! each. `origin`
-//! describes where and when figures were measured, `table` writes them, and `summary` picks the
-//! headline figures.
+//! `performance`, `storage`, `functions`, `failover`, `snapshots`, `security` and `keys` write one
+//! page each. `origin` describes where and when figures were measured, `table` writes them, and
+//! `summary` picks the headline figures.
 //! `plot` and `flame` draw.
 
 mod failover;
 mod flame;
 mod functions;
+mod keys;
 mod origin;
 mod performance;
 mod plot;
@@ -29,7 +29,7 @@ use std::process::{Command, Stdio};
 const PUBLISHED: &str = "perf-reports";
 const QUICK: &str = "target/perf-reports";
 
-const TOPICS: [&str; 8] = [
+const TOPICS: [&str; 9] = [
     "performance",
     "scale",
     "peers",
@@ -38,6 +38,7 @@ const TOPICS: [&str; 8] = [
     "failover",
     "snapshots",
     "security",
+    "keys",
 ];
 
 #[derive(clap::Args)]
@@ -66,6 +67,9 @@ pub(crate) struct Arguments {
     /// Directory into which `bench/peers/get` put the other systems
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
+    /// Program of the voters, for the report `keys`. Default: `quorate` beside this program
+    #[arg(long, value_name = "PATH")]
+    quorate: Option<String>,
     /// Date of the measurement, which the report shows
     #[arg(long, value_name = "YYYY-MM-DD", default_value_t = today())]
     date: String,
@@ -77,6 +81,9 @@ fn today() -> String {
 
 /// Writes a report, and prints the path of its page.
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    if arguments.quorate.is_some() && arguments.topic != "keys" {
+        return Err("only the report `keys` takes --quorate. Leave it out".into());
+    }
     let report = Report { arguments };
     fs::create_dir_all(report.out())?;
     let text = match report.page() {
@@ -85,6 +92,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         "functions" => functions::write(&report)?,
         "snapshots" => snapshots::write(&report)?,
         "security" => security::write(&report)?,
+        "keys" => keys::write(&report)?,
         _ => failover::write(&report)?,
     };
     let path = report.out().join(format!("{}.md", report.page()));

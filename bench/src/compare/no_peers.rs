@@ -2,10 +2,12 @@
 
 use super::contestant::Field;
 use super::{Arguments, Row};
+use crate::key_calls::System;
 use std::error::Error;
+use std::path::Path;
 
-const NOT_BUILT: &str = "this program was built without the clients of other systems. Run `cargo \
-                         run --release -p quorate-bench --features peers -- compare`";
+const NOT_BUILT: &str = "this program was built without the clients of other systems. Build it \
+                         with `cargo build --release -p quorate-bench --features peers`";
 
 pub(super) fn add_etcd(_: &mut Field, _: &Arguments) -> Result<(), Box<dyn Error>> {
     Err(NOT_BUILT.into())
@@ -24,5 +26,9 @@ pub(super) fn kafka_raft(
     _: usize,
     _: impl FnMut(f64) -> Result<Vec<Row>, Box<dyn Error>>,
 ) -> Result<Vec<Row>, Box<dyn Error>> {
+    Err(NOT_BUILT.into())
+}
+
+pub(crate) fn key_stores(_: &Path, _: &Path) -> Result<[System; 2], Box<dyn Error>> {
     Err(NOT_BUILT.into())
 }

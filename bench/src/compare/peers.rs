@@ -1,20 +1,25 @@
 //! Other systems: their nodes, and clients for them. Only with the feature `peers`.
 //!
 //! `processes` keeps the nodes, which `etcd`, `kafka` and `kafka_raft` start; `grpc` and
-//! `librdkafka` are clients.
+//! `librdkafka` are clients. `etcd_keys` and `nats_keys` make calls by key.
 
 mod etcd;
+mod etcd_keys;
 mod grpc;
 mod kafka;
 mod kafka_raft;
 mod librdkafka;
 mod nats;
+mod nats_keys;
 mod processes;
 
 use super::Arguments;
 use super::contestant::{Contestant, Field, by_ring};
+use crate::key_calls::System;
 use crate::quorum::TOPIC;
 use std::error::Error;
+use std::path::Path;
+use std::rc::Rc;
 
 pub(super) use kafka_raft::kafka_raft;
 
@@ -39,7 +44,7 @@ pub(super) fn add_etcd(field: &mut Field, arguments: &Arguments) -> Result<(), B
 }
 
 pub(super) fn add_nats(field: &mut Field, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
-    let processes = nats::start(&arguments.peers_dir, &arguments.dir)?;
+    let processes = nats::start(&arguments.peers_dir, &arguments.dir, &nats::LOG)?;
     field.contestants.push(Contestant {
         name: "nats (sync always)",
         processes: processes.ids(),
@@ -82,4 +87,23 @@ pub(super) fn add_kafka(field: &mut Field, arguments: &Arguments) -> Result<(), 
     }
     field.others.push(Box::new(processes));
     Ok(())
+}
+
+/// Starts etcd and NATS for calls by key. The client of NATS makes only conditional puts.
+pub(crate) fn key_stores(peers: &Path, parent: &Path) -> Result<[System; 2], Box<dyn Error>> {
+    let (etcd, endpoints) = etcd::start(peers, parent)?;
+    let nats = nats::start(peers, parent, &nats_keys::BUCKET)?;
+    grpc::wait_for_leader(&endpoints)?;
+    Ok([
+        System {
+            processes: etcd.ids(),
+            run: Box::new(move |call, plan| etcd_keys::run(&endpoints, call, plan)),
+            _nodes: Rc::new(etcd),
+        },
+        System {
+            processes: nats.ids(),
+            run: Box::new(|_, plan| nats_keys::run(plan)),
+            _nodes: Rc::new(nats),
+        },
+    ])
 }

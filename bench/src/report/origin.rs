@@ -127,3 +127,21 @@ fn commit() -> String {
     let name = name.and_then(|output| String::from_utf8(output.stdout).ok());
     name.map_or("unknown".into(), |name| name.trim().to_owned())
 }
+
+/// Names and versions of etcd and NATS in `directory`.
+pub(super) fn versions(directory: &Path) -> Vec<String> {
+    let programs = [
+        ("etcd", "etcd", "etcd Version: "),
+        ("NATS", "nats-server", "nats-server: v"),
+    ];
+    let programs = programs.into_iter().filter_map(|(name, file, prefix)| {
+        let output = Command::new(directory.join(file))
+            .arg("--version")
+            .output()
+            .ok()?;
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        let version = text.lines().next()?.strip_prefix(prefix)?;
+        Some(format!("{name} {version}"))
+    });
+    programs.collect()
+}

@@ -18,7 +18,6 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 use std::error::Error;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
 
@@ -256,26 +255,13 @@ fn read_origins(path: &Path) -> Result<Vec<Origin>, Box<dyn Error>> {
 
 /// The versions of the other systems, as their files tell them.
 fn others(directory: &Path) -> String {
-    let programs = [
-        ("etcd", "etcd", "etcd Version: "),
-        ("NATS", "nats-server", "nats-server: v"),
-    ];
-    let programs = programs.into_iter().filter_map(|(name, file, prefix)| {
-        let output = Command::new(directory.join(file))
-            .arg("--version")
-            .output()
-            .ok()?;
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let version = text.lines().next()?.strip_prefix(prefix)?;
-        Some(format!("{name} {version}"))
-    });
     let jars = fs::read_dir(directory.join("kafka")).into_iter().flatten();
     let kafka = jars.flatten().filter_map(|jar| {
         let name = jar.file_name().to_string_lossy().into_owned();
         let version = name.strip_prefix("kafka_2.13-")?.strip_suffix(".jar")?;
         Some(format!("Kafka {version}"))
     });
-    let all = programs.chain(kafka);
+    let all = super::origin::versions(directory).into_iter().chain(kafka);
     all.collect::<Vec<_>>().join(", ")
 }
 

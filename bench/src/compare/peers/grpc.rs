@@ -4,6 +4,7 @@
 //! members is in the figures: it takes CPU time that they could use.
 
 use crate::commit::{CONNECTIONS_MAX, Plan};
+use crate::key_calls::block_on;
 use crate::latency::Latencies;
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::client::SendRequest;
@@ -15,7 +16,6 @@ use rustix::time::{
 };
 use std::cell::RefCell;
 use std::error::Error;
-use std::future::Future;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use tokio::io::unix::AsyncFd;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::spawn_local;
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
@@ -38,22 +38,22 @@ const PATIENCE: Duration = Duration::from_secs(30);
 type Failure = Box<dyn Error>;
 
 #[derive(Message)]
-struct PutRequest {
+pub(super) struct PutRequest {
     #[prost(bytes = "bytes", tag = "1")]
-    key: Bytes,
+    pub(super) key: Bytes,
     #[prost(bytes = "bytes", tag = "2")]
-    value: Bytes,
+    pub(super) value: Bytes,
 }
 
 #[derive(Message)]
-struct ResponseHeader {
+pub(super) struct ResponseHeader {
     #[prost(uint64, tag = "2")]
     member_id: u64,
     #[prost(int64, tag = "3")]
-    revision: i64,
+    pub(super) revision: i64,
 }
 
-/// Of every request here, as far as it matters.
+/// Of a Put or a Status, as far as it matters.
 #[derive(Message)]
 struct Response {
     #[prost(message, optional, tag = "1")]
@@ -71,13 +71,6 @@ struct Run {
     latencies: RefCell<Latencies>,
 }
 
-fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    LocalSet::new().block_on(&runtime, work)
-}
-
 /// Waits until one of the members leads.
 pub(super) fn wait_for_leader(endpoints: &[String]) -> Result<(), Failure> {
     let end = Instant::now() + PATIENCE;
@@ -93,11 +86,7 @@ pub(super) fn wait_for_leader(endpoints: &[String]) -> Result<(), Failure> {
 /// Runs the plan against the member that leads.
 pub(super) fn run(endpoints: &[String], plan: &Plan) -> Result<Latencies, Failure> {
     block_on(async {
-        let leader = leader(endpoints).await?;
-        let mut connections = Vec::new();
-        for _ in 0..plan.clients.min(CONNECTIONS_MAX) {
-            connections.push(connect(leader).await?);
-        }
+        let connections = connect_to_leader(endpoints, plan).await?;
         let begin = Instant::now();
         let start = begin + plan.warm_up;
         let run = Rc::new(Run {
@@ -113,6 +102,18 @@ pub(super) fn run(endpoints: &[String], plan: &Plan) -> Result<Latencies, Failur
         let run = Rc::into_inner(run).ok_or("a commit is still in flight")?;
         Ok(run.latencies.into_inner())
     })
+}
+
+pub(super) async fn connect_to_leader(
+    endpoints: &[String],
+    plan: &Plan,
+) -> Result<Vec<SendRequest<Bytes>>, Failure> {
+    let leader = leader(endpoints).await?;
+    let mut connections = Vec::new();
+    for _ in 0..plan.clients.min(CONNECTIONS_MAX) {
+        connections.push(connect(leader).await?);
+    }
+    Ok(connections)
 }
 
 async fn closed_loop(run: &Rc<Run>, clients: usize) -> Result<(), Failure> {
@@ -177,7 +178,7 @@ impl Run {
             key: format!("{client}-{}", number % KEYS).into(),
             value: self.value.clone(),
         };
-        let response = ask(connection, PUT, &put).await?;
+        let response: Response = ask(connection, PUT, &put).await?;
         let revision = response.header.map_or(0, |header| header.revision);
         if revision == 0 {
             return Err("the response to a put has no revision".into());
@@ -192,7 +193,7 @@ impl Run {
 /// The endpoint that leads.
 async fn leader(endpoints: &[String]) -> Result<&str, Failure> {
     for endpoint in endpoints {
-        let status = ask(&connect(endpoint).await?, STATUS, &()).await?;
+        let status: Response = ask(&connect(endpoint).await?, STATUS, &()).await?;
         if status.leader != 0
             && status
                 .header
@@ -216,11 +217,11 @@ async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>, Failure> {
 }
 
 /// One request and its response.
-async fn ask(
+pub(super) async fn ask<R: Message + Default>(
     connection: &SendRequest<Bytes>,
     path: &str,
     message: &impl Message,
-) -> Result<Response, Failure> {
+) -> Result<R, Failure> {
     let request = Request::builder()
         .method(Method::POST)
         .version(Version::HTTP_2)
@@ -248,7 +249,7 @@ async fn ask(
     if let Some(trailers) = stream.trailers().await? {
         check(&trailers)?;
     }
-    Ok(Response::decode(answer.get(5..).unwrap_or_default())?)
+    Ok(R::decode(answer.get(5..).unwrap_or_default())?)
 }
 
 /// gRPC tells its errors in the headers of a response without a body, else behind it.

@@ -17,12 +17,21 @@ use std::{fs, thread};
 /// The ports for clients. A server has its port as its name.
 const PORTS: [u16; 3] = [32_422, 32_423, 32_424];
 const PEER_PORT_DISTANCE: u16 = 10;
-const STREAM: &str = r#"{"name":"log","subjects":["log"],"storage":"file","num_replicas":3}"#;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
-pub(super) fn start(peers: &Path, parent: &Path) -> Outcome<Processes> {
+pub(super) struct Stream {
+    pub(super) name: &'static str,
+    pub(super) config: &'static str,
+}
+
+pub(super) const LOG: Stream = Stream {
+    name: "log",
+    config: r#"{"name":"log","subjects":["log"],"storage":"file","num_replicas":3}"#,
+};
+
+pub(super) fn start(peers: &Path, parent: &Path, stream: &Stream) -> Outcome<Processes> {
     let program = brought(peers, "nats-server")?;
     let mut processes = Processes::new(parent, "nats")?;
     let peer = |port| format!("127.0.0.1:{}", port + PEER_PORT_DISTANCE);
@@ -43,21 +52,17 @@ pub(super) fn start(peers: &Path, parent: &Path) -> Outcome<Processes> {
         command.arg("-c").arg(config);
         processes.start(&port.to_string(), command)?;
     }
-    leader()?;
+    leader(stream)?;
     Ok(processes)
 }
 
 /// The port of the stream's leader. The first call creates the stream.
-fn leader() -> Outcome<u16> {
+fn leader(stream: &Stream) -> Outcome<u16> {
     let create = || -> Outcome<u16> {
         let mut connection = Connection::open(PORTS[0], Duration::from_secs(2))?;
-        connection.publish("$JS.API.STREAM.CREATE.log", 0, STREAM.as_bytes())?;
-        let info: Value = loop {
-            connection.output.flush()?;
-            if let Some((_, text)) = connection.next_reply()? {
-                break serde_json::from_str(&text)?;
-            }
-        };
+        let subject = format!("$JS.API.STREAM.CREATE.{}", stream.name);
+        connection.publish(&subject, 0, stream.config.as_bytes())?;
+        let info: Value = serde_json::from_str(&connection.wait_for_reply()?.1)?;
         let name = info["cluster"]["leader"].as_str();
         Ok(name
             .ok_or_else(|| format!("NATS has no leader: {info}"))?
@@ -72,7 +77,7 @@ fn leader() -> Outcome<u16> {
     }
 }
 
-struct Connection {
+pub(super) struct Connection {
     input: BufReader<TcpStream>,
     output: BufWriter<TcpStream>,
     /// The subject of its replies.
@@ -88,7 +93,7 @@ impl Connection {
         let mut output = BufWriter::with_capacity(64 << 10, stream.try_clone()?);
         write!(
             output,
-            "CONNECT {{\"verbose\":false}}\r\nSUB {inbox}.* 1\r\n"
+            "CONNECT {{\"verbose\":false,\"headers\":true}}\r\nSUB {inbox}.* 1\r\n"
         )?;
         Ok(Self {
             input: BufReader::new(stream),
@@ -106,6 +111,33 @@ impl Connection {
         )?;
         self.output.write_all(value)?;
         Ok(self.output.write_all(b"\r\n")?)
+    }
+
+    pub(super) fn publish_with(
+        &mut self,
+        headers: &str,
+        subject: &str,
+        client: usize,
+        value: &[u8],
+    ) -> Outcome<()> {
+        write!(
+            self.output,
+            "HPUB {subject} {}.{client} {} {}\r\n{headers}",
+            self.inbox,
+            headers.len(),
+            headers.len() + value.len()
+        )?;
+        self.output.write_all(value)?;
+        Ok(self.output.write_all(b"\r\n")?)
+    }
+
+    pub(super) fn wait_for_reply(&mut self) -> Outcome<(usize, String)> {
+        loop {
+            self.output.flush()?;
+            if let Some(reply) = self.next_reply()? {
+                return Ok(reply);
+            }
+        }
     }
 
     fn line(&mut self) -> Outcome<String> {
@@ -130,17 +162,47 @@ impl Connection {
     }
 }
 
-/// Runs a closed loop at the leader of the stream.
+/// The messages of the clients in a closed loop.
+pub(super) trait Messages {
+    fn send(&self, connection: &mut Connection, client: usize) -> Outcome<()>;
+
+    fn on_ack(&mut self, _client: usize, _text: &str) -> Outcome<()> {
+        Ok(())
+    }
+}
+
+/// Appends this value to [`LOG`].
+struct Appends(Vec<u8>);
+
+impl Messages for Appends {
+    fn send(&self, connection: &mut Connection, client: usize) -> Outcome<()> {
+        connection.publish("log", client, &self.0)
+    }
+}
+
+/// Runs a closed loop at the leader of [`LOG`].
 pub(super) fn run(plan: &Plan) -> Outcome<Latencies> {
-    let (port, count) = (leader()?, plan.clients.min(CONNECTIONS_MAX));
-    let mut connections = (0..count)
+    let mut appends = Appends(vec![b'v'; plan.record_size]);
+    closed_loop(&mut connect_to_leader(&LOG, plan)?, plan, &mut appends)
+}
+
+pub(super) fn connect_to_leader(stream: &Stream, plan: &Plan) -> Outcome<Vec<Connection>> {
+    let (port, count) = (leader(stream)?, plan.clients.min(CONNECTIONS_MAX));
+    (0..count)
         .map(|_| Connection::open(port, PATIENCE))
-        .collect::<Outcome<Vec<_>>>()?;
-    let (value, begin) = (vec![b'v'; plan.record_size], Instant::now());
+        .collect()
+}
+
+pub(super) fn closed_loop(
+    connections: &mut [Connection],
+    plan: &Plan,
+    messages: &mut impl Messages,
+) -> Outcome<Latencies> {
+    let (count, begin) = (connections.len(), Instant::now());
     let measured = begin + plan.warm_up..begin + plan.warm_up + plan.duration;
     let (mut started, mut in_flight) = (vec![begin; plan.clients], plan.clients);
     for client in 0..plan.clients {
-        connections[client % count].publish("log", client, &value)?;
+        messages.send(&mut connections[client % count], client)?;
     }
     let mut latencies = Latencies::new();
     while in_flight > 0 {
@@ -168,13 +230,14 @@ pub(super) fn run(plan: &Plan) -> Outcome<Latencies> {
                 if text.contains("error") || !text.contains("seq") {
                     return Err(format!("NATS refused a record: {text}").into());
                 }
+                messages.on_ack(client, &text)?;
                 let now = Instant::now();
                 let start = std::mem::replace(&mut started[client], now);
                 if measured.contains(&start) {
                     latencies.record(now - start);
                 }
                 match now < measured.end {
-                    true => connection.publish("log", client, &value)?,
+                    true => messages.send(connection, client)?,
                     false => in_flight -= 1,
                 }
             }

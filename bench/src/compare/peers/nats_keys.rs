@@ -1,0 +1,76 @@
+//! Updates in a key-value bucket of NATS: messages that name the last sequence of their subject.
+
+use super::nats::{Connection, Messages, Stream, closed_loop, connect_to_leader};
+use crate::commit::Plan;
+use crate::key_calls::{Outcome, STALE_STORED, new_key};
+use crate::latency::Latencies;
+use serde::Deserialize;
+
+/// A bucket with a history of one value.
+pub(super) const BUCKET: Stream = Stream {
+    name: "KV_keys",
+    config: r#"{"name":"KV_keys","subjects":["$KV.keys.>"],"storage":"file","num_replicas":3,
+        "max_msgs_per_subject":1,"discard":"new","allow_rollup_hdrs":true,"deny_delete":true,
+        "allow_direct":true}"#,
+};
+
+#[derive(Deserialize)]
+struct Ack {
+    /// 0 in a refusal.
+    #[serde(default)]
+    seq: u64,
+}
+
+struct Updates {
+    /// The subjects of each client, with their last sequences. An absent key has 0.
+    ///
+    /// Two keys take turns: NATS acknowledges an update before it releases the key, and refuses
+    /// a correct next update in between (error 10164).
+    keys: Vec<[(String, u64); 2]>,
+    value: Vec<u8>,
+}
+
+impl Messages for Updates {
+    fn send(&self, connection: &mut Connection, client: usize) -> Outcome<()> {
+        let (subject, sequence) = &self.keys[client][0];
+        let headers =
+            format!("NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: {sequence}\r\n\r\n");
+        connection.publish_with(&headers, subject, client, &self.value)
+    }
+
+    fn on_ack(&mut self, client: usize, text: &str) -> Outcome<()> {
+        let Ack { seq } = serde_json::from_str(text)?;
+        self.keys[client].swap(0, 1);
+        match std::mem::replace(&mut self.keys[client][1].1, seq) < seq {
+            true => Ok(()),
+            false => Err(format!("NATS did not store an update: {text}").into()),
+        }
+    }
+}
+
+pub(super) fn run(plan: &Plan) -> Outcome<Latencies> {
+    let mut connections = connect_to_leader(&BUCKET, plan)?;
+    let keys =
+        (0..plan.clients).map(|_| [new_key(), new_key()].map(|key| (format!("$KV.keys.{key}"), 0)));
+    let mut updates = Updates {
+        keys: keys.collect(),
+        value: vec![b'v'; plan.record_size],
+    };
+    for _key in 0..2 {
+        for client in 0..plan.clients {
+            updates.send(&mut connections[0], client)?;
+        }
+        for _ in 0..plan.clients {
+            let (client, text) = connections[0].wait_for_reply()?;
+            updates.on_ack(client, &text)?;
+        }
+    }
+    let latencies = closed_loop(&mut connections, plan, &mut updates)?;
+    updates.keys[0][0].1 -= 1;
+    updates.send(&mut connections[0], 0)?;
+    let (_, text) = connections[0].wait_for_reply()?;
+    match text.contains("wrong last sequence: ") {
+        true => Ok(latencies),
+        false => Err(format!("{STALE_STORED}: {text}").into()),
+    }
+}

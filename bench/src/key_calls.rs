@@ -1,0 +1,186 @@
+//! A closed loop of calls by key, in which each client has its own key and checks each result.
+
+use crate::commit::Plan;
+use crate::latency::Latencies;
+use crate::quorum::{Quorum, TOPIC};
+use bytes::Bytes;
+use quorate_client::{Client, ClientOptions, Condition, KeyError, ListenerKind, Offset, Write};
+use std::any::Any;
+use std::cell::RefCell;
+use std::error::Error;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+use tokio::task::{LocalSet, spawn_local};
+
+pub(crate) type Outcome<T> = Result<T, Box<dyn Error>>;
+
+pub(crate) const STALE_STORED: &str = "a put with an outdated condition was not refused";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Call {
+    Put,
+    ConditionalPut,
+    Get,
+}
+
+type Load = Box<dyn Fn(Call, &Plan) -> Outcome<Latencies>>;
+
+/// Three running replicas, and their client.
+pub(crate) struct System {
+    pub(crate) processes: Vec<u32>,
+    pub(crate) run: Load,
+    /// The replicas end with this value.
+    pub(crate) _nodes: Rc<dyn Any>,
+}
+
+/// A connection to a key-value store. A version is an offset or a revision.
+pub(crate) trait Store: Clone + 'static {
+    /// Returns the new version, or `None` if the key is not at the `expected` version.
+    async fn store(
+        &self,
+        key: &Bytes,
+        value: &Bytes,
+        expected: Option<i64>,
+    ) -> Outcome<Option<i64>>;
+
+    /// The version and the value of a key.
+    async fn load(&self, key: &Bytes) -> Outcome<Option<(i64, Bytes)>>;
+}
+
+pub(crate) fn block_on<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    LocalSet::new().block_on(&runtime, work)
+}
+
+/// A key that this process has not used yet.
+pub(crate) fn new_key() -> String {
+    static USED: AtomicU64 = AtomicU64::new(0);
+    format!("key-{:08}", USED.fetch_add(1, Ordering::Relaxed))
+}
+
+/// Runs the futures concurrently, and returns their results in order.
+pub(crate) async fn all<T: 'static>(
+    futures: impl Iterator<Item = impl Future<Output = Outcome<T>> + 'static>,
+) -> Outcome<Vec<T>> {
+    let mut results = Vec::new();
+    for task in futures.map(spawn_local).collect::<Vec<_>>() {
+        results.push(task.await??);
+    }
+    Ok(results)
+}
+
+/// The only client of a key.
+struct Owner<S> {
+    store: S,
+    key: Bytes,
+    value: Bytes,
+    version: i64,
+}
+
+impl<S: Store> Owner<S> {
+    async fn call(&mut self, call: Call) -> Outcome<()> {
+        let Self {
+            store,
+            key,
+            value,
+            version,
+        } = self;
+        if call == Call::Get {
+            return match store.load(key).await? {
+                Some(found) if found.0 == *version && found.1 == *value => Ok(()),
+                _ => Err(format!("a get of {key:?} did not return version {version}").into()),
+            };
+        }
+        let expected = (call == Call::ConditionalPut).then_some(*version);
+        let stored = store.store(key, value, expected).await?;
+        *version = stored
+            .filter(|new| *new > *version)
+            .ok_or_else(|| format!("a put of {key:?} did not replace version {version}"))?;
+        Ok(())
+    }
+
+    /// A server that ignores conditions would pass all other checks.
+    async fn check_refusal(mut self) -> Outcome<()> {
+        let outdated = Some(self.version);
+        self.call(Call::ConditionalPut).await?;
+        match self.store.store(&self.key, &self.value, outdated).await? {
+            Some(_) => Err(STALE_STORED.into()),
+            None => self.call(Call::Get).await,
+        }
+    }
+}
+
+/// Creates the keys, then runs the plan. The clients share the `stores`.
+pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outcome<Latencies> {
+    let owners = stores.iter().cycle().take(plan.clients).map(|store| Owner {
+        store: store.clone(),
+        key: new_key().into(),
+        value: vec![b'v'; plan.record_size].into(),
+        version: -1,
+    });
+    let created = owners.map(|mut one| async move { one.call(Call::Put).await.map(|()| one) });
+    let owners = all(created).await?;
+    let begin = Instant::now() + plan.warm_up;
+    let end = begin + plan.duration;
+    let latencies = Rc::new(RefCell::new(Latencies::new()));
+    let loops = owners.into_iter().map(|mut owner| {
+        let latencies = Rc::clone(&latencies);
+        async move {
+            let mut start = Instant::now();
+            while start < end {
+                owner.call(call).await?;
+                let now = Instant::now();
+                if start >= begin {
+                    latencies.borrow_mut().record(now - start);
+                }
+                start = now;
+            }
+            Ok(owner)
+        }
+    });
+    let owners = all(loops).await?;
+    if call == Call::ConditionalPut {
+        all(owners.into_iter().map(Owner::check_refusal)).await?;
+    }
+    Ok(latencies.replace(Latencies::new()))
+}
+
+pub(crate) async fn connect(quorum: &Quorum) -> Outcome<Client> {
+    let mut servers = Vec::new();
+    for server in quorum.servers() {
+        let (host, port) = server.split_once(':').ok_or("an address has no port")?;
+        servers.push((host.to_owned(), port.parse()?));
+    }
+    let options = ClientOptions {
+        topic: TOPIC.to_owned(),
+        ..ClientOptions::default()
+    };
+    let builder = Client::builder(&servers, ListenerKind::Client);
+    Ok(builder.options(options).connect().await?)
+}
+
+impl Store for Client {
+    async fn store(
+        &self,
+        key: &Bytes,
+        value: &Bytes,
+        expected: Option<i64>,
+    ) -> Outcome<Option<i64>> {
+        let mut write = Write::put(key, value);
+        if let Some(offset) = expected {
+            write = write.only_if(Condition::Offset(Offset(offset)));
+        }
+        match self.write(&[write]).await {
+            Err(KeyError::ConditionFailed { .. }) => Ok(None),
+            written => Ok(Some(written?.0)),
+        }
+    }
+
+    async fn load(&self, key: &Bytes) -> Outcome<Option<(i64, Bytes)>> {
+        let entry = self.get(key).await?.entry;
+        Ok(entry.map(|entry| (entry.offset.0, entry.value)))
+    }
+}
