@@ -1,6 +1,7 @@
 //! Idempotent producers send records without a key to a compacted log. They fail those records,
 //! store the others once, and continue.
 
+use crate::common::keys::set_policy;
 use crate::common::{TOPIC, TestResult, read_all, run, s, voter};
 use crate::program::Program;
 use crate::{AIOKAFKA, CONFLUENT, Client, FRANZ_GO, JAVA, KAFKA_PYTHON, KAFKAJS};
@@ -11,12 +12,21 @@ const PIPELINED: &str = "kkknkkknnkkkkkkn.";
 
 /// `fails_buffered`: after a refusal, the client also fails the records that it has buffered.
 fn continue_after_refusals(client: &Client, fails_buffered: bool) -> TestResult {
+    // The leader keeps refusals in its memory, or in the log.
+    follow_steps(client, fails_buffered, &["cleanup.policy=compact"])?;
+    follow_steps(
+        client,
+        fails_buffered,
+        &["cleanup.policy=compact", "conditions=on"],
+    )
+}
+
+fn follow_steps(client: &Client, fails_buffered: bool, policy: &[&str]) -> TestResult {
+    println!("the log has {policy:?}");
     let tools = client.toolchain.prepare();
     let voter = voter().start()?;
-    let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
-    for command in [&["quorum", "upgrade"], &policy[..]] {
-        run(voter.client(command), "", s(30)).expect_success();
-    }
+    run(voter.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
+    set_policy(&voter, policy).expect_success();
     let (bootstrap, steps) = (voter.bootstrap(), format!("{SINGLE}{PIPELINED}k."));
     let arguments = ["steps", &bootstrap, TOPIC, &steps];
     let (printed, _) = Program::start(tools.command(client.program), &arguments).finish();

@@ -13,10 +13,13 @@ mod common;
 mod admin_page;
 mod applications;
 mod check;
+mod conditions;
 mod final_errors;
 mod group;
+mod linearizable;
 mod program;
 mod readers;
+mod recipes;
 mod toolchain;
 
 use check::{Report, assert_log_clean, assert_read, assert_read_at_least_once};

@@ -20,12 +20,16 @@
 //! `steps BOOTSTRAP TOPIC STEPS` is an idempotent producer with small batches. For the letter at
 //! place N it sends `value-N`: `k` with a key, `n` without one. A `.` waits for all results. It
 //! prints `acked VALUE OFFSET` or `failed VALUE` for each record.
+//!
+//! `write BOOTSTRAP TOPIC SETTINGS` reads lines `WRITER KEY VALUE HEADER ARGUMENT`. Each writer has
+//! its own producer, which sends that record at once. The program prints `VALUE acked OFFSET` or
+//! `VALUE failed ERROR`, and does not end.
 #![allow(dead_code)] // each test uses its own part of this
 
 use crate::common::{s, scratch_dir, wait_for};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -49,12 +53,21 @@ pub struct Program {
 
 impl Program {
     /// Starts `command` with `arguments`.
-    pub fn start(mut command: Command, arguments: &[&str]) -> Self {
+    pub fn start(command: Command, arguments: &[&str]) -> Self {
+        Self::spawn(command, arguments, Stdio::null())
+    }
+
+    /// The same for a program that reads the lines of [`Self::send`].
+    pub fn start_with_input(command: Command, arguments: &[&str]) -> Self {
+        Self::spawn(command, arguments, Stdio::piped())
+    }
+
+    fn spawn(mut command: Command, arguments: &[&str], input: Stdio) -> Self {
         let dir = scratch_dir();
         let log = File::create(dir.path().join("log.txt")).expect("a file for the log");
         command
             .args(arguments)
-            .stdin(Stdio::null())
+            .stdin(input)
             .stdout(Stdio::piped())
             .stderr(log)
             .process_group(0);
@@ -69,6 +82,33 @@ impl Program {
             reader: Some(reader),
             dir,
         }
+    }
+
+    /// Writes a line to its standard input.
+    pub fn send(&mut self, line: &str) {
+        let input = self.child.stdin.as_mut().expect("a program with input");
+        writeln!(input, "{line}").expect("the program reads its input");
+    }
+
+    /// Sends a signal to it, and to all that it started.
+    pub fn signal(&self, signal: Signal) {
+        kill_process_group(Pid::from_child(&self.child), signal).expect("the program runs");
+    }
+
+    /// Waits for the first line that begins with `start`. Returns the rest of that line.
+    pub fn wait_for_line(&mut self, start: &str) -> String {
+        let find = |lines: &[String]| {
+            lines
+                .iter()
+                .find_map(|line| line.strip_prefix(start).map(str::to_owned))
+        };
+        self.wait_until(&format!("a line {start:?}"), |lines| find(lines).is_some());
+        find(&self.lines.lock().expect("no panic")).expect("lines stay")
+    }
+
+    /// Whether it has not ended yet.
+    pub fn is_running(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(None))
     }
 
     /// How many lines it has printed.
@@ -136,7 +176,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        if matches!(self.child.try_wait(), Ok(None)) {
+        if self.is_running() {
             self.kill();
         }
         if thread::panicking() {

@@ -38,6 +38,10 @@ pub enum Toolchain {
     Java,
     /// Go modules.
     Go,
+    /// The same for the Go program of `docs/recipes.md`.
+    GoRecipe,
+    /// The same for Porcupine, which checks histories for linearizability.
+    Porcupine,
     /// npm.
     Node,
     /// Maven: Kafka's own nodes and tools.
@@ -51,20 +55,28 @@ pub struct Ready {
 }
 
 impl Toolchain {
-    /// Where its programs and version pins are.
-    fn sources(self) -> PathBuf {
-        let name = match self {
+    /// The name of its directory.
+    fn name(self) -> &'static str {
+        match self {
             Self::Kcat => "kcat",
             Self::Python => "python",
             Self::Quix => "quix",
             Self::Java => "java",
             Self::Go => "go",
+            Self::GoRecipe => "go-recipe",
+            Self::Porcupine => "porcupine",
             Self::Node => "node",
             Self::Kafka => "kafka",
-        };
-        Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("tests/interop")
-            .join(name)
+        }
+    }
+
+    /// Where its programs and version pins are.
+    fn sources(self) -> PathBuf {
+        let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+        match self {
+            Self::GoRecipe => package.join("../../docs/recipes/go"),
+            _ => package.join("tests/interop").join(self.name()),
+        }
     }
 
     /// The files that decide what is in the cache.
@@ -81,6 +93,8 @@ impl Toolchain {
                 "kafka-go/main.go",
                 "sarama/main.go",
             ],
+            Self::GoRecipe => &["go.mod", "go.sum", "counter.go"],
+            Self::Porcupine => &["go.mod", "go.sum", "main.go"],
             Self::Node => &["package.json"],
         }
     }
@@ -93,7 +107,7 @@ impl Toolchain {
         let sources = self.sources();
         let root = cache_root();
         fs::create_dir_all(&root).unwrap_or_else(|error| panic!("{}: {error}", root.display()));
-        let cache = root.join(sources.file_name().expect("a name"));
+        let cache = root.join(self.name());
         // Two at a time would bring the same twice, into the same place.
         let lock = File::create(cache.with_extension("lock")).expect("a lock file");
         lock.lock().expect("a lock on a file");
@@ -127,7 +141,9 @@ impl Toolchain {
                 require("mvn", &["--version"], "Maven");
                 require_java();
             }
-            Self::Go => require("go", &["version"], "Go 1.26 or later"),
+            Self::Go | Self::GoRecipe | Self::Porcupine => {
+                require("go", &["version"], "Go 1.26 or later")
+            }
             Self::Node => {
                 require("node", &["--version"], "Node.js");
                 require("npm", &["--version"], "npm");
@@ -143,14 +159,18 @@ impl Ready {
         match self.toolchain {
             Toolchain::Kcat => Command::new(path),
             Toolchain::Python | Toolchain::Quix => {
-                with(Command::new(self.cache.join("venv/bin/python")), &[path])
+                // Without -B, imports leave files beside the sources.
+                let python = with(Command::new(self.cache.join("venv/bin/python")), &["-B"]);
+                with(python, &[path])
             }
             Toolchain::Java => {
                 let mut java = with(Command::new("java"), SMALL_JVM);
                 java.arg("-cp").arg(self.cache.join("lib/*"));
                 with(java, &[path])
             }
-            Toolchain::Go => Command::new(self.cache.join(program)),
+            Toolchain::Go | Toolchain::GoRecipe | Toolchain::Porcupine => {
+                Command::new(self.cache.join(program))
+            }
             Toolchain::Node => {
                 let mut node = Command::new("node");
                 node.env("NODE_PATH", self.cache.join("node_modules"));
@@ -190,7 +210,7 @@ impl Ready {
                 ));
                 install(mvn);
             }
-            Toolchain::Go => {
+            Toolchain::Go | Toolchain::GoRecipe | Toolchain::Porcupine => {
                 let mut go = Command::new("go");
                 go.env("GOTOOLCHAIN", "local")
                     .env("GOFLAGS", "-mod=readonly");

@@ -2,9 +2,11 @@ import java.io.Reader;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.Scanner;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -33,6 +35,8 @@ public final class Client {
             produce(settings, arguments[2], Integer.parseInt(arguments[3]));
         } else if (mode.equals("steps")) {
             follow(settings, arguments[2], arguments[3]);
+        } else if (mode.equals("write")) {
+            write(settings, arguments[2]);
         } else if (mode.equals("subscribe")) {
             subscribe(settings, arguments[2]);
         } else if (mode.equals("commit")) {
@@ -81,6 +85,19 @@ public final class Client {
                     System.out.println(
                         error != null ? "failed " + value : "acked " + value + " " + at.offset()));
             }
+        }
+    }
+
+    private static void write(Properties settings, String topic) {
+        StringSerializer text = new StringSerializer();
+        Map<String, KafkaProducer<String, String>> producers = new HashMap<>();
+        for (Scanner words = new Scanner(System.in); words.hasNext(); ) {
+            var producer = producers.computeIfAbsent(
+                words.next(), writer -> new KafkaProducer<>(settings, text, text));
+            var record = new ProducerRecord<>(topic, 0, words.next(), words.next());
+            record.headers().add(words.next(), words.next().getBytes());
+            producer.send(record, (at, error) -> System.out.println(
+                record.value() + (error != null ? " failed " + error : " acked " + at.offset())));
         }
     }
 

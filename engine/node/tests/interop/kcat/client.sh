@@ -34,7 +34,22 @@ reports() {
   done
 }
 
+# Headers are arguments of kcat, so each write has its own process.
+write() { # key value header
+  local log
+  if log=$("${kcat[@]}" -P -vvv -t "$topic" -p 0 -X enable.idempotence=true \
+    -k "$1" -H "$3" <<< "$2" 2>&1); then
+    echo "$2 acked $(grep -oP 'Message delivered to partition 0 \(offset \K\d+' <<< "$log")"
+  else
+    echo "$2 failed exit code $?: $(grep -oP '^% \KDelivery failed.*' <<< "$log")"
+  fi
+  printf '%s\n' "$log" >&2
+}
+
 case $mode in
+  write)
+    while read -r _ key value header argument; do write "$key" "$value" "$header=$argument" & done
+    ;;
   produce)
     values "$4" | "${kcat[@]}" -P -vvv -t "$topic" -p 0 -X enable.idempotence=true 2>&1 | reports
     ;;

@@ -3,6 +3,7 @@
 // kafkajs reads through consumer groups only, so there is no `consume` here.
 
 const { readFileSync } = require("node:fs");
+const { createInterface } = require("node:readline");
 const { Kafka, Partitioners, logLevel } = require("kafkajs");
 
 const RECORDS_PER_STEP = 5;
@@ -46,6 +47,23 @@ async function follow(kafka, topic) {
     }
   }
   await producer.disconnect();
+}
+
+async function write(kafka, topic) {
+  const once = process.argv[5] === "idempotent" ? { idempotent: true, maxInFlightRequests: 1 } : {};
+  const producers = {};
+  for await (const line of createInterface({ input: process.stdin })) {
+    const [writer, key, value, header, argument] = line.split(" ");
+    if (!producers[writer]) {
+      producers[writer] = kafka.producer(once);
+      await producers[writer].connect();
+    }
+    const messages = [{ key, value, partition: 0, headers: { [header]: argument } }];
+    producers[writer].send({ topic, messages }).then(
+      ([{ baseOffset }]) => console.log(`${value} acked ${baseOffset}`),
+      (error) => console.log(`${value} failed ${error.name} ${error.type}`),
+    );
+  }
 }
 
 async function subscribe(kafka, topic) {
@@ -93,7 +111,7 @@ const kafka = new Kafka({
   logLevel: logLevel.DEBUG,
   logCreator: () => ({ log }) => console.error(JSON.stringify(log)),
 });
-const task = { produce, steps: follow, subscribe, time: find }[mode];
+const task = { produce, steps: follow, write, subscribe, time: find }[mode];
 task(kafka, topic, Number(number), settings === "idempotent").catch((error) => {
   console.error("failed:", error);
   process.exit(1);

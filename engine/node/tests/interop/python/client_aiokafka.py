@@ -60,6 +60,23 @@ async def follow(bootstrap, topic, steps):
                 sent.add_done_callback(lambda sent, value=value: delivered(value, sent))
 
 
+async def write(bootstrap, topic, idempotent):
+    def delivered(value, sent):
+        error = sent.exception()
+        print(value, f"failed {error}" if error else f"acked {sent.result().offset}", flush=True)
+
+    producers = {}
+    settings = {"bootstrap_servers": bootstrap, "enable_idempotence": idempotent}
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        writer, key, value, header, argument = line.split()
+        if writer not in producers:
+            producers[writer] = AIOKafkaProducer(**settings)
+            await producers[writer].start()
+        headers = [(header, argument.encode())]
+        sent = await producers[writer].send(topic, value.encode(), key.encode(), 0, headers=headers)
+        sent.add_done_callback(lambda sent, value=value: delivered(value, sent))
+
+
 async def consume(bootstrap, topic):
     settings = {"auto_offset_reset": "earliest", **how_to_get_in()}
     consumer = AIOKafkaConsumer(bootstrap_servers=bootstrap, **settings)
@@ -99,6 +116,8 @@ if __name__ == "__main__":
         asyncio.run(produce(servers, name, int(sys.argv[4]), sys.argv[5] == "idempotent"))
     elif mode == "steps":
         asyncio.run(follow(servers, name, sys.argv[4]))
+    elif mode == "write":
+        asyncio.run(write(servers, name, sys.argv[4] == "idempotent"))
     elif mode == "subscribe":
         asyncio.run(subscribe(servers, name))
     elif mode == "time":

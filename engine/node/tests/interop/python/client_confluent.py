@@ -1,7 +1,10 @@
 """confluent-kafka as a client of the interop tests; how it is driven: tests/interop/program.rs."""
 
+import os
 import sys
 import time
+from collections import defaultdict
+from threading import Thread
 
 import access
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -60,6 +63,26 @@ def follow(bootstrap, topic, steps):
             producer.produce(topic, value, key, partition=0, on_delivery=delivered)
 
 
+def write(bootstrap, topic, idempotent):
+    def connect():
+        producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": idempotent})
+        Thread(target=poll, args=[producer]).start()
+        return producer
+
+    def poll(producer):
+        while True:
+            producer.poll(1)
+
+    def delivered(error, message):
+        result = f"failed KafkaError.{error.name()}" if error else f"acked {message.offset()}"
+        os.write(1, f"{message.value().decode()} {result}\n".encode())
+
+    producers = defaultdict(connect)
+    for writer, key, value, header, argument in map(str.split, sys.stdin):
+        headers = {header: argument}
+        producers[writer].produce(topic, value, key, 0, headers=headers, on_delivery=delivered)
+
+
 def consume(bootstrap, topic):
     # librdkafka wants the name of a group even where none is joined.
     settings = {
@@ -112,6 +135,8 @@ if __name__ == "__main__":
         produce(servers, name, int(sys.argv[4]), sys.argv[5] == "idempotent")
     elif mode == "steps":
         follow(servers, name, sys.argv[4])
+    elif mode == "write":
+        write(servers, name, sys.argv[4] == "idempotent")
     elif mode == "subscribe":
         subscribe(servers, name, sys.argv[4:])
     elif mode == "time":

@@ -1,8 +1,10 @@
 """kafka-python as a client of the interop tests; how it is driven: tests/interop/program.rs."""
 
 import logging
+import os
 import sys
 import time
+from collections import defaultdict
 
 import access
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
@@ -58,6 +60,20 @@ def follow(bootstrap, topic, steps):
     producer.close(5)
 
 
+def write(bootstrap, topic):
+    def acked(value, at):
+        os.write(1, f"{value} acked {at.offset}\n".encode())
+
+    def failed(value, error):
+        os.write(1, f"{value} failed {error}\n".encode())
+
+    producers = defaultdict(lambda: KafkaProducer(bootstrap_servers=bootstrap))
+    for writer, key, value, header, argument in map(str.split, sys.stdin):
+        headers = [(header, argument.encode())]
+        sent = producers[writer].send(topic, value.encode(), key.encode(), headers, partition=0)
+        sent.add_callback(acked, value).add_errback(failed, value)
+
+
 def consume(bootstrap, topic):
     consumer = KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest", **ACCESS)
     consumer.assign([TopicPartition(topic, 0)])
@@ -94,6 +110,8 @@ if __name__ == "__main__":
         produce(servers, name, int(sys.argv[4]))
     elif mode == "steps":
         follow(servers, name, sys.argv[4])
+    elif mode == "write":
+        write(servers, name)
     elif mode == "subscribe":
         subscribe(servers, name)
     elif mode == "time":

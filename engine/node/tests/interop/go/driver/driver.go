@@ -4,6 +4,7 @@ package driver
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -59,6 +60,40 @@ func SendAll(send func(value []byte)) {
 func Report(value []byte, offset int64, err error) {
 	Check(err)
 	fmt.Println("acked", string(value), offset)
+}
+
+// Write is a record with one header.
+type Write struct{ Key, Value, Header, Argument []byte }
+
+// Send appends a record, and returns its offset.
+type Send func(Write) (int64, error)
+
+// WriteAll sends the writes of standard input. It calls connect once for each writer.
+func WriteAll(connect func() Send) {
+	writers := map[string]Send{}
+	for {
+		var writer string
+		var write Write
+		Must(fmt.Scanln(&writer, &write.Key, &write.Value, &write.Header, &write.Argument))
+		if writers[writer] == nil {
+			writers[writer] = connect()
+		}
+		go func(send Send) {
+			if offset, err := send(write); err != nil {
+				fmt.Println(string(write.Value), "failed", err)
+			} else {
+				fmt.Println(string(write.Value), "acked", offset)
+			}
+		}(writers[writer])
+	}
+}
+
+// Named puts name before the text of err, if err is target.
+func Named(err, target error, name string) error {
+	if errors.Is(err, target) {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return err
 }
 
 // TLS is nil for a listener without encryption.

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"quorate-interop/driver"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
@@ -17,6 +19,8 @@ func main() {
 		produce(connect(kgo.RecordPartitioner(kgo.ManualPartitioner())))
 	case "steps":
 		follow(connect(kgo.RecordPartitioner(kgo.ManualPartitioner())), os.Args[4])
+	case "write":
+		driver.WriteAll(newWriter)
 	case "consume":
 		consume(assign(kgo.NewOffset().AtStart()))
 	case "subscribe":
@@ -76,6 +80,17 @@ func follow(client *kgo.Client, steps string) {
 				driver.Report(record.Value, record.Offset, nil)
 			}
 		})
+	}
+}
+
+func newWriter() driver.Send {
+	// By default, it looks for a new leader only every five seconds.
+	client := connect(kgo.MetadataMinAge(100 * time.Millisecond))
+	return func(write driver.Write) (int64, error) {
+		record := &kgo.Record{Topic: driver.Topic, Key: write.Key, Value: write.Value}
+		record.Headers = []kgo.RecordHeader{{Key: string(write.Header), Value: write.Argument}}
+		err := client.ProduceSync(context.Background(), record).FirstErr()
+		return record.Offset, driver.Named(err, kerr.OffsetOutOfRange, "kerr.OffsetOutOfRange")
 	}
 }
 

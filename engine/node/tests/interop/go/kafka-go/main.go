@@ -6,12 +6,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"quorate-interop/driver"
 	"time"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/sasl"
 	"github.com/segmentio/kafka-go/sasl/scram"
 )
@@ -28,6 +30,8 @@ func main() {
 	switch driver.Mode {
 	case "produce":
 		produce()
+	case "write":
+		driver.WriteAll(newWriter)
 	case "consume":
 		consume(always, kafka.NewReader(config))
 	case "subscribe":
@@ -69,6 +73,36 @@ func produce() {
 		driver.Check(writer.WriteMessages(always, kafka.Message{Value: value}))
 	})
 	driver.Check(writer.Close())
+}
+
+func newWriter() driver.Send {
+	var offset int64
+	writer := &kafka.Writer{
+		Addr:  kafka.TCP(driver.Brokers...),
+		Topic: driver.Topic,
+		// By default, it looks for a new leader only every six seconds.
+		Transport:    &kafka.Transport{MetadataTTL: 500 * time.Millisecond},
+		Logger:       log.Default(),
+		RequiredAcks: kafka.RequireAll,
+		MaxAttempts:  100,
+		BatchSize:    1,
+		Completion:   func(messages []kafka.Message, _ error) { offset = messages[0].Offset },
+	}
+	return func(write driver.Write) (int64, error) {
+		message := kafka.Message{Key: write.Key, Value: write.Value}
+		message.Headers = []kafka.Header{{Key: string(write.Header), Value: write.Argument}}
+		for {
+			err := writer.WriteMessages(always, message)
+			if each, found := errors.AsType[kafka.WriteErrors](err); found {
+				err = each[0]
+			}
+			// The Writer gives up if it gets metadata during an election: see docs/clients.md.
+			if !errors.Is(err, protocol.ErrNoLeader) {
+				return offset, driver.Named(err, kafka.OffsetOutOfRange, "kafka.OffsetOutOfRange")
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
 }
 
 func consume(until context.Context, reader *kafka.Reader) {

@@ -21,6 +21,8 @@ func main() {
 	switch driver.Mode {
 	case "produce":
 		produce(driver.Must(sarama.NewAsyncProducerFromClient(client)))
+	case "write":
+		driver.WriteAll(newWriter)
 	case "consume":
 		consumer := driver.Must(sarama.NewConsumerFromClient(client))
 		partition := driver.Must(consumer.ConsumePartition(driver.Topic, 0, sarama.OffsetOldest))
@@ -86,6 +88,21 @@ func produce(producer sarama.AsyncProducer) {
 		producer.Input() <- &message
 	})
 	results.Wait()
+}
+
+func newWriter() driver.Send {
+	config := settings()
+	config.Metadata.Retry.Max = 100 // an election may take longer than the default of three retries
+	producer := driver.Must(sarama.NewSyncProducer(driver.Brokers, config))
+	return func(write driver.Write) (int64, error) {
+		_, offset, err := producer.SendMessage(&sarama.ProducerMessage{
+			Topic:   driver.Topic,
+			Key:     sarama.ByteEncoder(write.Key),
+			Value:   sarama.ByteEncoder(write.Value),
+			Headers: []sarama.RecordHeader{{Key: write.Header, Value: write.Argument}},
+		})
+		return offset, driver.Named(err, sarama.ErrOffsetOutOfRange, "sarama.ErrOffsetOutOfRange")
+	}
 }
 
 type member struct{}

@@ -1,0 +1,277 @@
+//! The programs of `docs/recipes.md` run as processes. All languages must give the same results.
+
+#[path = "../../../../client/examples/cache.rs"]
+mod cache;
+#[path = "../../../../client/examples/configuration.rs"]
+mod configuration;
+#[path = "../../../../client/examples/controller.rs"]
+mod controller;
+#[path = "../../../../client/examples/counter.rs"]
+mod counter;
+
+use crate::common::keys::{client_of, set_policy, with_conditions};
+use crate::common::{Deadline, TestResult, read_all, run, s, voter};
+use crate::program::Program;
+use crate::toolchain::{Toolchain, with};
+use quorate_client::{Client, KeyError, Write};
+use quorate_testbed::Voters;
+use rustix::process::Signal;
+use std::error::Error;
+use std::process::{self, Command};
+use std::time::Duration;
+use std::{env, fs, thread};
+
+const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
+/// Set in a process that runs a Rust example.
+const EXAMPLE: &str = "QUORATE_RUN_EXAMPLE";
+/// Of each counter program.
+const INCREMENTS: usize = 5;
+
+/// Starts the calling test again, and that process runs `main` here. This needs no second build.
+fn rust(main: fn() -> Result<(), Box<dyn Error>>) -> impl Fn() -> Command {
+    if env::var_os(EXAMPLE).is_some() {
+        main().expect("the example succeeds");
+        process::exit(0);
+    }
+    let test = thread::current().name().expect("a test").to_owned();
+    move || {
+        let mut command = Command::new(env::current_exe().expect("this program"));
+        command.env(EXAMPLE, "1");
+        with(command, &["--quiet", "--nocapture", "--exact", &test])
+    }
+}
+
+fn python(file: &str) -> impl Fn() -> Command {
+    let tools = Toolchain::Python.prepare();
+    move || tools.command(&format!("{DOCS}/recipes/python/{file}"))
+}
+
+fn start(mut command: Command, voter: &Voters) -> Program {
+    command.env("QUORATE_BOOTSTRAP_SERVER", voter.bootstrap());
+    Program::start(command, &[])
+}
+
+/// The lines of a program that ends, without those of the test harness.
+fn output(program: Program) -> Vec<String> {
+    let (mut lines, _) = program.finish();
+    lines.retain(|line| !line.is_empty() && line != "running 1 test");
+    lines
+}
+
+async fn quorum() -> TestResult<(Voters, Client)> {
+    let voter = with_conditions(voter().start()?);
+    let client = client_of(&voter).await?;
+    Ok((voter, client))
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn check_configuration(program: impl Fn() -> Command) -> TestResult {
+    let (voter, client) = quorum().await?;
+    let printed = output(start(program(), &voter));
+    let entry = client.get("config/color").await?.entry.expect("a default");
+    assert_eq!(printed, [format!("blue at offset {}", entry.offset)]);
+    let offset = client.put("config/color", "green").await?;
+    let printed = output(start(program(), &voter));
+    assert_eq!(printed, [format!("green at offset {offset}")]);
+    Ok(())
+}
+
+fn count_of(value: &[u8]) -> TestResult<usize> {
+    Ok(str::from_utf8(value)?
+        .split(' ')
+        .next()
+        .unwrap_or_default()
+        .parse()?)
+}
+
+/// The program creates the counter. Then the test increments too, until the program is refused.
+#[tokio::main(flavor = "current_thread")]
+async fn check_counter(command: Command, key: &str) -> TestResult {
+    let (voter, client) = quorum().await?;
+    let mut program = start(command, &voter);
+    let (mut counts, deadline) = (Vec::new(), Deadline::after(s(120)));
+    let mut last_own = None;
+    while program.is_running() {
+        deadline.check("the program ends, or is refused");
+        let found = client.get(key).await?;
+        let Some(entry) = &found.entry else {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            continue;
+        };
+        let count = count_of(&entry.value)? + 1;
+        let write = Write::put(key, count.to_string()).only_if(found.unchanged());
+        let offset = match client.write(&[write]).await {
+            Err(KeyError::ConditionFailed(_)) => continue,
+            result => result?,
+        };
+        counts.push(count);
+        // Only a refusal of the program leaves a gap between two increments of the test.
+        if last_own.replace(offset) == Some(entry.offset) && offset.0 > entry.offset.0 + 1 {
+            break;
+        }
+    }
+    let printed = output(program);
+    assert_eq!(printed.len(), INCREMENTS, "{printed:?}");
+    for line in printed {
+        counts.push(line.parse()?);
+    }
+    counts.sort_unstable();
+    assert_eq!(counts, Vec::from_iter(1..=counts.len()));
+    let values = read_all(&voter.bootstrap())
+        .into_iter()
+        .flat_map(|record| record.value);
+    let stored: TestResult<Vec<_>> = values.map(|value| count_of(&value)).collect();
+    assert_eq!(stored?, counts);
+    Ok(())
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn check_controller(program: impl Fn() -> Command) -> TestResult {
+    let (voter, client) = quorum().await?;
+    let mut first = start(program(), &voter);
+    let old = first.wait_for_line("elected with token ");
+    first.signal(Signal::STOP);
+    let mut second = start(program(), &voter);
+    let new = second.wait_for_line("elected with token ");
+    first.signal(Signal::CONT);
+    assert_eq!(
+        output(first),
+        [&format!("elected with token {old}"), "fenced"]
+    );
+
+    let lock = client.get("controller/lock").await?.entry.expect("a lock");
+    assert_eq!(lock.offset.to_string(), new);
+    let mut heartbeats = client.watch("controller/heartbeat", None).await?;
+    tokio::time::timeout(s(60), heartbeats.next()).await??;
+    for record in read_all(&voter.bootstrap()) {
+        let is_of_second = record.value.as_deref() == Some(&lock.value[..]);
+        assert_eq!(is_of_second, record.offset >= lock.offset.0, "{record:?}");
+    }
+    Ok(())
+}
+
+/// `lagging` is the same program. It is suspended until a tombstone has expired.
+#[tokio::main(flavor = "current_thread")]
+async fn check_cache(following: Command, lagging: Command) -> TestResult {
+    let expect = |cache: &mut Program, line: &str| {
+        cache.wait_until(line, |lines| lines.last().is_some_and(|last| last == line));
+    };
+    let (mut voter, client) = quorum().await?;
+    client.put("config/a", "1").await?;
+    client.put("other", "1").await?;
+    let mut cache = start(following, &voter);
+    expect(&mut cache, "listed config/a=1");
+    client.put("config/b", "2").await?;
+    expect(&mut cache, "changed config/a=1 config/b=2");
+    client.delete("config/a").await?;
+    expect(&mut cache, "changed config/b=2");
+
+    cache = start(lagging, &voter);
+    expect(&mut cache, "listed config/b=2");
+    cache.signal(Signal::STOP);
+    // This ends the waiting Fetch, which could get the tombstone.
+    voter.stop(1)?;
+    voter.restart(1)?;
+    let tombstone = client.delete("config/b").await?;
+    // The last record of a log never expires.
+    client.put("config/c", "3").await?;
+    run(voter.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    set_policy(&voter, &["cleanup.policy=compact", "delete.retention.ms=0"]).expect_success();
+    let next = async || client.watch("", Some(tombstone)).await?.next().await;
+    let deadline = Deadline::after(s(120));
+    while !matches!(
+        tokio::time::timeout(s(60), next()).await?,
+        Err(KeyError::ListAgain(_))
+    ) {
+        deadline.check("the tombstone expires");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    cache.signal(Signal::CONT);
+    expect(&mut cache, "listed config/c=3");
+    Ok(())
+}
+
+#[test]
+fn rust_default_replaces_no_value() -> TestResult {
+    check_configuration(rust(configuration::main))
+}
+
+#[test]
+fn python_default_replaces_no_value() -> TestResult {
+    check_configuration(python("configuration.py"))
+}
+
+#[test]
+fn rust_counter_is_exact() -> TestResult {
+    check_counter(rust(counter::main)(), "counter")
+}
+
+#[test]
+fn python_counter_is_exact() -> TestResult {
+    check_counter(python("counter.py")(), "counter")
+}
+
+#[test]
+fn python_counter_with_write_ids_is_exact() -> TestResult {
+    check_counter(python("counter_write_id.py")(), "counter-with-ids")
+}
+
+#[test]
+fn python_counter_with_write_ids_is_exact_if_each_write_is_retried() -> TestResult {
+    let mut command = Toolchain::Python.prepare().command("lost_response.py");
+    command.arg(format!("{DOCS}/recipes/python/counter_write_id.py"));
+    check_counter(command, "counter-with-ids")
+}
+
+#[test]
+fn java_counter_is_exact() -> TestResult {
+    let source = format!("{DOCS}/recipes/java/Counter.java");
+    check_counter(Toolchain::Java.prepare().command(&source), "counter")
+}
+
+#[test]
+fn go_counter_is_exact() -> TestResult {
+    check_counter(Toolchain::GoRecipe.prepare().command("counter"), "counter")
+}
+
+#[test]
+fn rust_controller_is_fenced_after_a_pause() -> TestResult {
+    check_controller(rust(controller::main))
+}
+
+#[test]
+fn python_controller_is_fenced_after_a_pause() -> TestResult {
+    check_controller(python("controller.py"))
+}
+
+#[test]
+fn rust_cache_follows_changes_and_lists_again() -> TestResult {
+    let program = rust(cache::main);
+    check_cache(program(), program())
+}
+
+#[test]
+fn python_cache_follows_changes_and_lists_again() -> TestResult {
+    let program = python("cache.py");
+    check_cache(program(), with(program(), &["2"]))
+}
+
+/// A block of code comes from the last file that the page links before it.
+#[test]
+fn each_excerpt_on_the_page_is_part_of_its_program() -> TestResult {
+    let page = fs::read_to_string(format!("{DOCS}/recipes.md"))?;
+    let parts: Vec<&str> = page.split("```").collect();
+    assert!(parts.len() > 1, "the page has no code");
+    for [text, block] in parts.as_chunks().0 {
+        let (_, link) = text.rsplit_once("](").expect("a link before the code");
+        let (file, _) = link.split_once(')').expect("the end of the link");
+        let source = fs::read_to_string(format!("{DOCS}/{file}"))?;
+        let is_part = (0..=16).any(|depth| {
+            let indent = |line| format!("\n{:depth$}{line}", "");
+            let excerpt: String = block.lines().skip(1).map(indent).collect();
+            source.contains(&(excerpt + "\n"))
+        });
+        assert!(is_part, "{file} lacks this excerpt: {block}");
+    }
+    Ok(())
+}
