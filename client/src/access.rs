@@ -10,7 +10,7 @@ use quorate_security::{ClientSecurity, Hash, Rule, SecurityError};
 use quorate_wire::create_acls::AclCreation;
 use quorate_wire::delete_acls::DeleteAclsFilter;
 use quorate_wire::describe_acls::DescribeAclsRequest;
-use quorate_wire::describe_cluster::DescribeClusterRequest;
+use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use quorate_wire::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribedUser,
 };
@@ -190,15 +190,15 @@ pub fn ask(
     open(address, security)?.ask(request).map_err(no_response)
 }
 
-/// Checks that node `id` of this cluster is the one at `address`. Release 0.2.0 names only its
-/// cluster.
+/// Checks that node `id` of this cluster and history is the one at `address`. Release 0.2.0 names
+/// only its cluster.
 ///
 /// # Errors
 /// It does not respond, or it is another node.
 #[doc(hidden)]
 pub fn check_node(
     address: &(String, u16),
-    cluster_id: &str,
+    cluster: &DescribeClusterResponse,
     id: NodeId,
     security: &ClientSecurity,
 ) -> Result<(), SecurityError> {
@@ -208,8 +208,13 @@ pub fn check_node(
     };
     let other = match failure(found.error_code, &found.error_message) {
         Some(failure) => return Err(SecurityError::new(failure)),
-        None if found.cluster_id != cluster_id => format!("a node of cluster {}", found.cluster_id),
+        None if found.cluster_id != cluster.cluster_id => {
+            format!("a node of cluster {}", found.cluster_id)
+        }
         None if ![id, -1].contains(&found.node_id) => format!("node {}", found.node_id),
+        None if found.node_id == id && ![found.history_id, 0].contains(&cluster.history_id) => {
+            "a node without the history of this quorum".to_owned()
+        }
         None => return Ok(()),
     };
     let (host, port) = address;

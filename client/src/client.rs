@@ -63,7 +63,7 @@ pub struct Client {
     /// Nodes that servers told of.
     known: Vec<Address>,
     /// The cluster of those nodes. Another one may have taken their addresses since.
-    cluster_id: String,
+    cluster_id: (String, i64),
     /// Whom to ask first; moves on when one does not help.
     next_candidate: usize,
     lookups: Lookups,
@@ -205,7 +205,7 @@ impl Client {
                 .map(|(host, port)| Address { host, port })
                 .collect(),
             known: Vec::new(),
-            cluster_id: String::new(),
+            cluster_id: Default::default(),
             next_candidate: 0,
             lookups: Lookups::default(),
             security,
@@ -341,6 +341,7 @@ impl Client {
     #[doc(hidden)]
     pub async fn switch_to_controllers(&mut self) -> Result<(), ClientError> {
         if self.kind == ListenerKind::Client {
+            self.cluster_id.1 = self.describe_cluster().await?.history_id;
             let nodes = self.describe_quorum().await?.nodes.into_iter();
             let listeners = nodes.flat_map(|node| node.listeners);
             self.known = listeners
@@ -455,8 +456,8 @@ impl Client {
             self.search.on_named(address, leader);
             let lookups = &mut self.lookups;
             transport = Transport::connect(leader, lookups, client_id, limit, security).await?;
-            // The caller has named none of these addresses, and they may be old.
-            if self.bootstrap.is_empty() {
+            // The address may be old.
+            if !cluster.id.0.is_empty() {
                 leader::ask(&mut transport, self.kind, topic, limit)
                     .await?
                     .must_be(&cluster.id, leader)?;

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 /// What a node tells about the cluster.
 pub(crate) struct Cluster {
-    /// Empty if the node does not know it.
-    pub(crate) id: String,
+    /// The ids of the cluster and of its history. Empty and 0 if the node does not name them.
+    pub(crate) id: (String, i64),
     pub(crate) leader_id: NodeId,
     pub(crate) nodes: Vec<(NodeId, Address)>,
     /// Zero on controller listeners, which do not tell it.
@@ -22,15 +22,20 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Refuses the node at `address` if it belongs to another cluster than `id`.
-    pub(crate) fn must_be(&self, id: &str, address: &Address) -> Result<(), ClientError> {
-        if self.id == id || self.id.is_empty() || id.is_empty() {
+    /// Refuses the node at `address` if it belongs to another cluster or history.
+    pub(crate) fn must_be(
+        &self,
+        (id, history): &(String, i64),
+        address: &Address,
+    ) -> Result<(), ClientError> {
+        let (own, own_history) = &self.id;
+        let text = if own != id && !own.is_empty() && !id.is_empty() {
+            format!("it belongs to cluster {own}, not {id}. Check the addresses")
+        } else if own_history != history && *own_history != 0 && *history != 0 {
+            "its log has another history. Check the addresses".to_owned()
+        } else {
             return Ok(());
-        }
-        let text = format!(
-            "it belongs to cluster {}, not {id}. Check the addresses",
-            self.id
-        );
+        };
         Err(ClientError::Connect {
             address: address.clone(),
             error: std::io::Error::other(text),
@@ -127,7 +132,7 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
     };
     let nodes = response.brokers.into_iter();
     Ok(Cluster {
-        id: response.cluster_id.unwrap_or_default(),
+        id: (response.cluster_id.unwrap_or_default(), 0),
         leader_id,
         nodes: nodes
             .filter_map(|node| known(node.node_id, node.host, node.port))
@@ -149,7 +154,7 @@ fn from_cluster(
     )?;
     let nodes = response.brokers.into_iter();
     Ok(Cluster {
-        id: response.cluster_id,
+        id: (response.cluster_id, response.history_id),
         leader_id: response.controller_id,
         nodes: nodes
             .filter_map(|node| known(node.broker_id, node.host, node.port))

@@ -154,6 +154,14 @@ impl Peers {
         }
     }
 
+    /// Takes the client listeners that a node of this quorum has named as its own.
+    #[doc(hidden)]
+    pub fn know_listeners(&self, node: NodeId, listeners: &[quorate_wire::LeaderEndpoint]) {
+        if let Some(guard) = &self.guard {
+            guard.replace_listeners(node, listeners);
+        }
+    }
+
     /// Takes the voters of now, whom access rules must not stop.
     pub fn know_voters(&self, voters: &[NodeId]) {
         if let Some(guard) = &self.guard {
@@ -396,8 +404,10 @@ impl Peers {
                     guard.on_described(now, &link.peer, &response);
                 }
                 self.note_cluster(from, response.cluster_id);
-                self.events
-                    .push(PeerEvent::ClientEndpoints { from, endpoints });
+                if response.error_code.is_none() {
+                    self.events
+                        .push(PeerEvent::ClientEndpoints { from, endpoints });
+                }
             }
             return true;
         }

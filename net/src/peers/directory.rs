@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Directory {
     own_id: NodeId,
     own: Option<Endpoint>,
-    learnt: BTreeMap<NodeId, Endpoint>,
+    /// `None` if the node itself has named no endpoint.
+    learnt: BTreeMap<NodeId, Option<Endpoint>>,
     /// Kafka's controllers and raft servers, which serve no producers and no consumers.
     without_clients: BTreeSet<NodeId>,
     /// Nodes that the leader does not hear.
@@ -61,12 +62,15 @@ impl Directory {
     /// Takes what peer `from` told. Of itself it knows best; what it says of others may be old, and
     /// only fills gaps; and what it says of this node is not believed.
     pub fn learn(&mut self, from: NodeId, endpoints: Vec<(NodeId, Endpoint)>) {
+        if from >= 0 {
+            self.learnt.insert(from, None);
+        }
         let others = |(id, _): &(NodeId, Endpoint)| *id != self.own_id && *id >= 0;
         for (id, endpoint) in endpoints.into_iter().filter(others) {
             if id == from {
-                self.learnt.insert(id, endpoint);
+                self.learnt.insert(id, Some(endpoint));
             } else {
-                self.learnt.entry(id).or_insert(endpoint);
+                self.learnt.entry(id).or_insert(Some(endpoint));
             }
         }
     }
@@ -76,7 +80,7 @@ impl Directory {
     pub fn learn_presence(&mut self, leader: NodeId, listed: &[(NodeId, Endpoint)]) {
         for (id, endpoint) in listed {
             if let Some(known) = self.learnt.get_mut(id) {
-                known.clone_from(endpoint);
+                *known = Some(endpoint.clone());
             }
         }
         let is_listed = |id: &NodeId| listed.iter().any(|(listed, _)| listed == id);
@@ -99,15 +103,18 @@ impl Directory {
         if id == self.own_id {
             self.own.as_ref()
         } else {
-            self.learnt.get(&id)
+            self.learnt.get(&id)?.as_ref()
         }
     }
 
     /// All known client endpoints, this node's among them.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, &Endpoint)> {
         let own = self.own.as_ref().map(|endpoint| (self.own_id, endpoint));
-        own.into_iter()
-            .chain(self.learnt.iter().map(|(id, endpoint)| (*id, endpoint)))
+        own.into_iter().chain(
+            self.learnt
+                .iter()
+                .filter_map(|(id, one)| Some((*id, one.as_ref()?))),
+        )
     }
 
     /// Whether the endpoint of every voter that has one is known.
@@ -155,6 +162,9 @@ mod tests {
         );
         directory.learn_presence(2, &[(3, endpoint(7777))]);
         assert_eq!(directory.get(3), Some(&endpoint(7777)), "2 leads");
+        directory.learn(3, Vec::new());
+        directory.learn(2, vec![(3, endpoint(7777))]);
+        assert_eq!(directory.get(3), None, "3 has no listener any more");
     }
 
     #[test]

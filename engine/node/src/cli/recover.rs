@@ -46,7 +46,13 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let config = args.config.as_deref().map(ServerConfig::from_file);
     let config = config.transpose()?;
     refuse_repeats(&args.dirs)?;
-    let given = args.dirs.iter().map(|dir| read(dir, args));
+    let configured = config.as_ref().map(|config| config.topic_name.as_str());
+    let topic = args
+        .topic
+        .as_deref()
+        .or(configured)
+        .unwrap_or("__cluster_metadata");
+    let given = args.dirs.iter().map(|dir| read(dir, topic, args));
     let given: Vec<Given> = given.collect::<Result<_, _>>()?;
     refuse_strangers(&given)?;
     given.iter().try_for_each(|one| say(summary(one)))?;
@@ -146,12 +152,12 @@ fn refuse_repeats(dirs: &[PathBuf]) -> Result<(), Failure> {
     }
 }
 
-fn read(dir: &Path, args: &RecoverArgs) -> Result<Given, Failure> {
+fn read(dir: &Path, topic: &str, args: &RecoverArgs) -> Result<Given, Failure> {
     let meta = Meta::read(dir).map_err(quorate_config::format::FormatError::from)?;
     let meta = meta.ok_or_else(|| RecoverError::NoNode {
         dir: dir.to_owned(),
     })?;
-    let log_dir = dir.join(format!("{}-0", args.topic));
+    let log_dir = dir.join(format!("{topic}-0"));
     let locks = [lock_dir(dir)?, lock_log_dir(&log_dir)?];
     if is_swap_interrupted(&log_dir) {
         let dir = dir.display();

@@ -25,7 +25,7 @@ use quorate_wire::alter_user_scram_credentials::{
 };
 use quorate_wire::create_acls::CreateAclsRequest;
 use quorate_wire::delete_acls::DeleteAclsRequest;
-use quorate_wire::describe_cluster::DescribeClusterRequest;
+use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use quorate_wire::{ApiRequest, ApiResponse};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::collections::BTreeMap;
@@ -176,7 +176,8 @@ const ELECTIONS_MAX: usize = 3;
 
 /// The nodes of a quorum.
 struct Nodes {
-    cluster_id: String,
+    /// Names the cluster and the history that each node must have.
+    cluster: DescribeClusterResponse,
     leader: NodeId,
     /// The address of each, if it is known.
     addresses: BTreeMap<NodeId, Option<(String, u16)>>,
@@ -191,7 +192,7 @@ impl Nodes {
                        observer needs --bootstrap-server";
         let address = self.addresses[&id].as_ref();
         let address = address.ok_or_else(|| SecurityError::new(unknown))?;
-        check_node(address, &self.cluster_id, id, &security())?;
+        check_node(address, &self.cluster, id, &security())?;
         Ok(address)
     }
 }
@@ -226,12 +227,15 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
             let all = quorum.voters.iter().chain(&quorum.observers);
             nodes.extend(all.map(|node| (node.id, None)));
         }
-        for node in cluster.brokers {
+        for node in std::mem::take(&mut cluster.brokers) {
             let port = u16::try_from(node.port).unwrap_or_default();
             nodes.insert(node.broker_id, Some((node.host, port)));
         }
+        // A stranger may have taken the leader's address, so a node that the user named counts.
+        let mut named = addresses.iter().filter(|_| awaits_observers);
+        let named =
+            named.find_map(|one| cluster_at(&(one.host.to_string(), one.port), &security()));
         Ok(Nodes {
-            cluster_id: cluster.cluster_id,
             leader: cluster.controller_id,
             addresses: nodes,
             unlisted: match quorum {
@@ -239,8 +243,19 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
                 Ok(_) => (cluster.observers_known_in_ms > 0)
                     .then(|| "the leader changes again and again".to_owned()),
             },
+            cluster: named.filter(|one| one.history_id != 0).unwrap_or(cluster),
         })
     })
+}
+
+fn cluster_at(
+    address: &(String, u16),
+    security: &ClientSecurity,
+) -> Option<DescribeClusterResponse> {
+    match ask(address, &DescribeClusterRequest::default().into(), security) {
+        Ok(ApiResponse::DescribeCluster(cluster)) => Some(cluster),
+        _ => None,
+    }
 }
 
 /// The response of the leader, or else of the first node that gives one.
@@ -384,13 +399,8 @@ fn check_cluster(
     security: &ClientSecurity,
 ) -> Result<(), SecurityError> {
     let is_id = |id: &String| !id.is_empty() && id != FROM_QUORUM;
-    let id_at = |address: &(String, u16)| {
-        let request = DescribeClusterRequest::default().into();
-        match ask(address, &request, security) {
-            Ok(ApiResponse::DescribeCluster(cluster)) => Some(cluster.cluster_id).filter(is_id),
-            _ => None,
-        }
-    };
+    let id_at =
+        |address: &(String, u16)| Some(cluster_at(address, security)?.cluster_id).filter(is_id);
     let voters = config.voters.voters().iter().map(|voter| &voter.endpoint);
     let peers = voters.chain(&config.bootstrap_servers);
     let peers: Vec<_> = (peers.map(|peer| (peer.host.to_string(), peer.port))).collect();

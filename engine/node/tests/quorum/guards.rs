@@ -12,6 +12,7 @@ use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_raft::{DirectoryId, ErrorCode};
 use quorate_security::ClientSecurity;
 use quorate_wire::describe_cluster::DescribeClusterRequest;
+use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
 use quorate_wire::{ApiRequest, ApiResponse};
 use rustix::process::Signal;
@@ -448,10 +449,28 @@ fn request_passed_on_to_a_hung_leader_ends_with_the_next_election() -> TestResul
 fn commands_notice_another_node_at_the_address_of_a_voter() -> TestResult {
     let voter = voters(1).cluster_id("ours").start()?;
     let address = ("127.0.0.1".to_owned(), voter.port(1));
-    let check = |cluster, id| check_node(&address, cluster, id, &ClientSecurity::default());
-    check("ours", 1)?;
-    for (cluster, id, found) in [("ours", 2, "node 1"), ("theirs", 1, "cluster ours")] {
-        let error = check(cluster, id).expect_err("another node").to_string();
+    let history = common::wait_for("the history has an id", common::s(30), || {
+        let own: DescribeClusterResponse =
+            common::call(address.1, DescribeClusterRequest::default());
+        Some(own.history_id).filter(|id| *id != 0)
+    });
+    let check = |cluster: &str, history_id, id| {
+        let cluster = DescribeClusterResponse {
+            cluster_id: cluster.to_owned(),
+            history_id,
+            ..Default::default()
+        };
+        check_node(&address, &cluster, id, &ClientSecurity::default())
+    };
+    check("ours", history, 1)?;
+    for (cluster, history, id, found) in [
+        ("ours", history, 2, "node 1"),
+        ("theirs", history, 1, "cluster ours"),
+        ("ours", history ^ 1, 1, "history of this quorum"),
+    ] {
+        let error = check(cluster, history, id)
+            .expect_err("another node")
+            .to_string();
         assert!(error.contains(&format!("{found} responds")), "{error}");
     }
     Ok(())

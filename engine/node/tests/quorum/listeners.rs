@@ -10,7 +10,9 @@ use common::{
     Dev, PROBE_VALUE, RawClient, TOPIC, TestResult, batch, call, quorate, s, scratch_dir, voters,
     wait_for,
 };
+use quorate_client::access::ask;
 use quorate_raft::{Epoch, Offset};
+use quorate_testbed::Voters;
 use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, PeerProcess};
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, ReplicaState};
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
@@ -309,5 +311,54 @@ fn introduction_alone_gives_clients_no_address() -> TestResult {
         response.brokers.iter().all(|node| node.node_id != 7),
         "{response:?}"
     );
+    Ok(())
+}
+
+/// Another cluster may take the port.
+#[test]
+fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
+    let mut voters = voters(3).start()?;
+    voters.stop_all()?;
+    let listeners = |voters: &Voters, id, count| {
+        let all = [
+            format!("CONTROLLER://{}", voters.peer_address(id)),
+            format!("CLIENT://{}", voters.address(id)),
+            format!("TWO://127.0.0.2:{}", voters.port(id)),
+        ];
+        format!("listeners={}", all[..count].join(","))
+    };
+    for id in 1..=3 {
+        voters.set(id, &listeners(&voters, id, 3))?;
+        voters.start(id)?;
+    }
+    let (port, controller) = (voters.port(1), voters.peer_address(1));
+    let wait_until_listed = |host: &str, is_listed: bool| {
+        wait_for("node 1 knows the listeners of node 3", s(30), || {
+            let request = MetadataRequest::default().into();
+            let response = ask(&(host.to_owned(), port), &request, &Default::default());
+            let Ok(ApiResponse::Metadata(response)) = response else {
+                return None;
+            };
+            (response.brokers.iter().any(|node| node.node_id == 3) == is_listed).then_some(())
+        });
+    };
+    for (count, host) in [(2, "127.0.0.2"), (1, "127.0.0.1")] {
+        wait_until_listed(host, true);
+        voters.kill(3)?;
+        voters.set(3, &listeners(&voters, 3, count))?;
+        voters.start(3)?;
+        let transfer = [
+            "quorum",
+            "transfer",
+            "--to",
+            "3",
+            "--bootstrap-controller",
+            &controller,
+        ];
+        wait_for("node 3 leads", s(60), || {
+            quorate(&transfer, "", s(60)).status.success().then_some(())
+        });
+        wait_until_listed(host, false);
+    }
     Ok(())
 }

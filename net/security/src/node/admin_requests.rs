@@ -170,7 +170,8 @@ impl Guard {
             .map(|queue| queue.try_send((change, sender)))
         {
             Some(Ok(())) => Some((response, Some(Written::new(written)))),
-            _ => refuse(
+            None => Some((answer_without_security(request), None)),
+            Some(Err(_)) => refuse(
                 ErrorCode::REQUEST_TIMED_OUT,
                 "too many changes wait. Repeat this one",
             ),

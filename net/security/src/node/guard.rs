@@ -241,9 +241,15 @@ impl Guard {
             self.on_checksum_reported(now, peer.id, (response.security_files, checksum));
         }
         for node in &response.brokers {
-            // All nodes introduce themselves to the leader.
-            let knows_best = [node.broker_id, response.controller_id].contains(&peer.id);
-            self.learn(node.broker_id, &node.listeners, knows_best);
+            match node.broker_id == peer.id {
+                true => self.replace_listeners(peer.id, &node.listeners),
+                // All nodes introduce themselves to the leader.
+                false => self.learn(
+                    node.broker_id,
+                    &node.listeners,
+                    response.controller_id == peer.id,
+                ),
+            }
         }
     }
 

@@ -4,7 +4,7 @@
 use crate::codec::refusal::Refusal;
 use crate::fetch::FetchResponse;
 use crate::{ApiRequest, ApiResponse, ListenerKind};
-use quorate_raft::ErrorCode;
+use quorate_raft::{ErrorCode, Offset};
 
 const LACKS_RIGHT: &str = "the user lacks the right. `quorate acl` manages the rights";
 
@@ -61,6 +61,8 @@ pub fn denied_records(response: &FetchResponse) -> ApiResponse {
     {
         if !std::mem::take(&mut partition.records).is_empty() {
             partition.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+            (partition.high_watermark, partition.last_stable_offset) = (Offset(-1), Offset(-1));
+            partition.log_start_offset = Offset(-1);
         }
     }
     denied.into()

@@ -57,6 +57,8 @@ message! {
         node_id: NodeId [0 +] [default -1] [tag 10003] [ignorable];
         /// For so long, a new leader may not list all observers yet.
         observers_known_in_ms: i64 [0 +] [tag 10004] [ignorable];
+        /// The id of the history of its log; 0 if it does not know or say it.
+        history_id: i64 [0 +] [tag 10005] [ignorable];
     }
 
     /// A node.

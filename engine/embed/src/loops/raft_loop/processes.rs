@@ -70,17 +70,11 @@ impl RaftLoop {
             return;
         };
         let id = process.replica.id;
-        if let Some(lockout) = &self.lockout {
-            lockout.guard.learn(id, &listeners, true);
-        }
+        self.peers.know_listeners(id, &listeners);
+        let own = process.client_endpoint.iter().map(|one| (id, one.clone()));
         // Voters are asked where they are configured to be.
-        if let Some(endpoint) = &process.client_endpoint
-            && raft.voters().get(id).is_none()
-        {
-            self.member
-                .service
-                .directory_mut()
-                .learn(id, vec![(id, endpoint.clone())]);
+        if raft.voters().get(id).is_none() {
+            self.member.service.directory_mut().learn(id, own.collect());
         }
     }
 

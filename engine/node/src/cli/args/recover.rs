@@ -35,9 +35,9 @@ pub(in crate::cli) struct RecoverArgs {
     pub yes: bool,
     #[command(flatten)]
     pub gap: Gap,
-    /// Name of the log's topic (quorum.topic.name)
-    #[arg(long, value_name = "NAME", default_value = "__cluster_metadata")]
-    pub topic: String,
+    /// Name of the log's topic [default: quorum.topic.name of --config, else __cluster_metadata]
+    #[arg(long, value_name = "NAME")]
+    pub topic: Option<String>,
 }
 
 impl RecoverArgs {

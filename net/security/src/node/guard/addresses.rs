@@ -41,6 +41,12 @@ impl Guard {
         }
     }
 
+    /// Takes the client listeners that a node has named as its own, also if it names none.
+    #[doc(hidden)]
+    pub fn replace_listeners(&self, node: NodeId, listeners: &[LeaderEndpoint]) {
+        self.seen().addresses.insert(node, listeners.to_vec());
+    }
+
     /// Where `node` has the listener with the name of this node's listener number `listener`.
     /// `None` stands for the first listener for clients.
     #[doc(hidden)]
