@@ -9,7 +9,7 @@ use quorate_format::{BatchError, BatchHeader, Decompressor};
 use quorate_raft::Offset;
 
 impl Client {
-    /// Appends a record batch exactly once. Returns the offset of its first record, after the commit.
+    /// Appends a record batch exactly once. Returns its first offset, after the commit.
     ///
     /// # Errors
     /// Only [`KeyError::Unknown`] leaves open whether the batch is stored.
@@ -20,7 +20,8 @@ impl Client {
     /// Stores all of `writes` or none. Returns the offset of the first one. The others follow it.
     ///
     /// # Errors
-    /// [`KeyError::ConditionFailed`] names the write and the actual offset. See also [`Self::append`].
+    /// [`KeyError::ConditionFailed`] names the write and the actual offset.
+    /// See also [`Self::append`].
     pub async fn write(&self, writes: &[Write]) -> Result<Offset, KeyError> {
         self.append(batch_of(writes)?).await
     }

@@ -1,5 +1,5 @@
-//! Lists and watches keys by their prefix. Both read the log as a consumer does, so the leader keeps
-//! no state for them, and commits go first.
+//! Lists and watches keys by their prefix. Both read the log as a consumer does, so the leader
+//! keeps no state for them, and commits go first.
 
 use super::Client;
 use super::pipeline::Request;

@@ -3,8 +3,9 @@
 use crate::signs::{sign_all, sign_mark};
 use crate::source::Source;
 use quorate_format::{
-    BatchHeader, Codec, Decompressor, LogIdentity, MARK_BYTES, Mark, batches as walk,
-    check_produced, decode_control_record, records,
+    BatchHeader, Codec, Condition, ConditionSettings, Decompressor, LogIdentity, LoggedRefusal,
+    MARK_BYTES, Mark, batches as walk, decode_control_record, inspect_produced, keyed_records,
+    records,
 };
 use quorate_raft::Offset;
 
@@ -29,7 +30,7 @@ pub fn batches(data: &[u8]) {
     }
     assert!(end <= bytes.len());
     read(&bytes);
-    let Ok(info) = check_produced(&bytes) else {
+    let Ok((info, has_conditions)) = inspect_produced(&bytes) else {
         return;
     };
     assert_eq!(info.size, bytes.len());
@@ -41,11 +42,22 @@ pub fn batches(data: &[u8]) {
     if info.codec == Codec::None {
         let all: Result<Vec<_>, _> = records(&bytes).expect("they were checked").collect();
         assert_eq!(all.map(|all| all.len()), Ok(info.count as usize));
+        // The check and the index must see the same conditions, or one would be ignored.
+        let records = keyed_records(&header, &bytes[quorate_format::BATCH_HEADER_BYTES..]);
+        let mut headers = records.flat_map(|record| record.expect("it was checked").headers());
+        assert_eq!(
+            headers.any(|(name, value)| Condition::parse(name, value, drop).is_some()),
+            has_conditions
+        );
     }
 }
 
 fn read(batch: &[u8]) {
     let _ = BatchHeader::parse(batch);
+    let _ = (
+        LoggedRefusal::in_batch(batch),
+        ConditionSettings::in_batch(batch),
+    );
     let Ok(all) = records(batch) else { return };
     for record in all.flatten() {
         let _ = decode_control_record(&record);

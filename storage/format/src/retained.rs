@@ -30,7 +30,7 @@ impl<'a> KeyedRecord<'a> {
     }
 
     /// The names and values of the headers of a checked record. A missing value is empty.
-    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + use<'a> {
         let mut rest = self.rest;
         let count = take_nullable(&mut rest, "")
             .ok()

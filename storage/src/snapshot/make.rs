@@ -442,7 +442,8 @@ impl SnapshotPlan {
                     first_tombstone.set(first_tombstone.get().min(record.offset));
                 }
                 if is_newest && !stays {
-                    // It rises with each removal, also where it was only assumed. Readers notice that.
+                    // It rises with each removal, also where it was only assumed.
+                    // Readers notice that.
                     kept_from.set(Offset(record.offset.max(self.tombstones_from()).0 + 1));
                 }
                 stays

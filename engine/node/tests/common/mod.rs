@@ -14,6 +14,7 @@ mod command;
 mod dev;
 mod door;
 mod http;
+pub mod keys;
 mod load;
 mod log_files;
 mod loop_disk;

@@ -9,6 +9,7 @@ mod common;
 
 mod admin;
 mod client_library;
+mod conditions;
 mod damaged_fetch;
 mod damaged_log;
 mod dashboards;
@@ -20,6 +21,7 @@ mod harness;
 mod hosts_disk;
 mod identity;
 mod kafka_requests;
+mod key_commands;
 mod killed_recovery;
 mod logging;
 mod lost_records;

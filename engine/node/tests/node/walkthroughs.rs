@@ -5,6 +5,7 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
+mod keys;
 mod security;
 mod set_up;
 
@@ -25,7 +26,11 @@ use std::thread;
 
 /// Sections whose shell blocks run here.
 const RUN: &[(&str, &str)] = &[
+    // Without its first block, which installs and runs all tests.
+    ("README.md", "Quorate"),
     ("README.md", "Run"),
+    ("docs/keys.md", "Switch conditions on"),
+    ("docs/keys.md", "Commands"),
     ("docs/operations.md", "Set up a quorum"),
     ("docs/operations.md", "Set up fixed voters"),
     ("docs/operations.md", "Change the voters"),
@@ -46,7 +51,6 @@ const RUN: &[(&str, &str)] = &[
 /// Sections whose shell blocks cannot run here, and why. Blocks of cargo commands need no entry:
 /// `documentation.rs` checks the packages and tests that they name.
 const NOT_RUN: &[(&str, &str, &str)] = &[
-    ("README.md", "Quorate", "installs, and runs all tests"),
     (
         "CONTRIBUTING.md",
         "Build and test",

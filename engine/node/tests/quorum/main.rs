@@ -26,6 +26,7 @@ mod hostile_bytes;
 mod hostile_connections;
 mod idempotence;
 mod identities;
+mod keys;
 mod leader_kill;
 mod librdkafka;
 mod listeners;

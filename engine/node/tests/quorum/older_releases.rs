@@ -1,5 +1,6 @@
 //! This release beside the older ones, which `build-releases` builds from the repository.
 
+use crate::common::keys::set_policy;
 use crate::common::{
     Load, QUORATE, TestResult, assert_refused, quorate, read_all, run, s, scratch_dir, voters,
     wait_for, wait_for_log,
@@ -328,5 +329,42 @@ fn readers_reach_the_end_of_a_backup_of_the_second_release() -> TestResult {
     run(save, "", s(60)).expect_success();
     begin_again(&mut voters, &["--from", &backup])?;
     assert!(ask(&voters, &["tail"]).contains("kept"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "takes long; CONTRIBUTING.md has the command"]
+fn conditions_begin_only_when_no_voter_can_ignore_them() -> TestResult {
+    let (old, new) = (release(SECOND), Path::new(QUORATE));
+    let mut voters = voters(3).start()?;
+    switch(&mut voters, 2, &old)?;
+    lead(&voters, 2)?;
+    ask(&voters, &["put", "key", "old"]);
+    let put = |voters: &Voters| {
+        run(
+            voters.client(&["put", "key", "new", "--if-absent"]),
+            "",
+            s(60),
+        )
+    };
+    assert_refused(&put(&voters), &["no conditions", "0.3.0"]);
+    lead(&voters, 1)?;
+    assert_refused(
+        &set_policy(&voters, &["conditions=on"]),
+        &["conditions: 2.", "0.3.0"],
+    );
+    // Neither that nor the default has locked anybody in.
+    set_policy(&voters, &["conditions=off"]).expect_success();
+    switch(&mut voters, 1, &old)?;
+    (1..=2).try_for_each(|id| switch(&mut voters, id, new))?;
+    set_policy(&voters, &["conditions=on"]).expect_success();
+    assert_eq!(put(&voters).status.code(), Some(4));
+    assert_eq!(ask(&voters, &["get", "key"]), "old");
+
+    voters.stop(2)?;
+    voters.set_program(2, &old);
+    voters.start(2)?;
+    assert_eq!(voters.wait_for_end(2)?.code(), Some(1));
+    wait_for_log(&voters, 2, &["version 2"]);
     Ok(())
 }

@@ -89,7 +89,7 @@ pub fn set_compact(voters: &Voters, delete_retention_ms: &str) {
 }
 
 /// Loses all disks, and starts the voters with the backup. What `format` said.
-fn restore(voters: &mut Voters, backup: &Path) -> TestResult<String> {
+pub fn restore(voters: &mut Voters, backup: &Path) -> TestResult<String> {
     let ids: Vec<i32> = voters.ids().collect();
     voters.kill_all(&ids)?;
     let mut said = String::new();
@@ -107,7 +107,7 @@ fn restore(voters: &mut Voters, backup: &Path) -> TestResult<String> {
     Ok(said)
 }
 
-fn save(voters: &Voters, backup: &Path) {
+pub fn save(voters: &Voters, backup: &Path) {
     ask(voters, &["snapshot", "save", &backup.to_string_lossy()]);
 }
 

@@ -87,7 +87,7 @@ impl Keys {
         }
     }
 
-    /// Follows a log that ends at `end` by one step. Returns the offset from which it needs batches.
+    /// Follows a log that ends at `end` by one step. Returns the next offset that it needs.
     pub(crate) fn step(&mut self, now: Instant, end: Offset) -> Option<Offset> {
         self.decompressed = 0;
         match self.wait {
@@ -146,7 +146,8 @@ impl Keys {
         {
             let keys = keys.unwrap_or_else(|error| {
                 // Consumers cannot read it either, and all replicas skip the same batch.
-                tracing::error!(%error, offset = %header.base_offset, "the keys of a malformed batch are not indexed");
+                let offset = header.base_offset;
+                tracing::error!(%error, %offset, "the keys of a malformed batch are not indexed");
                 BatchKeys::default()
             });
             index.apply(header.base_offset, &keys.changes);

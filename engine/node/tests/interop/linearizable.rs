@@ -1,0 +1,225 @@
+//! Porcupine judges histories of put, get, list, delete and compare-and-set on real nodes.
+
+use crate::common::keys::{client_with, set_policy, with_conditions};
+use crate::common::{TestResult, kill_while_alone, run, s, voter, voters, wait_for};
+use crate::toolchain::Toolchain;
+use quorate_client::{Client, ClientOptions, Condition, Entry, KeyError, Write};
+use quorate_testbed::{Network, Voters};
+use serde_json::{Value, json};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+
+const KEYS: [&str; 3] = ["a", "b", "c"];
+const CLIENTS: u64 = 8;
+
+/// Clients that only read. They stay with a replaced leader, because no write holds them up.
+const READERS: u64 = 2;
+
+struct History {
+    start: Instant,
+    calls: Mutex<Vec<Value>>,
+    is_over: AtomicBool,
+    /// Without this, the leader ignores the conditions, as an older release would.
+    sends_conditions: bool,
+}
+
+impl History {
+    async fn begin(
+        voters: &Voters,
+        sends_conditions: bool,
+    ) -> TestResult<(Arc<Self>, JoinSet<()>)> {
+        let history = Arc::new(Self {
+            start: Instant::now(),
+            calls: Mutex::default(),
+            is_over: AtomicBool::new(false),
+            sends_conditions,
+        });
+        let mut clients = JoinSet::new();
+        for number in 0..CLIENTS {
+            let answer_timeout = Duration::from_millis(if number < READERS { 5000 } else { 500 });
+            let client = client_with(
+                voters,
+                ClientOptions {
+                    answer_timeout,
+                    ..ClientOptions::default()
+                },
+            )
+            .await?;
+            clients.spawn(Arc::clone(&history).work(client, number));
+        }
+        Ok((history, clients))
+    }
+
+    fn now(&self) -> i64 {
+        self.start.elapsed().as_nanos() as i64
+    }
+
+    async fn work(self: Arc<Self>, client: Client, number: u64) {
+        let (mut random, mut seen) = (number, [const { None }; KEYS.len()]);
+        for id in (1..).map(|step| step * CLIENTS + number) {
+            if self.is_over.load(Ordering::Relaxed) {
+                return;
+            }
+            random = random
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
+            let (place, kind) = ((random >> 33) as usize % KEYS.len(), (random >> 50) % 50);
+            let (key, began) = (KEYS[place], self.now());
+            let mut call = if kind < 25 || number < READERS {
+                let found = match kind {
+                    0 => client
+                        .list(key)
+                        .await
+                        .map(|mut listing| listing.entries.pop()),
+                    _ => client.get(key).await.map(|found| found.entry),
+                };
+                let Ok(found) = found else { continue };
+                seen[place] = found;
+                json!({ "result": "read", "value": id_of(&seen[place]), "ended": self.now() })
+            } else {
+                let value = if kind % 4 == 0 { 0 } else { id };
+                self.write(&client, key, value, (kind >= 30).then_some(&seen[place]))
+                    .await
+            };
+            (call["key"], call["began"]) = (key.into(), began.into());
+            self.calls.lock().expect("no panic").push(call);
+            tokio::time::sleep(Duration::from_millis(3)).await;
+        }
+    }
+
+    /// The value 0 deletes.
+    async fn write(
+        &self,
+        client: &Client,
+        key: &str,
+        value: u64,
+        expected: Option<&Option<Entry>>,
+    ) -> Value {
+        let mut write = match value {
+            0 => Write::delete(key),
+            _ => Write::put(key, format!("{value:0200}")),
+        };
+        if let Some(entry) = expected.filter(|_| self.sends_conditions) {
+            write = write.only_if(
+                entry
+                    .as_ref()
+                    .map_or(Condition::Absent, |one| Condition::Offset(one.offset)),
+            );
+        }
+        let (result, ended) = match client.write(&[write]).await {
+            Ok(_) => ("stored", self.now()),
+            Err(KeyError::ConditionFailed(_)) => ("refused", self.now()),
+            Err(KeyError::Unknown(_)) => ("unknown", i64::MAX),
+            Err(error) => panic!("{error}"),
+        };
+        json!({ "result": result, "value": value, "expected": expected.map(id_of), "ended": ended })
+    }
+
+    fn count(&self, result: &str) -> usize {
+        let calls = self.calls.lock().expect("no panic");
+        calls.iter().filter(|call| call["result"] == result).count()
+    }
+
+    fn wait_for_writes(&self) {
+        let wanted = self.count("stored") + 80;
+        wait_for("more writes", s(90), || {
+            (self.count("stored") >= wanted).then_some(())
+        });
+    }
+
+    async fn verdict(&self, clients: JoinSet<()>) -> String {
+        self.is_over.store(true, Ordering::Relaxed);
+        clients.join_all().await;
+        println!(
+            "{:?}",
+            ["read", "stored", "refused", "unknown"].map(|result| (result, self.count(result)))
+        );
+        let calls = json!(*self.calls.lock().expect("no panic")).to_string();
+        run(
+            Toolchain::Porcupine.prepare().command("porcupine"),
+            &calls,
+            s(180),
+        )
+        .expect_success()
+    }
+}
+
+fn id_of(entry: &Option<Entry>) -> u64 {
+    let id = |entry: &Entry| {
+        String::from_utf8_lossy(&entry.value)
+            .parse()
+            .expect("a number")
+    };
+    entry.as_ref().map_or(0, id)
+}
+
+fn ask(voters: &Voters, arguments: &[&str]) {
+    wait_for(&format!("{arguments:?}"), s(120), || {
+        run(voters.client(arguments), "", s(60))
+            .status
+            .success()
+            .then_some(())
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> TestResult {
+    let voters = voters(3)
+        .observers(1)
+        .network(Network::default())
+        .setting("internal.metadata.log.segment.bytes=65536")
+        .setting("metadata.log.max.record.bytes.between.snapshots=65536");
+    let mut voters = with_conditions(voters.start()?);
+    ask(&voters, &["quorum", "upgrade"]);
+    set_policy(
+        &voters,
+        &["cleanup.policy=compact", "delete.retention.ms=0"],
+    )
+    .expect_success();
+    let (history, clients) = History::begin(&voters, true).await?;
+    let rounds = std::env::var("ROUNDS").map_or(Ok(2), |rounds| rounds.parse())?;
+    for step in 0..5 * rounds {
+        history.wait_for_writes();
+        let old = voters.leader()?;
+        let id = old.leader_id;
+        match step % 5 {
+            0 => kill_while_alone(&mut voters, id, Duration::from_millis(50))?,
+            1 => voters.pause(id)?,
+            2 => voters.network().cut_off(id, voters.others(id)),
+            // The others elect a leader while the lease of this one runs.
+            3 => voters.network().close(id),
+            _ => {
+                let target = ["2,3,4", "1,2,3"][step / 5 % 2];
+                ask(
+                    &voters,
+                    &["quorum", "reassign", "--voters", target, "--wait"],
+                );
+                continue;
+            }
+        }
+        voters.leader_after(old.leader_epoch)?;
+        history.wait_for_writes();
+        match step % 5 {
+            0 => voters.start(id)?,
+            1 => voters.resume(id)?,
+            2 => voters.network().heal(),
+            _ => voters.network().open(id),
+        }
+        voters.wait_until_caught_up(id)?;
+    }
+    assert_eq!(history.verdict(clients).await, "Ok");
+    assert!(history.count("refused") > 100 && history.count("read") > 100);
+    assert!(voters.log(2).contains("made a snapshot"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_with_ignored_conditions_is_illegal() -> TestResult {
+    let voter = with_conditions(voter().start()?);
+    let (history, clients) = History::begin(&voter, false).await?;
+    history.wait_for_writes();
+    assert_eq!(history.verdict(clients).await, "Illegal");
+    Ok(())
+}

@@ -1,0 +1,259 @@
+//! Each condition, its refusals and its limits, on one real node.
+
+use crate::common::keys::{client_of, failure_of, offset_of, set_policy, with_conditions};
+use crate::common::{TestResult, assert_refused, commit_offset, read_all, run, s, sign, voter};
+use quorate_client::{
+    BatchBuilder, Bytes, Condition, ErrorCode, KeyError, NewRecord, Offset, Write,
+};
+use std::io::Write as _;
+
+fn put_if(key: &str, condition: Condition) -> Write {
+    Write::put(key, "value").only_if(condition)
+}
+
+fn with_header(key: Option<&[u8]>, value: &[u8], (name, text): (&str, &str)) -> Bytes {
+    let mut builder = BatchBuilder::produced();
+    builder.push(NewRecord {
+        timestamp: 1,
+        key,
+        value: Some(value),
+        headers: &[(name, Some(text.as_bytes()))],
+    });
+    builder.build().into()
+}
+
+fn gzipped(batch: &[u8]) -> TestResult<Bytes> {
+    let mut encoder =
+        flate2::write::GzEncoder::new(batch[..61].to_vec(), flate2::Compression::fast());
+    encoder.write_all(&batch[61..])?;
+    let mut batch = encoder.finish()?;
+    let length = u32::try_from(batch.len() - 12)?;
+    batch[8..12].copy_from_slice(&length.to_be_bytes());
+    batch[22] = 1;
+    sign(&mut batch);
+    Ok(batch.into())
+}
+
+#[track_caller]
+fn assert_fails<T: std::fmt::Debug>(result: Result<T, KeyError>, code: ErrorCode, words: &str) {
+    let Err(KeyError::Failed(error)) = result else {
+        panic!("{result:?}")
+    };
+    assert!(
+        error.error_code() == Some(code) && error.to_string().contains(words),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn batch_is_stored_only_if_all_conditions_on_keys_hold() -> TestResult {
+    let voter = with_conditions(voter().start()?);
+    let client = client_of(&voter).await?;
+    let first = client.write(&[put_if("lock", Condition::Absent)]).await?;
+    let second = client
+        .write(&[put_if("lock", Condition::Offset(first))])
+        .await?;
+    let fence = |token| Condition::Other("lock".into(), token);
+    for late in [
+        put_if("lock", Condition::Absent),
+        put_if("lock", Condition::Offset(first)),
+        put_if("b", fence(first)),
+    ] {
+        let writes = [Write::put("a", "refused"), late];
+        assert_eq!(failure_of(client.write(&writes).await), (1, Some(second)));
+    }
+    let merged = [
+        put_if("a", Condition::Absent),
+        put_if("a", Condition::Absent),
+    ];
+    assert_eq!(failure_of(client.write(&merged).await), (1, None));
+    assert_eq!(offset_of(&client, "a").await?, None);
+
+    let tombstone = client
+        .write(&[Write::delete("lock").only_if(fence(second))])
+        .await?;
+    for gone in [second, tombstone] {
+        let result = client
+            .write(&[put_if("lock", Condition::Offset(gone))])
+            .await;
+        assert_eq!(failure_of(result), (0, None));
+    }
+    let again = client.write(&[put_if("lock", Condition::Absent)]).await?;
+    let read: Vec<_> = read_all(&voter.bootstrap())
+        .iter()
+        .map(|one| Offset(one.offset))
+        .collect();
+    assert_eq!(read, [first, second, tombstone, again]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn end_ignores_control_records_and_parts_need_one_batch() -> TestResult {
+    let mut voter = voter().start()?;
+    set_policy(&voter, &["conditions=end"]).expect_success();
+    let client = client_of(&voter).await?;
+    let end = Offset(client.put("a", "1").await?.0 + 1);
+    assert_eq!(commit_offset(voter.port(1), "group", 1), ErrorCode::NONE);
+    voter.kill(1)?;
+    voter.restart(1)?;
+    for wrong in [end.0 - 1, end.0 + 1000] {
+        let result = client
+            .write(&[put_if("a", Condition::End(Offset(wrong)))])
+            .await;
+        assert_eq!(failure_of(result), (0, Some(end)));
+    }
+    let twice = [
+        put_if("a", Condition::End(end)),
+        put_if("b", Condition::End(end)),
+    ];
+    assert_eq!(failure_of(client.write(&twice).await), (1, Some(end)));
+    client.write(&twice[..1]).await?;
+
+    let parts = |numbers: &[u32]| -> Vec<Write> {
+        numbers
+            .iter()
+            .map(|&number| put_if("p", Condition::Part { number, count: 2 }))
+            .collect()
+    };
+    for (numbers, record) in [(&[1][..], 0), (&[2], 0), (&[1, 1, 2], 1), (&[1, 2, 1], 2)] {
+        assert_eq!(
+            failure_of(client.write(&parts(numbers)).await),
+            (record, None)
+        );
+    }
+    client.write(&parts(&[1, 2, 1, 2])).await?;
+    let on_key = client.write(&[put_if("new", Condition::Absent)]).await;
+    assert_fails(on_key, ErrorCode::POLICY_VIOLATION, "conditions=on");
+    Ok(())
+}
+
+/// Small compressed batches are checked on the loop, and large ones on another thread.
+#[tokio::test]
+async fn condition_is_never_ignored_with_or_without_compression() -> TestResult {
+    let mut voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    let (absent, large) = (("quorate.if.absent", ""), vec![7; 1 << 20]);
+    let forms = [
+        ("plain", &large[..9]),
+        ("small", &large[..9]),
+        ("large", &large[..]),
+    ];
+    let append = async |(key, value): (&str, &[u8]), has_key: bool, header| -> TestResult<_> {
+        let batch = with_header(has_key.then_some(key.as_bytes()), value, header);
+        Ok(client
+            .append(if key == "plain" {
+                batch
+            } else {
+                gzipped(&batch)?
+            })
+            .await)
+    };
+    for form in forms {
+        assert_fails(
+            append(form, true, absent).await?,
+            ErrorCode::POLICY_VIOLATION,
+            "switched off",
+        );
+        assert_fails(
+            append(form, true, ("quorate.if.x", "")).await?,
+            ErrorCode::INVALID_RECORD,
+            "unknown",
+        );
+    }
+    assert_fails(
+        client.get("a").await,
+        ErrorCode::POLICY_VIOLATION,
+        "switched off",
+    );
+    assert_fails(
+        client.list("").await,
+        ErrorCode::POLICY_VIOLATION,
+        "switched off",
+    );
+    voter = with_conditions(voter);
+    for form in forms {
+        assert_fails(
+            append(form, false, absent).await?,
+            ErrorCode::INVALID_RECORD,
+            "no key",
+        );
+        assert_fails(
+            append(form, true, ("quorate.if.offset", "x")).await?,
+            ErrorCode::INVALID_RECORD,
+            "decimal",
+        );
+        let offset = append(form, true, absent).await??;
+        assert_eq!(
+            failure_of(append(form, true, absent).await?),
+            (0, Some(offset))
+        );
+    }
+    voter.kill(1)?;
+    voter.restart(1)?;
+    for (key, value) in forms {
+        assert!(
+            client
+                .get(key)
+                .await?
+                .entry
+                .is_some_and(|entry| entry.value == value),
+            "{key}"
+        );
+    }
+    assert_eq!(
+        client.watch("", Some(Offset(0))).await?.next().await?.len(),
+        3
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn above_the_limit_new_keys_are_refused_and_deletes_work() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    client
+        .write(&["a", "b", "c"].map(|key| Write::put(key, "old")))
+        .await?;
+    set_policy(&voter, &["conditions=on", "conditions.keys.max=2"]).expect_success();
+    for key in ["a", "b"] {
+        assert_fails(
+            client.put("d", "").await,
+            ErrorCode::POLICY_VIOLATION,
+            "conditions.keys.max (2",
+        );
+        client.put(key, "new").await?;
+        client.delete(key).await?;
+    }
+    client.write(&[put_if("d", Condition::Absent)]).await?;
+    let too_many = vec![Write::delete("c"); 262_145];
+    assert_fails(
+        client.write(&too_many).await,
+        ErrorCode::INVALID_RECORD,
+        "262,144",
+    );
+    assert_eq!(client.list("").await?.entries.len(), 2);
+    Ok(())
+}
+
+#[test]
+fn conditions_on_keys_and_retention_exclude_each_other_in_both_orders() -> TestResult {
+    let voter = with_conditions(voter().start()?);
+    run(voter.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
+    let delete = "cleanup.policy=delete";
+    assert_refused(&set_policy(&voter, &[delete]), &["exclude each other"]);
+    set_policy(&voter, &[delete, "conditions=end"]).expect_success();
+    assert_refused(
+        &set_policy(&voter, &["conditions=on"]),
+        &["exclude each other"],
+    );
+    assert_refused(
+        &set_policy(&voter, &["conditions=yes"]),
+        &["on, end or off"],
+    );
+    let shown = set_policy(&voter, &["conditions=on", "cleanup.policy=compact"]).expect_success();
+    assert!(
+        shown.contains("conditions=on\n") && shown.contains("policy=compact\n"),
+        "{shown}"
+    );
+    Ok(())
+}

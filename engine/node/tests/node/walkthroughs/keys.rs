@@ -1,0 +1,64 @@
+//! The commands for keys, each page on a new `quorate dev`.
+
+use super::{Machine, blocks};
+use crate::common::{TestResult, scratch_dir};
+use quorate_testbed::{MachineLock, PortBlock};
+use std::fs;
+
+/// Runs `code`, and returns what it printed. Its watch ends after `changes` lines.
+fn on_new_dev(code: &str, changes: usize) -> TestResult<String> {
+    let (_machine, ports, dir) = (
+        MachineLock::acquire()?,
+        PortBlock::acquire()?,
+        scratch_dir(),
+    );
+    let here = [("quorate watch", "follow quorate watch".to_owned())];
+    let mut machine = Machine::new(dir.path().join("one"), &here);
+    fs::write(machine.dir.join("logo.png"), b"\x89PNG\0")?;
+    let port = ports.base();
+    machine.run(&format!("quorate dev --base-port {port}"));
+    machine.run_until_done(&format!(
+        "quorate list x --bootstrap-server 127.0.0.1:{port}"
+    ));
+    let printed = machine.run(&format!(
+        "export QUORATE_BOOTSTRAP_SERVER=127.0.0.1:{port}
+         follow() {{ : > seen; \"$@\" > seen & }}
+         {code}
+         until [ $(wc -l < seen) = {changes} ]; do sleep 0.1; done; kill $!; cat seen"
+    ));
+    machine.stop();
+    Ok(printed)
+}
+
+/// The pages name the offset of the first record. A second election at the start moves it.
+fn with_true_offset(code: &str) -> String {
+    let first = "quorate put color blue --if-absent";
+    code.replace(first, &format!("at=$({first})"))
+        .replace("--if-offset 4", "--if-offset $at")
+        .replace("--from 7", "--from $((at + 3))")
+}
+
+#[test]
+fn the_first_example_of_the_readme_keeps_a_value() -> TestResult {
+    let printed = on_new_dev(
+        &with_true_offset(&blocks("README.md", "Quorate")[1].code),
+        3,
+    )?;
+    let counts = ["blue", "green"].map(|value| printed.matches(value).count());
+    assert_eq!(counts, [1, 3], "{printed}");
+    Ok(())
+}
+
+#[test]
+fn the_commands_of_the_page_on_keys_work() -> TestResult {
+    let [commands, switch] = ["Commands", "Switch conditions on"]
+        .map(|section| blocks("docs/keys.md", section).remove(0).code);
+    let printed = on_new_dev(&(with_true_offset(&commands) + &switch), 1)?;
+    for part in [
+        r#"{"entries":[{"key":"color","value":"green","offset":"#,
+        "conditions=on",
+    ] {
+        assert!(printed.contains(part), "{printed}");
+    }
+    Ok(())
+}

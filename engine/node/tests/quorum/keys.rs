@@ -1,0 +1,236 @@
+//! Keys and our client, with lost responses, failovers, compaction, a restore and access rules.
+
+use crate::common::keys::{
+    client_of, client_with, failure_of, offset_of, set_policy, with_conditions,
+};
+use crate::common::{
+    Secured, TestResult, Way as Login, assert_refused, read_all, run, s, scratch_dir, voter,
+    voters, wait_for,
+};
+use crate::restoring::{SMALL, compact_past, restore, save, set_compact};
+use quorate_client::{
+    Client, ClientOptions, Condition, KeyError, ListenerKind, Offset, Write, batch,
+};
+use quorate_storage::{FileDisk, read_log_version};
+use quorate_testbed::{Network, Voters, Way};
+use std::time::Duration;
+
+fn wait_for_end(voters: &Voters, end: i64) {
+    wait_for("the commits", s(60), || {
+        (voters.try_leader()?.high_watermark.0 >= end).then_some(())
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_refusal_behind_255_later_writes_stays_a_refusal_after_a_restart() -> TestResult {
+    let (mut voter, network) = (voter().format()?, Network::default());
+    let port = voter.free_port(1);
+    network.relay(port, 1, voter.port(1))?;
+    voter.set(
+        1,
+        &format!("advertised.listeners=CLIENT://127.0.0.1:{port}"),
+    )?;
+    voter.start_all()?;
+    let mut voter = with_conditions(voter);
+    let client = client_of(&voter).await?;
+    let taken = client.put("lock", "first").await?;
+    let write = |write| {
+        let client = client.clone();
+        tokio::spawn(async move { client.write(&[write]).await })
+    };
+    network.set_way(
+        1,
+        -1,
+        Way {
+            is_cut: true,
+            ..Way::default()
+        },
+    );
+    let refused = write(Write::put("lock", "second").only_if(Condition::Absent));
+    wait_for_end(&voter, taken.0 + 2);
+    // After these, a new check would give the opposite result for each write.
+    let mut later = vec![write(
+        Write::delete("lock").only_if(Condition::Offset(taken)),
+    )];
+    later.extend((0..254_u8).map(|key| write(Write::put([key], "").only_if(Condition::Absent))));
+    wait_for_end(&voter, taken.0 + 257);
+    assert!(!refused.is_finished());
+    network.break_connections(1);
+    voter.kill(1)?;
+    voter.restart(1)?;
+    network.heal();
+    assert_eq!(failure_of(refused.await?), (0, Some(taken)));
+    for write in later {
+        assert!(write.await??.0 < taken.0 + 257);
+    }
+    assert_eq!(offset_of(&client, "lock").await?, None);
+    assert_eq!(read_all(&voter.bootstrap()).len(), 256);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_of_100_writers_wins_and_appends_are_stored_once_across_a_failover() -> TestResult {
+    let mut voters = with_conditions(voters(3).start()?);
+    let client = client_of(&voters).await?;
+    let options = ClientOptions {
+        batches_in_flight_max: 32,
+        ..ClientOptions::default()
+    };
+    let mut producer = client_with(&voters, options).await?;
+    let mut watch = client.watch("key", None).await?;
+    let (first, leader) = (
+        client.put("key", "first").await?,
+        voters.leader()?.leader_id,
+    );
+    voters
+        .others(leader)
+        .into_iter()
+        .try_for_each(|id| voters.pause(id))?;
+    let write = |number: u8| {
+        let (client, write) = (
+            client.clone(),
+            Write::put("key", [number]).only_if(Condition::Offset(first)),
+        );
+        tokio::spawn(async move { client.write(&[write]).await })
+    };
+    let writers: Vec<_> = (0..100).map(write).collect();
+    let appends = tokio::spawn(async move {
+        let batches: Vec<_> = (0..100).map(|number| batch([[number]])).collect();
+        producer.produce_many(&batches, |_, _| {}).await
+    });
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    // The leader has these writes and has acknowledged none. With the longest log, it leads again.
+    voters.kill_all(&[1, 2, 3])?;
+    voters.start(leader)?;
+    voters.start(voters.others(leader)[0])?;
+    appends.await??;
+    let mut results = Vec::new();
+    for writer in writers {
+        results.push(writer.await?);
+    }
+    let winner = client.get("key").await?.entry.expect("a value");
+    assert_eq!(results.remove(winner.value[0].into())?, winner.offset);
+    assert!(
+        results
+            .into_iter()
+            .all(|result| failure_of(result) == (0, Some(winner.offset)))
+    );
+    assert_eq!(read_all(&voters.bootstrap()).len(), 102);
+    let mut changes = Vec::new();
+    while changes.len() < 2 {
+        changes.extend(watch.next().await?.iter().map(|change| change.offset));
+    }
+    assert_eq!(changes, [first, winner.offset]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn write_without_a_majority_is_unknown_and_an_unsent_one_has_failed() -> TestResult {
+    let mut voters = voters(3).start()?;
+    let options = ClientOptions {
+        deadline: s(3),
+        ..ClientOptions::default()
+    };
+    let (client, leader) = (
+        client_with(&voters, options.clone()).await?,
+        voters.leader()?.leader_id,
+    );
+    let unused = client_with(&voters, options).await?;
+    let others = voters.others(leader);
+    voters.kill(others[0])?;
+    assert_refused(
+        &set_policy(&voters, &["conditions=on"]),
+        &[&format!("conditions: {}.", others[0])],
+    );
+    client.put("a", "1").await?;
+    voters.kill(others[1])?;
+    assert!(matches!(
+        client.put("a", "2").await,
+        Err(KeyError::Unknown(_))
+    ));
+    voters.kill(leader)?;
+    assert!(matches!(
+        unused.put("a", "3").await,
+        Err(KeyError::Failed(_))
+    ));
+    Ok(())
+}
+
+#[tokio::test]
+async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again() -> TestResult {
+    let mut voter = with_conditions(voter().setting(SMALL).start()?);
+    set_compact(&voter, "0");
+    let client = client_of(&voter).await?;
+    let kept = client.put("app/kept", "1").await?;
+    let old = client.put("app/gone", "2").await?;
+    let tombstone = client.delete("app/gone").await?;
+    compact_past(&voter, tombstone.0);
+    let next = async |from| client.watch("", Some(from)).await?.next().await;
+    let deadline = crate::common::Deadline::after(s(90));
+    while !matches!(next(tombstone).await, Err(KeyError::ListAgain(_))) {
+        deadline.check("the tombstone expires");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    next(Offset(tombstone.0 + 1)).await?;
+    let backup = scratch_dir();
+    let backup = backup.path().join("backup");
+    save(&voter, &backup);
+    for is_restored in [false, true] {
+        if is_restored {
+            restore(&mut voter, &backup)?;
+            assert!(matches!(
+                next(Offset(tombstone.0 + 1)).await,
+                Err(KeyError::ListAgain(_))
+            ));
+        } else {
+            voter.stop(1)?;
+            voter.restart(1)?;
+        }
+        assert_eq!(read_log_version(&FileDisk, &voter.log_dir(1))?, 2);
+        let listing = client.list("app/").await?;
+        assert_eq!(
+            listing.entries,
+            [client.get("app/kept").await?.entry.expect("a value")]
+        );
+        let late = Write::put("app/gone", "3").only_if(Condition::Offset(old));
+        assert_eq!(failure_of(client.write(&[late]).await), (0, None));
+        let offset = client
+            .write(&[Write::put("app/kept", "4").only_if(Condition::Offset(kept))])
+            .await?;
+        assert_eq!(next(listing.end).await?[0].offset, offset);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn reads_by_key_work_with_a_login_and_need_the_right_to_read() -> TestResult {
+    let (secured, way) = (Secured::start(1)?, Login::Login("SCRAM-SHA-256"));
+    let command =
+        |arguments: &[&str]| TestResult::Ok(run(secured.client(way, arguments)?, "", s(60)));
+    command(&["quorum", "policy", "--set", "conditions=on"])?.expect_success();
+    let bootstrap = [("127.0.0.1".to_owned(), secured.voters.free_port(1))];
+    let client = Client::builder(&bootstrap, ListenerKind::Client)
+        .security(secured.security(way)?)
+        .connect()
+        .await?;
+    let offset = client.put("secret", "1").await?;
+    assert_eq!(offset_of(&client, "secret").await?, Some(offset));
+    std::fs::write(
+        secured.voters.data_dir(1).join("acls.txt"),
+        "allow WRITE topic * User:alice\n",
+    )?;
+    wait_for("the new rules", s(60), || {
+        (!command(&["get", "secret"]).ok()?.status.success()).then_some(())
+    });
+    for read in ["get", "list", "watch"] {
+        assert_refused(
+            &command(&[read, "secret"])?,
+            &["TOPIC_AUTHORIZATION_FAILED"],
+        );
+    }
+    assert!(client.get("secret").await.is_err());
+    client
+        .write(&[Write::delete("secret").only_if(Condition::Offset(offset))])
+        .await?;
+    Ok(())
+}
