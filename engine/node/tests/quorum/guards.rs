@@ -3,15 +3,14 @@
 #![allow(clippy::disallowed_methods)] // times of the harness
 
 use crate::common::{
-    QUORATE, Secured, TestResult, Way, assert_refused, get, quorate, run, s, scrape, scratch_dir,
-    voters, wait_for, wait_for_log,
+    QUORATE, Secured, TestResult, Way, assert_refused, call, get, quorate, run, s, scrape,
+    scratch_dir, voters, wait_for, wait_for_log,
 };
 use quorate_client::access::check_node;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_raft::{DirectoryId, ErrorCode};
 use quorate_security::ClientSecurity;
-use quorate_wire::describe_cluster::DescribeClusterRequest;
 use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
 use quorate_wire::{ApiRequest, ApiResponse};
@@ -449,9 +448,8 @@ fn request_passed_on_to_a_hung_leader_ends_with_the_next_election() -> TestResul
 fn commands_notice_another_node_at_the_address_of_a_voter() -> TestResult {
     let voter = voters(1).cluster_id("ours").start()?;
     let address = ("127.0.0.1".to_owned(), voter.port(1));
-    let history = common::wait_for("the history has an id", common::s(30), || {
-        let own: DescribeClusterResponse =
-            common::call(address.1, DescribeClusterRequest::default());
+    let history = wait_for("the history has an id", s(30), || {
+        let own: DescribeClusterResponse = call(address.1, DescribeClusterRequest::default());
         Some(own.history_id).filter(|id| *id != 0)
     });
     let check = |cluster: &str, history_id, id| {
