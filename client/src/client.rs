@@ -62,8 +62,8 @@ pub struct Client {
     bootstrap: Vec<Address>,
     /// Nodes that servers told of.
     known: Vec<Address>,
-    /// The cluster of those nodes. Another one may have taken their addresses since.
-    cluster_id: (String, i64),
+    /// The client stays with the log that it has found first.
+    log: leader::LogId,
     /// Whom to ask first; moves on when one does not help.
     next_candidate: usize,
     lookups: Lookups,
@@ -81,7 +81,7 @@ impl Clone for Client {
             options: self.options.clone(),
             bootstrap: self.bootstrap.clone(),
             known: self.known.clone(),
-            cluster_id: self.cluster_id.clone(),
+            log: self.log.clone(),
             next_candidate: self.next_candidate,
             lookups: Lookups::default(),
             security: self.security.clone(),
@@ -205,7 +205,7 @@ impl Client {
                 .map(|(host, port)| Address { host, port })
                 .collect(),
             known: Vec::new(),
-            cluster_id: Default::default(),
+            log: leader::LogId::default(),
             next_candidate: 0,
             lookups: Lookups::default(),
             security,
@@ -341,7 +341,6 @@ impl Client {
     #[doc(hidden)]
     pub async fn switch_to_controllers(&mut self) -> Result<(), ClientError> {
         if self.kind == ListenerKind::Client {
-            self.cluster_id.1 = self.describe_cluster().await?.history_id;
             let nodes = self.describe_quorum().await?.nodes.into_iter();
             let listeners = nodes.flat_map(|node| node.listeners);
             self.known = listeners
@@ -439,10 +438,8 @@ impl Client {
         }
         let topic = &self.options.topic;
         let cluster = leader::ask(&mut transport, self.kind, topic, limit).await?;
-        if !self.bootstrap.contains(address) {
-            cluster.must_be(&self.cluster_id, address)?;
-        }
-        self.cluster_id.clone_from(&cluster.id);
+        self.log
+            .meet(&cluster.log, address, self.bootstrap.contains(address))?;
         self.known = cluster
             .nodes
             .iter()
@@ -457,10 +454,9 @@ impl Client {
             let lookups = &mut self.lookups;
             transport = Transport::connect(leader, lookups, client_id, limit, security).await?;
             // The address may be old.
-            if !cluster.id.0.is_empty() {
-                leader::ask(&mut transport, self.kind, topic, limit)
-                    .await?
-                    .must_be(&cluster.id, leader)?;
+            if !cluster.log.cluster.is_empty() {
+                let found = leader::ask(&mut transport, self.kind, topic, limit).await?;
+                self.log.meet(&found.log, leader, false)?;
             }
         }
         Ok(Session {

@@ -191,7 +191,9 @@ fn detail(error: &ErrorCode, message: &Option<String>) -> String {
         return ": the server has no such topic. Check the topic name (--topic)".to_owned();
     }
     if *error == ErrorCode::LEADER_NOT_AVAILABLE && message.is_none() {
-        return ": the server knows no leader".to_owned();
+        return ": the server knows no leader with this listener. If the leader lacks it, \
+                `quorate quorum` needs --bootstrap-controller"
+            .to_owned();
     }
     message
         .as_ref()

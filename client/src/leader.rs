@@ -13,35 +13,61 @@ use std::time::Duration;
 
 /// What a node tells about the cluster.
 pub(crate) struct Cluster {
-    /// The ids of the cluster and of its history. Empty and 0 if the node does not name them.
-    pub(crate) id: (String, i64),
+    pub(crate) log: LogId,
     pub(crate) leader_id: NodeId,
     pub(crate) nodes: Vec<(NodeId, Address)>,
     /// Zero on controller listeners, which do not tell it.
     pub(crate) topic_id: Uuid,
 }
 
-impl Cluster {
-    /// Refuses the node at `address` if it belongs to another cluster or history.
-    pub(crate) fn must_be(
-        &self,
-        (id, history): &(String, i64),
-        address: &Address,
-    ) -> Result<(), ClientError> {
-        let (own, own_history) = &self.id;
-        let text = if own != id && !own.is_empty() && !id.is_empty() {
-            format!("it belongs to cluster {own}, not {id}. Check the addresses")
-        } else if own_history != history && *own_history != 0 && *history != 0 {
-            "its log has another history. Check the addresses".to_owned()
-        } else {
-            return Ok(());
-        };
-        Err(ClientError::Connect {
-            address: address.clone(),
-            error: std::io::Error::other(text),
-        })
+/// Tells one quorum's log from others. The ids are empty and 0 while they are not known.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LogId {
+    pub(crate) cluster: String,
+    history: i64,
+    is_restored: bool,
+}
+
+impl LogId {
+    fn of(response: &DescribeClusterResponse) -> Self {
+        Self {
+            cluster: response.cluster_id.clone(),
+            history: response.history_id,
+            is_restored: response.is_restored,
+        }
     }
 
+    /// Refuses the node at `address` if it has another log. Otherwise takes the ids that it names.
+    /// A restored log may replace this one, but only at an address that the caller has named.
+    pub(crate) fn meet(
+        &mut self,
+        found: &Self,
+        address: &Address,
+        is_named: bool,
+    ) -> Result<(), ClientError> {
+        let refuse = |text: String| ClientError::Connect {
+            address: address.clone(),
+            error: std::io::Error::other(text + ". Check the addresses, or start a new client"),
+        };
+        let (own, its) = (&self.cluster, &found.cluster);
+        if own != its && !own.is_empty() && !its.is_empty() {
+            return Err(refuse(format!("it belongs to cluster {its}, not {own}")));
+        }
+        let is_other = found.history != 0 && ![0, found.history].contains(&self.history);
+        if is_other && !(is_named && found.is_restored) {
+            return Err(refuse("its log has another history".to_owned()));
+        }
+        if own.is_empty() {
+            self.cluster.clone_from(its);
+        }
+        if found.history != 0 {
+            self.history = found.history;
+        }
+        Ok(())
+    }
+}
+
+impl Cluster {
     pub(crate) fn leader(&self) -> Option<&Address> {
         let leader = self.nodes.iter().find(|(id, _)| *id == self.leader_id);
         leader.map(|(_, address)| address)
@@ -58,7 +84,12 @@ pub(crate) async fn ask(
     match kind {
         ListenerKind::Client => {
             let response = transport.call(metadata_request(topic), limit).await?;
-            from_metadata(transport.address(), response)
+            let mut cluster = from_metadata(transport.address(), response)?;
+            // Nodes with this API also name their history.
+            if transport.serves(ApiKey::GetKey) && !cluster.log.cluster.is_empty() {
+                cluster.log = LogId::of(&transport.call(cluster_request(kind), limit).await?);
+            }
+            Ok(cluster)
         }
         ListenerKind::Controller => {
             let response = transport.call(cluster_request(kind), limit).await?;
@@ -132,7 +163,10 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
     };
     let nodes = response.brokers.into_iter();
     Ok(Cluster {
-        id: (response.cluster_id.unwrap_or_default(), 0),
+        log: LogId {
+            cluster: response.cluster_id.unwrap_or_default(),
+            ..LogId::default()
+        },
         leader_id,
         nodes: nodes
             .filter_map(|node| known(node.node_id, node.host, node.port))
@@ -145,7 +179,7 @@ fn from_cluster(
     address: &Address,
     response: DescribeClusterResponse,
 ) -> Result<Cluster, ClientError> {
-    let message = response.error_message;
+    let (log, message) = (LogId::of(&response), response.error_message);
     check(
         address,
         ApiKey::DescribeCluster,
@@ -154,7 +188,7 @@ fn from_cluster(
     )?;
     let nodes = response.brokers.into_iter();
     Ok(Cluster {
-        id: (response.cluster_id, response.history_id),
+        log,
         leader_id: response.controller_id,
         nodes: nodes
             .filter_map(|node| known(node.broker_id, node.host, node.port))

@@ -77,7 +77,7 @@ pub use snapshot::times::{TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 pub use snapshot::write::{remove_older_snapshots, remove_snapshot};
 pub use tools::backup::{
     Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, is_left_by_restore,
-    restore_backup_with_gap,
+    restore_backup_with_gap, state_in_snapshot,
 };
 pub use tools::checkpoint::CheckpointWriter;
 pub use tools::dump::{BatchDump, Dump, DumpError, Listed, RecordDump, dump};

@@ -39,8 +39,9 @@ impl Connection {
         let correlation_id = slot.correlation_id;
         ResponseHeader { correlation_id }.encode(slot.api, slot.version, &mut out);
         response.encode(slot.version, &mut out).ok()?;
-        out.int32_at(0, i32::try_from(out.len() - LENGTH_SIZE + bytes).ok()?);
         let left_out = out.left_out.take()?;
+        let bytes: usize = left_out.iter().map(|(_, records)| records.len()).sum();
+        out.int32_at(0, i32::try_from(out.len() - LENGTH_SIZE + bytes).ok()?);
         let (frame, mut from) = (Bytes::from(out.into_bytes()), 0);
         self.stream.push(std::mem::take(&mut self.output).into());
         for (position, records) in left_out {

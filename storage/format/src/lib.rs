@@ -87,7 +87,7 @@ pub use snapshot::{
     SnapshotFooter, SnapshotHeader, SnapshotPlace, place_sum, snapshot_footer, snapshot_header,
 };
 #[doc(hidden)]
-pub use stored_states::{join_states, split_states};
+pub use stored_states::{HAS_CONDITIONS, join_states, split_states};
 pub use voter_holders::{decode_voter_holders, encode_voter_holders};
 pub use voters::{LoggedVoter, LoggedVoters, VoterListener, decode_voters, voters_batch};
 

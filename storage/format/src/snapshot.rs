@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | 10000 | 8, 4 | end offset (exclusive), epoch of the last record |
 //! | | 8 | first offset that consumers can ask for |
-//! | 10001 | | id of the cluster, UTF-8 |
+//! | 10001 | | id of the cluster, UTF-8. Byte 255 comes first if the log has conditions |
 //! | 10002 | | producers and offsets of consumer groups, the first part of `stored_states.rs` |
 //! | 10003 | 8, 8 each | ends of earlier snapshots, and when they were made, in ms |
 //! | 10004 | | members of consumer groups and the end of the data, the second part |
@@ -31,7 +31,7 @@ use crate::builder::{BatchBuilder, NewRecord};
 use crate::control::first_value;
 use crate::policy::CleanupPolicy;
 use crate::record::records;
-use crate::stored_states::{join_states, split_states};
+use crate::stored_states::{HAS_CONDITIONS, join_states, split_states};
 use crate::varint::{put_unsigned, take_unsigned};
 use crate::voters::{KRAFT_VERSION, KRAFT_VOTERS, LoggedVoters, decode_voters, encode};
 use bytes::Buf;
@@ -166,10 +166,17 @@ pub fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
         value.extend_from_slice(&place.readable_from.0.to_be_bytes());
         put(PLACE_TAG, &value);
     }
-    if let Some(id) = &header.cluster_id {
-        put(CLUSTER_TAG, id.as_bytes());
-    }
     let (producers, members) = header.producers.as_deref().map(split_states).unzip();
+    let id = header.cluster_id.as_deref().map(str::as_bytes);
+    if members.flatten().and_then(<[u8]>::first) == Some(&HAS_CONDITIONS) {
+        // This is not UTF-8. So release 0.2.0 refuses the file, and does not drop the conditions.
+        put(
+            CLUSTER_TAG,
+            &[&[HAS_CONDITIONS], id.unwrap_or_default()].concat(),
+        );
+    } else if let Some(id) = id {
+        put(CLUSTER_TAG, id);
+    }
     if let Some(producers) = producers {
         put(PRODUCERS_TAG, producers);
     }
@@ -263,7 +270,10 @@ impl SnapshotHeader {
         take_tags(value.get(10..)?, |tag, field| {
             match tag {
                 PLACE_TAG => header.place = Some(take_place(field)?),
-                CLUSTER_TAG => header.cluster_id = Some(str::from_utf8(field).ok()?.to_owned()),
+                CLUSTER_TAG if field != [HAS_CONDITIONS] => {
+                    let id = field.strip_prefix(&[HAS_CONDITIONS]).unwrap_or(field);
+                    header.cluster_id = Some(str::from_utf8(id).ok()?.to_owned());
+                }
                 PRODUCERS_TAG => header.producers = Some(field.to_vec()),
                 EARLIER_TAG => header.earlier = take_times(field)?,
                 MEMBERS_TAG => {

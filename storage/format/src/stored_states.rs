@@ -14,6 +14,10 @@ use bytes::{Buf, BufMut};
 
 const VERSION: i16 = 1;
 
+/// The first byte of the second part, in a log that has had settings for conditions.
+#[doc(hidden)]
+pub const HAS_CONDITIONS: u8 = 255;
+
 /// The envelope with both parts.
 #[doc(hidden)]
 pub fn join_states(first: &[u8], second: &[u8]) -> Vec<u8> {

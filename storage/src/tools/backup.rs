@@ -222,6 +222,17 @@ pub fn inspect_snapshot(
     })
 }
 
+/// The derived state in a snapshot file that ends at `end`. Kafka's files have none.
+///
+/// # Errors
+/// If its first batch cannot be read.
+#[doc(hidden)]
+pub fn state_in_snapshot(path: &Path, end: Offset) -> Result<Option<DerivedState>, BackupError> {
+    let (header, _) = read_header(&FileDisk, path).map_err(explain(path))?;
+    let read = |stored: Vec<u8>| DerivedState::restore(ProducerLimits::default(), end, &stored);
+    Ok(header.producers.and_then(read))
+}
+
 /// The voters that a new quorum begins with.
 #[derive(Clone, Debug)]
 pub enum NewVoters<'a> {
@@ -265,11 +276,7 @@ pub fn restore_backup_with_gap(
             (policy.map(LoggedVoters::only_policy), Some(ids))
         }
     };
-    let (stored, _) = read_header(&FileDisk, path).map_err(explain(path))?;
-    let read = |stored: Vec<u8>| {
-        DerivedState::restore(ProducerLimits::default(), backup.id.offset, &stored)
-    };
-    let mut producers = stored.producers.and_then(read);
+    let mut producers = state_in_snapshot(path, backup.id.offset)?;
     // An end that is only assumed would lie in the gap, where readers would wait for a record.
     if let Some(states) = (producers.as_mut()).filter(|one| one.data_end > backup.id.offset) {
         states.data_end = data_end_in(&FileDisk, path).map_err(explain(path))?;

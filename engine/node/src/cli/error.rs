@@ -267,6 +267,8 @@ pub(super) enum Failure {
     Key(KeyError),
     /// This key has no value.
     Absent(String),
+    /// A write is committed at this offset, and the output has failed.
+    Unprinted(i64, io::Error),
 }
 
 impl Failure {
@@ -278,6 +280,12 @@ impl Failure {
             Self::Key(error @ KeyError::ConditionFailed(_)) => (4, error.to_string()),
             Self::Absent(key) => (5, format!("the key \"{key}\" is absent")),
             Self::Key(error @ KeyError::Unknown(_)) => (6, error.to_string()),
+            Self::Unprinted(offset, error) => (
+                6,
+                format!(
+                    "the write is committed at offset {offset}, but the output failed: {error}"
+                ),
+            ),
             Self::Key(error @ KeyError::ListAgain(_)) => (7, error.to_string()),
             Self::Key(error) => (1, error.to_string()),
         }

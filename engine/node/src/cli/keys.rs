@@ -158,17 +158,26 @@ struct Printer {
 
 impl Printer {
     fn written(&mut self, result: Result<Offset, KeyError>) -> Result<(), Failure> {
-        match &result {
-            Ok(offset) if self.json => self.out.json(&json!({ "offset": offset.0 }))?,
-            Ok(offset) => self.out.line(offset)?,
-            Err(KeyError::ConditionFailed(failed)) if self.json => {
-                let actual = failed.actual.map(|offset| offset.0);
-                self.out
-                    .json(&json!({ "failed": failed.name, "actual_offset": actual }))?;
-            }
-            Err(_) => {}
+        if let Err(KeyError::ConditionFailed(failed)) = &result
+            && self.json
+        {
+            let actual = failed.actual.map(|offset| offset.0);
+            // The exit code and the message say it too.
+            let _ = self
+                .out
+                .json(&json!({ "failed": failed.name, "actual_offset": actual }));
         }
-        Ok(result.map(drop)?)
+        let offset = result?;
+        let printed = match self.json {
+            true => self.out.json(&json!({ "offset": offset.0 })),
+            false => self.out.line(offset),
+        };
+        match printed.and_then(|()| self.out.flush()) {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+                Err(Failure::Unprinted(offset.0, error))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// `offset: key = value`, or `offset: key deleted`.

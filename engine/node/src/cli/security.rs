@@ -231,10 +231,6 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
             let port = u16::try_from(node.port).unwrap_or_default();
             nodes.insert(node.broker_id, Some((node.host, port)));
         }
-        // A stranger may have taken the leader's address, so a node that the user named counts.
-        let mut named = addresses.iter().filter(|_| awaits_observers);
-        let named =
-            named.find_map(|one| cluster_at(&(one.host.to_string(), one.port), &security()));
         Ok(Nodes {
             leader: cluster.controller_id,
             addresses: nodes,
@@ -243,7 +239,7 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
                 Ok(_) => (cluster.observers_known_in_ms > 0)
                     .then(|| "the leader changes again and again".to_owned()),
             },
-            cluster: named.filter(|one| one.history_id != 0).unwrap_or(cluster),
+            cluster,
         })
     })
 }

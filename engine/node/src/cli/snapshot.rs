@@ -12,7 +12,9 @@ use quorate_format::{
     BatchHeader, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, VoterListener,
 };
 use quorate_raft::{Endpoint, ErrorCode, ReplicaKey};
-use quorate_storage::{Backup, GroupOffsets, SnapshotContents, inspect_snapshot};
+use quorate_storage::{
+    Backup, GroupOffsets, SnapshotContents, inspect_snapshot, state_in_snapshot,
+};
 use quorate_terminal::progress::Meter;
 use quorate_wire::ListenerKind;
 use quorate_wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
@@ -176,7 +178,11 @@ fn show(path: &Path, as_json: bool, always: bool) -> Result<(), CliError> {
         bytes += more;
         meter.tell(bytes, bytes_total);
     })?;
-    let shown = Shown::of(&contents);
+    let mut shown = Shown::of(&contents);
+    let state = state_in_snapshot(path, contents.info.id.offset)?;
+    if let Some(conditions) = state.and_then(|state| state.conditions) {
+        shown.settings.extend(conditions.settings());
+    }
     let mut out = Output::new();
     match as_json {
         true => out.json(&shown)?,

@@ -22,6 +22,10 @@ echo 'no key' | "$0" append > /dev/null; echo "[$?]"
 exec 3< <(exec timeout 60 "$0" watch col --from 0); head -n 3 <&3; kill $!
 q watch --from 999
 head -c 9000000 /dev/zero | q put large
+for size in 263000 8000000; do
+  head -c $size /dev/zero | "$0" put large > /dev/full; echo "[$?]"
+  "$0" get large | wc -c
+done
 "#;
 
 const PRINTED: &str = r#"4
@@ -53,6 +57,10 @@ green[0]
 10: color deleted
 [7]
 [1]
+[6]
+263000
+[6]
+8000000
 "#;
 
 #[test]

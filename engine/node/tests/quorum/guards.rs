@@ -499,3 +499,20 @@ fn change_of_rules_just_after_an_election_reaches_an_observer_that_comes_late() 
     );
     Ok(())
 }
+
+/// The user could log in again as soon as the node has its listener back.
+#[test]
+fn node_without_a_login_does_not_claim_to_lack_a_user_of_its_file() -> TestResult {
+    let rules = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
+                 super.users=User:ANONYMOUS\n";
+    let mut voter = voters(1).setting(rules).format()?;
+    let users = voter.data_dir(1).join("users.txt").display().to_string();
+    quorate(&["user", "add", "bob", "--file", &users], "secret\n", s(30)).expect_success();
+    std::fs::write(voter.data_dir(1).join("acls.txt"), "")?;
+    voter.start_all()?;
+    for verb in ["remove", "add"] {
+        let changed = run(voter.client(&["user", verb, "bob"]), "secret\n", s(60));
+        assert_refused(&changed, &["node 1", "no listener with a login"]);
+    }
+    Ok(())
+}

@@ -4,8 +4,8 @@ use crate::common::keys::{
     client_of, client_with, failure_of, offset_of, set_policy, with_conditions,
 };
 use crate::common::{
-    Secured, TestResult, Way as Login, assert_refused, read_all, run, s, scratch_dir, voter,
-    voters, wait_for,
+    Secured, TestResult, Way as Login, assert_refused, quorate, read_all, run, s, scratch_dir,
+    voter, voters, wait_for,
 };
 use crate::restoring::{SMALL, compact_past, restore, save, set_compact};
 use quorate_client::{
@@ -175,9 +175,18 @@ async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again(
     let backup = scratch_dir();
     let backup = backup.path().join("backup");
     save(&voter, &backup);
+    let inspected = quorate(
+        &["snapshot", "inspect", &backup.to_string_lossy()],
+        "",
+        s(30),
+    );
+    assert!(inspected.expect_success().contains("conditions=on"));
     for is_restored in [false, true] {
         if is_restored {
+            let lost =
+                Write::put("app/late", "").only_if(Condition::End(client.get("").await?.end));
             restore(&mut voter, &backup)?;
+            assert_eq!(failure_of(client.write(&[lost]).await).0, 0);
             assert!(matches!(
                 next(Offset(tombstone.0 + 1)).await,
                 Err(KeyError::ListAgain(_))
@@ -232,5 +241,47 @@ async fn reads_by_key_work_with_a_login_and_need_the_right_to_read() -> TestResu
     client
         .write(&[Write::delete("secret").only_if(Condition::Offset(offset))])
         .await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn client_does_not_move_to_another_log_at_its_bootstrap_address() -> TestResult {
+    let mut voter = with_conditions(voter().cluster_id("ours").start()?);
+    let options = ClientOptions {
+        deadline: s(3),
+        ..ClientOptions::default()
+    };
+    let client = client_with(&voter, options).await?;
+    let mut watch = client.watch("", Some(Offset(0))).await?;
+    set_policy(&voter, &["conditions=end"]).expect_success();
+    assert!(matches!(watch.next().await, Err(KeyError::ListAgain(_))));
+    for (cluster, words) in [("ours", "another history"), ("theirs", "cluster theirs")] {
+        voter.stop(1)?;
+        std::fs::remove_dir_all(voter.data_dir(1))?;
+        let config = voter.config(1).display().to_string();
+        let format = [
+            "format",
+            "--config",
+            &config,
+            "--cluster-id",
+            cluster,
+            "--flush-method",
+            "dsync",
+        ];
+        quorate(&format, "", s(30)).expect_success();
+        voter.start(1)?;
+        client_of(&voter).await?.put("foreign", "").await?;
+        let (put, next) = tokio::join!(client.put("own", ""), watch.next());
+        for error in [
+            put.expect_err("another log"),
+            next.expect_err("another log"),
+        ] {
+            assert!(
+                error.to_string().contains(words) || error.to_string().contains("not respond"),
+                "{error}"
+            );
+        }
+        assert_eq!(read_all(&voter.bootstrap()).len(), 1);
+    }
     Ok(())
 }

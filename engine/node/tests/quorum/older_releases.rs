@@ -361,6 +361,13 @@ fn conditions_begin_only_when_no_voter_can_ignore_them() -> TestResult {
     assert_eq!(put(&voters).status.code(), Some(4));
     assert_eq!(ask(&voters, &["get", "key"]), "old");
 
+    let dir = scratch_dir();
+    let backup = dir.path().join("backup");
+    crate::restoring::save(&voters, &backup);
+    let mut inspect = std::process::Command::new(&old);
+    inspect.args(["snapshot", "inspect"]).arg(&backup);
+    assert_eq!(run(inspect, "", s(30)).status.code(), Some(1));
+
     voters.stop(2)?;
     voters.set_program(2, &old);
     voters.start(2)?;

@@ -382,6 +382,7 @@ impl Broker {
             node_id: self.identity.node_id,
             observers_known_in_ms: replica.raft().observers_known_in_ms(now.instant) as i64,
             history_id: replica.raft().history().id as i64,
+            is_restored: replica.raft().history().origin != 0,
             endpoint_type: request.endpoint_type,
             cluster_id: self.cluster_id(replica),
             controller_id: controller_id.unwrap_or(-1),

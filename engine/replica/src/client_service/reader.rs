@@ -5,6 +5,7 @@ use crate::replica::{Replica, end_of_batches};
 use crate::work::response::Lane;
 use bytes::Bytes;
 use quorate_format::BatchHeader;
+use quorate_format::Conditions;
 use quorate_raft::{Instant, Offset};
 use quorate_wire::fetch::{FetchPartitionResponse, FetchRequest, FetchResponse};
 
@@ -46,10 +47,11 @@ impl Reader {
     }
 
     pub(super) fn misses_tombstones(&self, replica: &Replica) -> bool {
+        let kept_from = || replica.snapshot().map(|info| info.tombstones_from);
+        // Without conditions on keys, retention may remove a key without a tombstone.
         self.tombstones_from >= Offset(0)
-            && replica
-                .snapshot()
-                .is_some_and(|info| self.tombstones_from < info.tombstones_from)
+            && (Some(self.tombstones_from) < kept_from()
+                || replica.lacks_conditions(Conditions::On).is_some())
     }
 
     /// The end of the log for this reader. Repairs, on controller listeners, need all records.

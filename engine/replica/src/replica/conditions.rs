@@ -151,7 +151,10 @@ impl Replica {
             self.condition_settings().keys_max,
         );
         let data_end = self.derived.replay.state().data_end.min(base);
-        check_places(keys, data_end..=base).map_err(AppendError::Failed)?;
+        // The offsets in the gap of a restore belong to records that are lost.
+        let restored = self.snapshot().filter(|_| self.raft.history().origin != 0);
+        let known_from = restored.map_or(data_end, |info| info.tombstones_from.max(data_end));
+        check_places(keys, data_end, known_from..=base).map_err(AppendError::Failed)?;
         let Some(index) = self.derived.keys.index.as_mut().filter(|_| is_indexed) else {
             return Ok(());
         };
@@ -186,17 +189,20 @@ impl Replica {
     }
 }
 
-/// Checks the conditions on the end and on parts. `ends`: from the end of the data to that of the
-/// log.
-fn check_places(keys: &BatchKeys, ends: RangeInclusive<Offset>) -> Result<(), FailedCondition> {
+/// Checks the conditions on the end and on parts. `ends` are as good as `data_end`.
+fn check_places(
+    keys: &BatchKeys,
+    data_end: Offset,
+    ends: RangeInclusive<Offset>,
+) -> Result<(), FailedCondition> {
     // The part that must come next, and the failure if it does not.
     let mut open = None;
     for &(record, condition) in &keys.conditions {
         let failed = |actual| FailedCondition::new(record, condition.name(), actual);
         match condition {
             // The earlier records of the batch count as data.
-            Condition::End(end) if record > 0 || !ends.contains(&end) => {
-                return Err(failed(Some(*ends.start())));
+            Condition::End(end) if record > 0 || end != data_end && !ends.contains(&end) => {
+                return Err(failed(Some(data_end)));
             }
             Condition::Part { number, count } => {
                 if (number, count) != open.map_or((1, count), |(next, _)| next) {

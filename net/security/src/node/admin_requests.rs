@@ -39,6 +39,9 @@ const ELSEWHERE: &str = "each node has its own file of rules. Use `quorate acl a
 const USERS_ELSEWHERE: &str = "each node has its own file of users. Use `quorate user add` and \
                                `quorate user remove`, which change the files of all nodes";
 
+const NO_LOGIN: &str = "this node has no listener with a login, so it does not read its \
+                        users.txt. Change that file with `quorate user --file`";
+
 const NOT_PRIVATE: &str = "a node gives its files only over TLS, and only to a user with a \
                            certificate or a login";
 
@@ -134,6 +137,14 @@ impl Guard {
             }
             ApiRequest::AlterUserScramCredentials(_) if !is_for_this_node(request) => {
                 return invalid(USERS_ELSEWHERE);
+            }
+            ApiRequest::AlterUserScramCredentials(_) if !self.settings.has_login() => {
+                return invalid(NO_LOGIN);
+            }
+            ApiRequest::DescribeUserScramCredentials(request)
+                if !request.wants_files && self.state().has_unread_users =>
+            {
+                return invalid(NO_LOGIN);
             }
             ApiRequest::DescribeAcls(request) => {
                 return Some((describe(&self.state(), &request.into()), None));

@@ -62,6 +62,8 @@ pub struct State {
     pub(super) checksum: i64,
     /// Files that the configuration needs, and that are not there.
     pub(super) absent: FileSet,
+    /// There is a file of users, and no listener with a login. A later start may read the file.
+    pub(super) has_unread_users: bool,
 }
 
 /// What a file says.
@@ -170,6 +172,7 @@ impl State {
             users,
             rules,
             absent,
+            has_unread_users: !settings.has_login() && !is_absent(&settings.users_file),
             files: files.contents(),
             checksum: checksum.unwrap_or_default(),
         }

@@ -182,7 +182,7 @@ impl Field for Option<Bytes> {
     fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
         write_length32(self.as_ref().map(Bytes::len), w, layout, at)?;
         if let Some(bytes) = self {
-            w.put(bytes);
+            w.records(bytes);
         }
         Ok(())
     }

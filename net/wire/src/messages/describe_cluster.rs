@@ -59,6 +59,8 @@ message! {
         observers_known_in_ms: i64 [0 +] [tag 10004] [ignorable];
         /// The id of the history of its log; 0 if it does not know or say it.
         history_id: i64 [0 +] [tag 10005] [ignorable];
+        /// That history began with a restore or a recovery.
+        is_restored: bool [0 +] [tag 10006] [ignorable];
     }
 
     /// A node.

@@ -36,14 +36,11 @@ use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::producers::{ProducerLimits, Producers};
 use crate::log::refusals::Refusals;
 use bytes::{Buf, BufMut};
-use quorate_format::{ConditionSettings, crc32c, join_states, split_states};
+use quorate_format::{ConditionSettings, HAS_CONDITIONS, crc32c, join_states, split_states};
 use quorate_raft::Offset;
 use std::sync::Arc;
 
 const VERSION: i16 = 0;
-
-/// No offset begins with this byte.
-const HAS_CONDITIONS: u8 = 255;
 
 /// Longest file that is read. The largest `producer.ids.max` needs 1.7 GB.
 pub(crate) const PRODUCERS_FILE_BYTES_MAX: usize = 1 << 31;
