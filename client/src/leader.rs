@@ -45,6 +45,9 @@ impl LogId {
         address: &Address,
         is_named: bool,
     ) -> Result<(), ClientError> {
+        if is_named && found.is_restored && found.history != 0 {
+            self.clone_from(found);
+        }
         let refuse = |text: String| ClientError::Connect {
             address: address.clone(),
             error: std::io::Error::other(text + ". Check the addresses, or start a new client"),
@@ -53,8 +56,7 @@ impl LogId {
         if own != its && !own.is_empty() && !its.is_empty() {
             return Err(refuse(format!("it belongs to cluster {its}, not {own}")));
         }
-        let is_other = found.history != 0 && ![0, found.history].contains(&self.history);
-        if is_other && !(is_named && found.is_restored) {
+        if found.history != 0 && ![0, found.history].contains(&self.history) {
             return Err(refuse("its log has another history".to_owned()));
         }
         if own.is_empty() {

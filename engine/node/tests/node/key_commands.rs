@@ -13,7 +13,7 @@ q get size
 q get size --json
 printf '\0\377\n\r\n' | q put $'c\377' --if-other 5:color
 "$0" get $'c\377' | od -An -tx1
-q put size -1 --if-end 8
+q put size -1 --if-end 8 --if-other $'7:c\377'
 q list c --json
 q delete color --if-offset 4
 q delete color

@@ -508,7 +508,7 @@ fn node_without_a_login_does_not_claim_to_lack_a_user_of_its_file() -> TestResul
     let mut voter = voters(1).setting(rules).format()?;
     let users = voter.data_dir(1).join("users.txt").display().to_string();
     quorate(&["user", "add", "bob", "--file", &users], "secret\n", s(30)).expect_success();
-    std::fs::write(voter.data_dir(1).join("acls.txt"), "")?;
+    fs::write(voter.data_dir(1).join("acls.txt"), "")?;
     voter.start_all()?;
     for verb in ["remove", "add"] {
         let changed = run(voter.client(&["user", verb, "bob"]), "secret\n", s(60));

@@ -364,7 +364,7 @@ fn conditions_begin_only_when_no_voter_can_ignore_them() -> TestResult {
     let dir = scratch_dir();
     let backup = dir.path().join("backup");
     crate::restoring::save(&voters, &backup);
-    let mut inspect = std::process::Command::new(&old);
+    let mut inspect = Command::new(&old);
     inspect.args(["snapshot", "inspect"]).arg(&backup);
     assert_eq!(run(inspect, "", s(30)).status.code(), Some(1));
 

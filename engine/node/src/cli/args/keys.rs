@@ -1,10 +1,12 @@
 //! The flags of the commands that write and read by key.
 
 use super::quorum_address::Quorum;
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use quorate_client::{Bytes, Condition};
 use quorate_raft::Offset;
 use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum KeyCommand {
@@ -113,7 +115,7 @@ pub(in crate::cli) struct Conditions {
     #[arg(long, value_name = "OFFSET", value_parser = offset)]
     if_offset: Option<Offset>,
     /// Only if the newest record of another key is at this offset. May be given several times
-    #[arg(long, value_name = "OFFSET:KEY", value_parser = other)]
+    #[arg(long, value_name = "OFFSET:KEY", value_parser = OsStringValueParser::new().try_map(other))]
     if_other: Vec<Condition>,
     /// Only if the log has no record at or after this offset
     #[arg(long, value_name = "OFFSET", value_parser = offset)]
@@ -137,7 +139,12 @@ fn offset(text: &str) -> Result<Offset, &'static str> {
         .ok_or("an offset is a whole number from 0 on")
 }
 
-fn other(text: &str) -> Result<Condition, &'static str> {
-    let (at, key) = text.split_once(':').ok_or("write it as OFFSET:KEY")?;
-    Ok(Condition::Other(Bytes::from(key.to_owned()), offset(at)?))
+fn other(argument: OsString) -> Result<Condition, &'static str> {
+    let bytes = Bytes::from(argument.into_vec());
+    let colon = bytes
+        .iter()
+        .position(|byte| *byte == b':')
+        .ok_or("write it as OFFSET:KEY")?;
+    let at = offset(&String::from_utf8_lossy(&bytes[..colon]))?;
+    Ok(Condition::Other(bytes.slice(colon + 1..), at))
 }
