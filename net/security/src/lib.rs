@@ -6,6 +6,8 @@
 //!
 //! Nothing here knows a socket.
 #![forbid(unsafe_code)]
+// The files that clients share with nodes have both sides of TLS and of a login.
+#![cfg_attr(not(feature = "node"), allow(dead_code))]
 
 mod access;
 mod client;

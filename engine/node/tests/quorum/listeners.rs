@@ -339,7 +339,12 @@ fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
             let Ok(ApiResponse::Metadata(response)) = response else {
                 return None;
             };
-            (response.brokers.iter().any(|node| node.node_id == 3) == is_listed).then_some(())
+            let has = |id| response.brokers.iter().any(|node| node.node_id == id);
+            assert!(
+                response.controller_id == -1 || has(response.controller_id),
+                "{response:?}"
+            );
+            (has(3) == is_listed).then_some(())
         });
     };
     for (count, host) in [(2, "127.0.0.2"), (1, "127.0.0.1")] {

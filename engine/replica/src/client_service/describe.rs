@@ -168,26 +168,30 @@ impl Broker {
         request: &MetadataRequest,
     ) -> MetadataResponse {
         let version = origin.version;
-        let leader = replica.raft().leader_info();
-        let mut nodes = self.present_nodes(now, replica);
+        let mut leader = replica.raft().leader_info();
+        let mut nodes: Vec<_> = self
+            .located(origin, self.present_nodes(now, replica))
+            .collect();
+        // kafka-python never asks again if a response names a leader and lacks its address.
+        if nodes.iter().all(|(id, _)| Some(*id) != self.host(&leader)) {
+            leader.leader_id = None;
+        }
         // After a start, the stored leader may be long gone.
         let raft = replica.raft();
         let has_met_leader = raft.role() == Role::Leader || raft.high_watermark().is_some();
         // Python's clients would forget all other addresses. They ignore an empty list.
-        if let [only] = nodes[..]
+        if let [(only, _)] = nodes[..]
             && (!has_met_leader || self.host(&leader).is_none())
             && Self::shown_voters(replica).iter().any(|id| *id != only)
         {
             nodes.clear();
         }
-        let brokers = self
-            .located(origin, nodes)
-            .map(|(node_id, endpoint)| MetadataBroker {
-                node_id,
-                host: endpoint.host.to_string(),
-                port: i32::from(endpoint.port),
-                rack: None,
-            });
+        let brokers = nodes.into_iter().map(|(node_id, endpoint)| MetadataBroker {
+            node_id,
+            host: endpoint.host.to_string(),
+            port: i32::from(endpoint.port),
+            rack: None,
+        });
         // Version 0 asks for all topics with an empty list, later ones with null.
         let topics = match &request.topics {
             asked if origin.slot.access().hides_topics => {
@@ -375,6 +379,10 @@ impl Broker {
             }
         };
         let guard = self.guard_for(origin);
+        // A node without security cannot tell other nodes from clients.
+        let is_for_node =
+            lane == Lane::Controllers && request.endpoint_type == ENDPOINT_TYPE_BROKER;
+        let addresses = self.options.guard.as_deref().filter(|_| is_for_node);
         DescribeClusterResponse {
             security_checksum: guard.map_or(0, Guard::checksum),
             authorizer_checksum: guard.map_or(0, |guard| guard.authorizer_checksum),
@@ -390,7 +398,7 @@ impl Broker {
                 .into_iter()
                 .map(|(broker_id, endpoint)| DescribeClusterBroker {
                     broker_id,
-                    listeners: guard.map_or(Vec::new(), |guard| guard.listeners_of(broker_id)),
+                    listeners: addresses.map_or(Vec::new(), |all| all.listeners_of(broker_id)),
                     host: endpoint.host.to_string(),
                     port: i32::from(endpoint.port),
                     ..Default::default()

@@ -149,7 +149,6 @@ impl ClientLogin {
     }
 
     /// Whether the login has failed only because the password was not hashed yet.
-    #[cfg(feature = "node")]
     #[doc(hidden)]
     pub fn lacks_hash(&self) -> bool {
         self.lacks_hash
