@@ -189,7 +189,15 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
             1 => voters.pause(id)?,
             2 => voters.network().cut_off(id, voters.others(id)),
             // The others elect a leader while the lease of this one runs.
-            3 => voters.network().close(id),
+            3 => {
+                voters.network().close(id);
+                wait_for("another leader", s(60), || {
+                    voters.network().break_connections(id);
+                    voters
+                        .try_leader()
+                        .filter(|new| new.leader_epoch > old.leader_epoch)
+                });
+            }
             _ => {
                 let target = ["2,3,4", "1,2,3"][step / 5 % 2];
                 ask(

@@ -89,6 +89,7 @@ fn only_we_refuse(error: &EncodeError) -> bool {
         EncodeError::FieldNotInVersion { field, .. } => [
             "FetchRequest.replica_state",
             "FetchPartition.is_repair",
+            "FetchPartition.tombstones_from",
             "FetchPartitionResponse.diverging_epoch",
             "FetchPartitionResponse.snapshot_id",
         ]
