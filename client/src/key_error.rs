@@ -21,8 +21,9 @@ pub enum KeyError {
     Failed(Arc<ClientError>),
     /// The log does not have all changes from this offset on.
     #[error(
-        "the log does not have all changes from offset {0} on: tombstones have expired, or the \
-         offset is not of this log. List the keys again, and watch from the end of that list"
+        "the log does not have all changes from offset {0} on: tombstones have expired, the \
+         offset is not of this log, or conditions=on has ended. List the keys again, and watch \
+         from the end of that list"
     )]
     ListAgain(Offset),
     /// The arguments are not allowed.

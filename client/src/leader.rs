@@ -24,7 +24,7 @@ pub(crate) struct Cluster {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogId {
     pub(crate) cluster: String,
-    history: i64,
+    pub(crate) history: i64,
     is_restored: bool,
 }
 

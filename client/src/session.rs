@@ -127,6 +127,7 @@ impl Session {
         max_bytes: i32,
         tombstones_from: Option<Offset>,
     ) -> Result<FetchResult, ClientError> {
+        self.must_serve_keys(|| tombstones_from.is_some())?;
         let partition = FetchPartition {
             fetch_offset: from,
             partition_max_bytes: max_bytes,

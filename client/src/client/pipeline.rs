@@ -137,7 +137,12 @@ impl Pipeline {
                 self.unsent.push_back(call);
             }
             let limit = self.limit_for(&self.unsent[0], Instant::now());
-            let error = match self.client.take_session(limit).await {
+            let history = self.client.log.history;
+            let found = self.client.take_session(limit).await;
+            if history != 0 && history != self.client.log.history {
+                self.on_restore();
+            }
+            let error = match found {
                 Ok(mut session) => {
                     let Err(error) = self.serve(&mut session).await else {
                         continue;
@@ -325,6 +330,20 @@ impl Pipeline {
             match is_final || self.is_late(&call) {
                 true => self.fail(call, Arc::clone(&error)),
                 false => self.unsent.push_back(call),
+            }
+        }
+    }
+
+    /// A restored log may have a write, and not know its retry. So the result stays unknown.
+    fn on_restore(&mut self) {
+        let error = Arc::new(ClientError::Connect {
+            address: self.client.bootstrap[0].clone(),
+            error: io::Error::other("a restored log has replaced the one that got the write"),
+        });
+        for call in std::mem::take(&mut self.unsent) {
+            match call.open_attempts {
+                0 => self.unsent.push_back(call),
+                _ => self.fail(call, Arc::clone(&error)),
             }
         }
     }

@@ -28,7 +28,7 @@ use quorate_wire::delete_acls::DeleteAclsRequest;
 use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use quorate_wire::{ApiRequest, ApiResponse};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::time::Duration;
 
@@ -181,6 +181,8 @@ struct Nodes {
     leader: NodeId,
     /// The address of each, if it is known.
     addresses: BTreeMap<NodeId, Option<(String, u16)>>,
+    /// Several nodes have each of these ids, and only one of their addresses is known.
+    shared_ids: BTreeSet<NodeId>,
     /// For this reason, some nodes may be missing.
     unlisted: Option<String>,
 }
@@ -188,8 +190,8 @@ struct Nodes {
 impl Nodes {
     /// The address of a node, if that node responds there.
     fn locate(&self, id: NodeId) -> Result<&(String, u16), SecurityError> {
-        let unknown = "the leader does not hear it, or it has no listener for this command. An \
-                       observer needs --bootstrap-server";
+        let unknown = "the leader does not hear it, or it has no listener for this command. Use \
+                       --file on that node. Only --bootstrap-server reaches observers";
         let address = self.addresses[&id].as_ref();
         let address = address.ok_or_else(|| SecurityError::new(unknown))?;
         check_node(address, &self.cluster, id, &security())?;
@@ -220,12 +222,16 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
             }
             cluster = client.describe_cluster().await?;
         }
-        let mut nodes = BTreeMap::new();
+        let (mut nodes, mut shared_ids) = (BTreeMap::new(), BTreeSet::new());
         // The leader leaves out those that it does not hear.
         let quorum = client.quorum_info().await;
         if let Ok(quorum) = &quorum {
             let all = quorum.voters.iter().chain(&quorum.observers);
-            nodes.extend(all.map(|node| (node.id, None)));
+            for node in all {
+                if nodes.insert(node.id, None).is_some() {
+                    shared_ids.insert(node.id);
+                }
+            }
         }
         for node in std::mem::take(&mut cluster.brokers) {
             let port = u16::try_from(node.port).unwrap_or_default();
@@ -234,6 +240,7 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
         Ok(Nodes {
             leader: cluster.controller_id,
             addresses: nodes,
+            shared_ids,
             unlisted: match quorum {
                 Err(error) => Some(error.to_string()),
                 Ok(_) => (cluster.observers_known_in_ms > 0)
@@ -325,6 +332,8 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
             Err(error) => faults.push(format!("node {id} ({error})")),
         }
     }
+    let shared = nodes.shared_ids.iter();
+    faults.extend(shared.map(|id| format!("a second node with id {id} (use --file on both)")));
     let unlisted = nodes.unlisted;
     faults.extend(unlisted.map(|error| format!("those that only the leader can list ({error})")));
     print(&lines)?;

@@ -516,3 +516,35 @@ fn node_without_a_login_does_not_claim_to_lack_a_user_of_its_file() -> TestResul
     }
     Ok(())
 }
+
+/// The replacement of a node runs beside it for some time.
+#[test]
+fn change_of_rules_fails_while_two_nodes_have_one_id() -> TestResult {
+    let mut secured = Secured::of(voters(1).observers(2))?;
+    let voters = &mut secured.voters;
+    run(voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    voters.stop(3)?;
+    let meta = voters.data_dir(3).join("meta.properties");
+    fs::write(
+        &meta,
+        fs::read_to_string(&meta)?.replace("node.id=3", "node.id=2"),
+    )?;
+    voters.set(3, "node.id=2")?;
+    voters.start(3)?;
+    wait_for("the leader knows both", s(60), || {
+        let observers = voters.describe(1)?.observers;
+        observers
+            .iter()
+            .filter(|one| one.replica_id == 2)
+            .nth(1)
+            .map(drop)
+    });
+    let add = voters.client(&["acl", "add", "allow READ topic * bob"]);
+    let added = run(add, "", s(60));
+    assert_eq!(added.status.code(), Some(1));
+    assert!(
+        added.stderr.contains("a second node with id 2"),
+        "{added:?}"
+    );
+    Ok(())
+}

@@ -21,8 +21,8 @@ fn wait_for_end(voters: &Voters, end: i64) {
     });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn lost_refusal_behind_255_later_writes_stays_a_refusal_after_a_restart() -> TestResult {
+/// Clients reach this voter through the network.
+fn relayed_voter() -> TestResult<(Voters, Network)> {
     let (mut voter, network) = (voter().format()?, Network::default());
     let port = voter.free_port(1);
     network.relay(port, 1, voter.port(1))?;
@@ -31,13 +31,10 @@ async fn lost_refusal_behind_255_later_writes_stays_a_refusal_after_a_restart() 
         &format!("advertised.listeners=CLIENT://127.0.0.1:{port}"),
     )?;
     voter.start_all()?;
-    let mut voter = with_conditions(voter);
-    let client = client_of(&voter).await?;
-    let taken = client.put("lock", "first").await?;
-    let write = |write| {
-        let client = client.clone();
-        tokio::spawn(async move { client.write(&[write]).await })
-    };
+    Ok((with_conditions(voter), network))
+}
+
+fn lose_responses(network: &Network) {
     network.set_way(
         1,
         -1,
@@ -46,6 +43,18 @@ async fn lost_refusal_behind_255_later_writes_stays_a_refusal_after_a_restart() 
             ..Way::default()
         },
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_refusal_behind_255_later_writes_stays_a_refusal_after_a_restart() -> TestResult {
+    let (mut voter, network) = relayed_voter()?;
+    let client = client_of(&voter).await?;
+    let taken = client.put("lock", "first").await?;
+    let write = |write| {
+        let client = client.clone();
+        tokio::spawn(async move { client.write(&[write]).await })
+    };
+    lose_responses(&network);
     let refused = write(Write::put("lock", "second").only_if(Condition::Absent));
     wait_for_end(&voter, taken.0 + 2);
     // After these, a new check would give the opposite result for each write.
@@ -186,11 +195,12 @@ async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again(
             let lost =
                 Write::put("app/late", "").only_if(Condition::End(client.get("").await?.end));
             restore(&mut voter, &backup)?;
-            assert_eq!(failure_of(client.write(&[lost]).await).0, 0);
+
             assert!(matches!(
                 next(Offset(tombstone.0 + 1)).await,
                 Err(KeyError::ListAgain(_))
             ));
+            assert_eq!(failure_of(client.write(&[lost]).await).0, 0);
         } else {
             voter.stop(1)?;
             voter.restart(1)?;
@@ -283,5 +293,32 @@ async fn client_does_not_move_to_another_log_at_its_bootstrap_address() -> TestR
         }
         assert_eq!(read_all(&voter.bootstrap()).len(), 1);
     }
+    Ok(())
+}
+
+/// The backup may have its record, and knows no producers.
+#[tokio::test(flavor = "multi_thread")]
+async fn write_that_is_under_way_during_a_restore_has_an_unknown_result() -> TestResult {
+    let (mut voter, network) = relayed_voter()?;
+    let options = ClientOptions {
+        deadline: s(180),
+        answer_timeout: s(180),
+        ..ClientOptions::default()
+    };
+    let client = client_with(&voter, options).await?;
+    let first = client.put("first", "").await?;
+    let dir = scratch_dir();
+    save(&voter, &dir.path().join("backup"));
+    lose_responses(&network);
+    let write = tokio::spawn(async move { client.put("second", "").await });
+    wait_for_end(&voter, first.0 + 2);
+    restore(&mut voter, &dir.path().join("backup"))?;
+    network.break_connections(1);
+    network.heal();
+    let result = write.await?;
+    assert!(
+        matches!(&result, Err(KeyError::Unknown(why)) if why.to_string().contains("restored")),
+        "{result:?}"
+    );
     Ok(())
 }

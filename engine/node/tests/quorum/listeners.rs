@@ -14,6 +14,7 @@ use quorate_client::access::ask;
 use quorate_raft::{Epoch, Offset};
 use quorate_testbed::Voters;
 use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, PeerProcess};
+use quorate_wire::describe_cluster::DescribeClusterRequest;
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, ReplicaState};
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
 use quorate_wire::{
@@ -319,11 +320,13 @@ fn introduction_alone_gives_clients_no_address() -> TestResult {
 fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
     let mut voters = voters(3).start()?;
     voters.stop_all()?;
-    let listeners = |voters: &Voters, id, count| {
+    let ports = [1, 2, 3].map(|id| voters.port(id));
+    let listeners = |voters: &Voters, id: i32, count| {
+        let port = ports[id as usize - 1];
         let all = [
             format!("CONTROLLER://{}", voters.peer_address(id)),
-            format!("CLIENT://{}", voters.address(id)),
-            format!("TWO://127.0.0.2:{}", voters.port(id)),
+            format!("CLIENT://127.0.0.1:{port}"),
+            format!("TWO://127.0.0.2:{port}"),
         ];
         format!("listeners={}", all[..count].join(","))
     };
@@ -347,6 +350,27 @@ fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
             (has(3) == is_listed).then_some(())
         });
     };
+    // A leader whose first listener is TWO must not name that one for the others.
+    voters.kill(3)?;
+    let client = format!("CLIENT://{},", voters.address(3));
+    voters.set(3, &listeners(&voters, 3, 3).replace(&client, ""))?;
+    voters.start(3)?;
+    let address = (
+        "127.0.0.1".to_owned(),
+        voters.peer_address(3).parse::<SocketAddr>()?.port(),
+    );
+    let second = wait_for("node 3 knows node 2", s(60), || {
+        let request = DescribeClusterRequest::default().into();
+        let ApiResponse::DescribeCluster(all) =
+            ask(&address, &request, &Default::default()).ok()?
+        else {
+            return None;
+        };
+        all.brokers
+            .into_iter()
+            .find(|one| one.broker_id == 2 && one.listeners.len() == 2)
+    });
+    assert_eq!(second.host, "127.0.0.1");
     for (count, host) in [(2, "127.0.0.2"), (1, "127.0.0.1")] {
         wait_until_listed(host, true);
         voters.kill(3)?;

@@ -345,6 +345,12 @@ impl Broker {
         };
         let leader = replica.raft().leader_info();
         let (controller_id, brokers) = match (request.endpoint_type, lane) {
+            // Other nodes take these for the first listeners.
+            (ENDPOINT_TYPE_BROKER, Lane::Controllers) => {
+                let first = |id| Some((id, self.directory.get(id)?.clone()));
+                let nodes = self.present_nodes(now, replica).into_iter();
+                (self.host(&leader), nodes.filter_map(first).collect())
+            }
             (ENDPOINT_TYPE_BROKER, _) => {
                 let nodes = self.located(origin, self.present_nodes(now, replica));
                 (self.host(&leader), nodes.collect())
