@@ -115,7 +115,8 @@ pub(in crate::cli) struct Conditions {
     #[arg(long, value_name = "OFFSET", value_parser = offset)]
     if_offset: Option<Offset>,
     /// Only if the newest record of another key is at this offset. May be given several times
-    #[arg(long, value_name = "OFFSET:KEY", value_parser = OsStringValueParser::new().try_map(other))]
+    #[arg(long, value_name = "OFFSET:KEY")]
+    #[arg(value_parser = OsStringValueParser::new().try_map(other))]
     if_other: Vec<Condition>,
     /// Only if the log has no record at or after this offset
     #[arg(long, value_name = "OFFSET", value_parser = offset)]
