@@ -236,6 +236,13 @@ impl Replica {
         self.raft.on_round_trip(round_trip_us);
     }
 
+    /// The directory of the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn log_dir(&self) -> &std::path::Path {
+        self.index.dir()
+    }
+
     /// The process that responds for `peer` introduced itself.
     pub fn on_introduced(&mut self, now: Now, peer: NodeId, process: &Introduction) {
         self.raft.on_introduced(now.instant, peer, process);

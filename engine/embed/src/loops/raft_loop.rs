@@ -323,6 +323,8 @@ impl RaftLoop {
 
     fn check_stored(&mut self, now: Now, stored: io::Result<()>) {
         if let Err(error) = stored {
+            let dir = self.member.replica.log_dir().display();
+            let error = io::Error::new(error.kind(), format!("{dir}: {error}"));
             self.fail(now, LoopError::ElectionState(error));
         }
     }

@@ -13,8 +13,8 @@ pub enum LoopError {
     Storage(#[from] StorageError),
     /// The quorum-state file could not be written.
     #[error(
-        "cannot write quorum-state, quorate-voters or quorate-history, so the node stops: {0}. \
-         Check the disk, then restart the node"
+        "the disk failed, so the node stops: cannot write quorum-state, quorate-voters or \
+         quorate-history: {0}. Check the disk, then restart the node"
     )]
     ElectionState(io::Error),
     /// The log's directory was removed, moved away or replaced.
