@@ -425,9 +425,6 @@ pub(super) struct ReassignArgs {
 #[command(after_help = "\
 A quorum whose voters stand in controller.quorum.voters needs `quorate quorum upgrade` first.
 
-conditions=on serves conditional writes and reads by key. All voters must run for the first switch,
-and release 0.2.0 cannot start on their data afterwards. It excludes cleanup.policy=delete.
-
 Examples:
   quorate quorum add-voter --bootstrap-server 127.0.0.1:9092 --id 4
   quorate quorum remove-voter --bootstrap-server 127.0.0.1:9092 --id 4")]
@@ -451,6 +448,9 @@ cleanup.policy=keep keeps all records. This is the default. With compact, the lo
 record of each key, and a record without a value deletes its key. With delete, old records go by
 retention.bytes and retention.ms. A quorum whose voters stand in controller.quorum.voters needs
 `quorate quorum upgrade` first.
+
+conditions=on serves conditional writes and reads by key. All voters must run for the first switch,
+and release 0.2.0 cannot start on their data afterwards. It excludes cleanup.policy=delete.
 
 Examples:
   quorate quorum policy --bootstrap-server 127.0.0.1:9092

@@ -333,7 +333,9 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
         }
     }
     let shared = nodes.shared_ids.iter();
-    faults.extend(shared.map(|id| format!("a second node with id {id} (use --file on both)")));
+    let advice = "use --file on both. A replaced disk stays listed for five minutes, or until \
+                  `quorate quorum transfer`";
+    faults.extend(shared.map(|id| format!("a second node with id {id} ({advice})")));
     let unlisted = nodes.unlisted;
     faults.extend(unlisted.map(|error| format!("those that only the leader can list ({error})")));
     print(&lines)?;

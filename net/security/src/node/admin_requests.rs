@@ -111,7 +111,13 @@ impl<'a> From<&'a DeleteAclsFilter> for Filter<'a> {
 /// The response of a node that has neither users nor rules.
 #[must_use]
 pub fn answer_without_security(request: &ApiRequest) -> ApiResponse {
-    refusals::with_error(request, 0, ErrorCode::SECURITY_DISABLED, OFF)
+    let text = match request {
+        ApiRequest::AlterUserScramCredentials(_) | ApiRequest::DescribeUserScramCredentials(_) => {
+            NO_LOGIN
+        }
+        _ => OFF,
+    };
+    refusals::with_error(request, 0, ErrorCode::SECURITY_DISABLED, text)
         .expect("each of these requests is answered")
 }
 
