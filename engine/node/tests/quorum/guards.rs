@@ -523,6 +523,9 @@ fn change_of_rules_fails_while_two_nodes_have_one_id() -> TestResult {
     let mut secured = Secured::of(voters(1).observers(2))?;
     let voters = &mut secured.voters;
     run(voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    wait_for("both observers have started", s(60), || {
+        (voters.describe(1)?.observers.len() == 2).then_some(())
+    });
     voters.stop(3)?;
     let meta = voters.data_dir(3).join("meta.properties");
     fs::write(

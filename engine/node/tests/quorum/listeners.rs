@@ -318,8 +318,7 @@ fn introduction_alone_gives_clients_no_address() -> TestResult {
 /// Another cluster may take the port.
 #[test]
 fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
-    let mut voters = voters(3).start()?;
-    voters.stop_all()?;
+    let mut voters = voters(3).format()?;
     let ports = [1, 2, 3].map(|id| voters.port(id));
     let listeners = |voters: &Voters, id: i32, count| {
         let port = ports[id as usize - 1];
