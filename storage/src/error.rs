@@ -400,7 +400,7 @@ pub enum ReadFault {
     },
 }
 
-/// What is wrong at a position of a segment or a snapshot.
+/// A fault at a position of a segment or a snapshot.
 #[derive(Clone, Debug)]
 pub(crate) struct Fault {
     pub position: u64,

@@ -53,7 +53,7 @@ pub(super) struct ResponseHeader {
     pub(super) revision: i64,
 }
 
-/// Of a Put or a Status, as far as it matters.
+/// The needed fields of the response to a Put or a Status.
 #[derive(Message)]
 struct Response {
     #[prost(message, optional, tag = "1")]

@@ -178,7 +178,6 @@ const ELECTIONS_MAX: usize = 3;
 struct Nodes {
     /// Names the cluster and the history that each node must have.
     cluster: DescribeClusterResponse,
-    leader: NodeId,
     /// The address of each, if it is known.
     addresses: BTreeMap<NodeId, Option<(String, u16)>>,
     /// Several nodes have each of these ids, and only one of their addresses is known.
@@ -238,7 +237,6 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
             nodes.insert(node.broker_id, Some((node.host, port)));
         }
         Ok(Nodes {
-            leader: cluster.controller_id,
             addresses: nodes,
             shared_ids,
             unlisted: match quorum {
@@ -267,7 +265,7 @@ fn ask_any(place: &Place, request: &ApiRequest) -> Result<Listed, CliError> {
     let nodes = nodes(place, false)?;
     let ids = nodes.addresses.keys().copied();
     let mut ids: Vec<NodeId> = ids.filter(|id| nodes.addresses[id].is_some()).collect();
-    ids.sort_by_key(|id| *id != nodes.leader);
+    ids.sort_by_key(|id| *id != nodes.cluster.controller_id);
     for id in ids {
         match nodes
             .locate(id)

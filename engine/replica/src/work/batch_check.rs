@@ -18,7 +18,7 @@ const NAMED_RECORDS_MAX: usize = 100;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CheckId(pub(crate) u64);
 
-/// What the log wants to know of the keys of a batch.
+/// The rules for checking and hashing the keys of a batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct KeyRules {
     /// Each record must have a key.
