@@ -4,9 +4,19 @@ use crate::config::{QuorumDescription, ReplicaDescription};
 use crate::output::Role;
 use crate::progress::Progress;
 use crate::raft::{EPOCH_LIMIT, Raft, State};
-use crate::types::{Instant, NodeId};
+use crate::types::{Instant, NodeId, ReplicaKey};
 
 impl Raft {
+    /// A node with the id of the leader sends only probes, because it finds no leader to follow.
+    pub(crate) fn note_namesake(&mut self, now: Instant, replica: ReplicaKey) {
+        if let State::Leader(leader) = &mut self.state
+            && replica.id == self.config.local.id
+            && replica != self.config.local
+        {
+            leader.namesake.insert(Progress::new(replica)).last_fetch = Some(now);
+        }
+    }
+
     pub(crate) fn describe_quorum(&self, now: Instant) -> Option<QuorumDescription> {
         // Before its election is durable a leader takes no records either.
         let State::Leader(leader) = &self.state else {
@@ -24,12 +34,14 @@ impl Raft {
         };
         let describe_voter = |id: NodeId| leader.voters.get(&id).map_or(own, describe_replica);
         let voters = self.voters().voters().iter();
+        let namesake = leader.namesake.iter().filter(|one| !one.is_forgotten(now));
+        let observers = leader.observers.active(now).chain(namesake);
         Some(QuorumDescription {
             leader_id: self.local_id(),
             leader_epoch: self.epoch(),
             high_watermark: leader.high_watermark,
             voters: voters.map(|voter| describe_voter(voter.key.id)).collect(),
-            observers: leader.observers.active(now).map(describe_replica).collect(),
+            observers: observers.map(describe_replica).collect(),
             targets: self.describe_targets(now),
         })
     }

@@ -51,6 +51,8 @@ pub(crate) struct Leader {
     /// The other voters.
     pub(crate) voters: BTreeMap<NodeId, Progress>,
     pub(crate) observers: Observers,
+    /// Another directory with this leader's id. It cannot follow, but an operator must see it.
+    pub(crate) namesake: Option<Progress>,
     pub(crate) rounds: Rounds,
     /// Changes of the voters that wait for their rounds.
     pub(crate) checks: Vec<Check>,
@@ -216,6 +218,7 @@ impl Raft {
             high_watermark: None,
             voters,
             observers: Observers::default(),
+            namesake: None,
             rounds: Rounds::default(),
             checks: Vec::new(),
             check_quorum_deadline: has_peers.then_some(check_quorum_deadline),
@@ -308,6 +311,7 @@ impl Raft {
         if request.current_leader_epoch > self.epoch() {
             self.on_newer_epoch_outside(now, request.current_leader_epoch, out);
         }
+        self.note_namesake(now, request.replica);
         if let Some(error) = self.check_fetch(request) {
             self.refuse_fetch(token, request.max_bytes, error, out);
             return;

@@ -175,7 +175,7 @@ impl Progress {
         !self.has_left && self.has_fetched_within(now, ms)
     }
 
-    fn is_forgotten(&self, now: Instant) -> bool {
+    pub(crate) fn is_forgotten(&self, now: Instant) -> bool {
         let idle_ms = self.last_fetch.map_or(0, |fetched| now.ms_since(fetched));
         idle_ms > OBSERVER_SESSION_TIMEOUT_MS
     }

@@ -32,7 +32,7 @@ async fn append(
     lines: &Receiver<io::Result<Vec<u8>>>,
     search: Search,
 ) -> Result<(), CliError> {
-    let Addresses(bootstrap) = &args.quorum.bootstrap_server;
+    let Addresses(bootstrap) = &args.quorum.servers()?;
     let options = ClientOptions {
         batches_in_flight_max: LINES_IN_FLIGHT_MAX,
         ..options(&args.quorum.topic)

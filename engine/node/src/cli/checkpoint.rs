@@ -30,7 +30,7 @@ pub(super) fn run(args: CheckpointArgs) -> Result<(), CliError> {
 }
 
 async fn write(args: &CheckpointArgs, search: Search) -> Result<(), CliError> {
-    let Addresses(bootstrap) = &args.quorum.bootstrap_server;
+    let Addresses(bootstrap) = &args.quorum.servers()?;
     let options = options(&args.quorum.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
     let start = client.list_offsets(OffsetSpec::Earliest).await?;

@@ -60,7 +60,7 @@ struct Replica {
 
 /// Asks and prints.
 pub(super) fn run(args: &DescribeArgs) -> Result<(), CliError> {
-    let (Addresses(addresses), kind) = args.bootstrap.addresses();
+    let (Addresses(ref addresses), kind) = args.bootstrap.addresses()?;
     let options = options(&args.bootstrap.quorum.topic);
     let response = run_on_quorum(async |search| {
         let mut client = connect(addresses, kind, options, search).await?;

@@ -37,7 +37,7 @@ struct Member {
 pub(super) fn run(command: &GroupCommand) -> Result<(), Failure> {
     let quorum = command.quorum();
     run_on_quorum(async |search| {
-        let (addresses, options) = (&quorum.bootstrap_server.0, options(&quorum.topic));
+        let (addresses, options) = (&quorum.servers()?.0, options(&quorum.topic));
         let client = &mut connect(addresses, ListenerKind::Client, options, search).await?;
         let done = match command {
             GroupCommand::List { json, .. } => list(client, *json).await,

@@ -22,7 +22,7 @@ pub(super) fn run(command: &KeyCommand) -> Result<(), Failure> {
         _ => Vec::new(),
     };
     let quorum = &command.shared().quorum;
-    let Addresses(bootstrap) = &quorum.bootstrap_server;
+    let Addresses(bootstrap) = &quorum.servers()?;
     run_on_quorum(async |search| {
         let client = connect(
             bootstrap,

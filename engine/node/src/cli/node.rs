@@ -276,7 +276,7 @@ fn remove_dev_voter(options: &DevOptions, id: NodeId) -> Result<(), CliError> {
 impl Bootstrap {
     fn of(quorum: &RunningQuorum) -> Self {
         let quorum = Quorum {
-            bootstrap_server: Addresses(quorum.addresses()),
+            bootstrap_server: Some(Addresses(quorum.addresses())),
             topic: quorum.topic().to_owned(),
             access: Access {
                 command_config: quorum.client_file(),

@@ -201,7 +201,7 @@ impl Nodes {
 /// With `awaits_observers`, a new leader first gets the time to hear all observers.
 #[allow(clippy::disallowed_methods)] // a command that waits
 fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
-    let (Addresses(addresses), kind) = place.bootstrap.addresses();
+    let (Addresses(ref addresses), kind) = place.bootstrap.addresses()?;
     run_on_quorum(async |search| {
         let mut client = connect(
             addresses,

@@ -60,7 +60,7 @@ pub(super) fn inspect(args: &InspectArgs) -> Result<(), CliError> {
 
 /// As [`write_once`], with several attempts.
 async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, CliError> {
-    let Addresses(bootstrap) = &args.quorum.bootstrap_server;
+    let Addresses(bootstrap) = &args.quorum.servers()?;
     let options = options(&args.quorum.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
     let mut attempt = 1;

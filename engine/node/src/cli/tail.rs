@@ -25,7 +25,7 @@ pub(super) fn run(args: TailArgs) -> Result<(), CliError> {
 }
 
 async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
-    let Addresses(bootstrap) = &args.quorum.bootstrap_server;
+    let Addresses(bootstrap) = &args.quorum.servers()?;
     let options = options(&args.quorum.topic);
     let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
     let mut next = match args.from {

@@ -9,7 +9,7 @@ use quorate_raft::{ErrorCode, NodeId};
 
 /// Orders the hand-over and says who leads then.
 pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
-    let (Addresses(addresses), kind) = args.bootstrap.addresses();
+    let (Addresses(ref addresses), kind) = args.bootstrap.addresses()?;
     let (leader, epoch) = run_on_quorum(async |search| {
         let mut client = connect(
             addresses,

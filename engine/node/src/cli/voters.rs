@@ -17,8 +17,7 @@ pub(super) fn change(
     bootstrap: &Bootstrap,
     work: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    let (addresses, kind) = bootstrap.addresses();
-    let Addresses(addresses) = addresses;
+    let (Addresses(ref addresses), kind) = bootstrap.addresses()?;
     run_on_quorum(async |search| {
         let mut client = connect(addresses, kind, options(&bootstrap.quorum.topic), search).await?;
         work(&mut client).await

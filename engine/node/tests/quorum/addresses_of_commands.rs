@@ -37,6 +37,9 @@ fn commands_take_the_address_from_the_environment() -> TestResult {
     assert_refused(&refused, &["$QUORATE_BOOTSTRAP_SERVER"]);
     let flag = ["tail", "--bootstrap-server", &server];
     run(command(wrong, &flag), "", s(30)).expect_success();
+    let file = voters.data_dir(1).join("rules.txt").display().to_string();
+    let local = ["acl", "add", "allow READ topic * bob", "--file", &file];
+    run(command(wrong, &local), "", s(30)).expect_success();
     Ok(())
 }
 

@@ -520,6 +520,16 @@ fn node_without_a_login_does_not_claim_to_lack_a_user_of_its_file() -> TestResul
 /// The replacement of a node runs beside it for some time.
 #[test]
 fn change_of_rules_fails_while_two_nodes_have_one_id() -> TestResult {
+    change_rules_beside_a_second(2)
+}
+
+#[test]
+fn change_of_rules_fails_while_a_node_has_the_id_of_the_leader() -> TestResult {
+    change_rules_beside_a_second(1)
+}
+
+fn change_rules_beside_a_second(id: i32) -> TestResult {
+    let setting = format!("node.id={id}");
     let mut secured = Secured::of(voters(1).observers(2))?;
     let voters = &mut secured.voters;
     run(voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
@@ -530,15 +540,14 @@ fn change_of_rules_fails_while_two_nodes_have_one_id() -> TestResult {
     let meta = voters.data_dir(3).join("meta.properties");
     fs::write(
         &meta,
-        fs::read_to_string(&meta)?.replace("node.id=3", "node.id=2"),
+        fs::read_to_string(&meta)?.replace("node.id=3", &setting),
     )?;
-    voters.set(3, "node.id=2")?;
+    voters.set(3, &setting)?;
     voters.start(3)?;
     wait_for("the leader knows both", s(60), || {
-        let observers = voters.describe(1)?.observers;
-        observers
-            .iter()
-            .filter(|one| one.replica_id == 2)
+        let quorum = voters.describe(1)?;
+        (quorum.current_voters.iter().chain(&quorum.observers))
+            .filter(|one| one.replica_id == id)
             .nth(1)
             .map(drop)
     });
@@ -546,7 +555,9 @@ fn change_of_rules_fails_while_two_nodes_have_one_id() -> TestResult {
     let added = run(add, "", s(60));
     assert_eq!(added.status.code(), Some(1));
     assert!(
-        added.stderr.contains("a second node with id 2"),
+        added
+            .stderr
+            .contains(&format!("a second node with id {id}")),
         "{added:?}"
     );
     Ok(())

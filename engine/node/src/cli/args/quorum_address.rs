@@ -4,11 +4,11 @@ use clap::Args;
 use quorate_config::{ValueFault, parse_remotes};
 use quorate_raft::Endpoint;
 use quorate_wire::ListenerKind;
-use std::env;
 use std::path::PathBuf;
+use std::{env, io};
 
-/// The default of `--bootstrap-server`. An error then names the variable as the wrong value.
-pub(super) const FROM_ENVIRONMENT: &str = "$QUORATE_BOOTSTRAP_SERVER";
+/// Holds the default of `--bootstrap-server`.
+const VARIABLE: &str = "QUORATE_BOOTSTRAP_SERVER";
 
 /// Where `quorate dev` has its first voter.
 const LOCAL_SERVER: &str = "127.0.0.1:9092";
@@ -19,16 +19,6 @@ pub(in crate::cli) struct Addresses(pub Vec<Endpoint>);
 
 pub(super) fn addresses(text: &str) -> Result<Addresses, ValueFault> {
     parse_remotes(text).map(Addresses)
-}
-
-pub(super) fn servers(text: &str) -> Result<Addresses, ValueFault> {
-    if text != FROM_ENVIRONMENT {
-        return addresses(text);
-    }
-    match env::var_os(&FROM_ENVIRONMENT[1..]).filter(|value| !value.is_empty()) {
-        Some(value) => addresses(&value.to_string_lossy()),
-        None => addresses(LOCAL_SERVER),
-    }
 }
 
 /// How to get in.
@@ -45,9 +35,8 @@ pub(in crate::cli) struct Access {
 pub(in crate::cli) struct Quorum {
     /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
     /// 127.0.0.1:9092]
-    #[arg(long, value_name = "HOST:PORT,..", value_parser = servers)]
-    #[arg(default_value = FROM_ENVIRONMENT, hide_default_value = true)]
-    pub bootstrap_server: Addresses,
+    #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
+    pub bootstrap_server: Option<Addresses>,
     /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
     /// listener]
     #[arg(
@@ -59,6 +48,21 @@ pub(in crate::cli) struct Quorum {
     pub topic: String,
     #[command(flatten)]
     pub access: Access,
+}
+
+impl Quorum {
+    /// The addresses of the flag, else of the environment, else of `quorate dev`.
+    pub(in crate::cli) fn servers(&self) -> io::Result<Addresses> {
+        let value = env::var_os(VARIABLE).filter(|value| !value.is_empty());
+        let text = value
+            .as_ref()
+            .map_or(LOCAL_SERVER.into(), |value| value.to_string_lossy());
+        let servers = self
+            .bootstrap_server
+            .clone()
+            .map_or_else(|| addresses(&text), Ok);
+        servers.map_err(|fault| io::Error::other(format!("cannot read ${VARIABLE}: {fault}")))
+    }
 }
 
 /// Where to find a quorum: listeners of one kind.
@@ -74,10 +78,10 @@ pub(in crate::cli) struct Bootstrap {
 }
 
 impl Bootstrap {
-    pub(in crate::cli) fn addresses(&self) -> (&Addresses, ListenerKind) {
-        match &self.bootstrap_controller {
-            Some(controllers) => (controllers, ListenerKind::Controller),
-            None => (&self.quorum.bootstrap_server, ListenerKind::Client),
-        }
+    pub(in crate::cli) fn addresses(&self) -> io::Result<(Addresses, ListenerKind)> {
+        Ok(match &self.bootstrap_controller {
+            Some(controllers) => (controllers.clone(), ListenerKind::Controller),
+            None => (self.quorum.servers()?, ListenerKind::Client),
+        })
     }
 }
