@@ -6,6 +6,7 @@
 //!
 //! `leader` finds out where to send, `load` drives the connections of `session` through one ring.
 
+pub(crate) mod bandwidth;
 pub(crate) mod leader;
 pub(crate) mod load;
 pub(crate) mod session;
@@ -15,7 +16,6 @@ mod tests;
 use crate::latency::Latencies;
 use crate::quorum::{Quorum, Setup};
 use crate::told;
-use leader::Leader;
 use serde::Serialize;
 use std::error::Error;
 use std::path::PathBuf;
@@ -60,6 +60,9 @@ pub(crate) struct Arguments {
     /// Additional setting for the voters that the command starts. Can be repeated
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "bootstrap_server")]
     set: Vec<String>,
+    /// Measure the floor of large records instead: sockets into three files, without a protocol
+    #[arg(long, conflicts_with_all = ["bootstrap_server", "rate", "set"])]
+    floor: bool,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -105,6 +108,7 @@ struct Figures {
     p999_us: f64,
     max_us: f64,
     commits_per_s: f64,
+    mb_per_s: f64,
 }
 
 /// Measures each number of clients and prints the figures.
@@ -117,6 +121,17 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         .is_some_and(|rate| rate <= 0.0 || !rate.is_finite())
     {
         return Err("--rate: above 0".into());
+    }
+    let plans = arguments
+        .clients
+        .iter()
+        .map(|&clients| plan(arguments, clients));
+    if arguments.floor {
+        return measure_all(
+            |plan| bandwidth::run(&arguments.dir, plan),
+            plans,
+            arguments.json,
+        );
     }
     let quorum = match arguments.bootstrap_server.is_empty() {
         true => Some(Quorum::start(&Setup {
@@ -131,20 +146,18 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let own = quorum.as_ref().map(Quorum::servers);
     let servers = own.as_ref().unwrap_or(&arguments.bootstrap_server);
     let leader = leader::find(servers, &arguments.topic)?;
-    let plans = arguments.clients.iter();
-    let plans = plans.map(|&clients| plan(arguments, clients));
-    measure_all(&leader, plans, arguments.json)
+    measure_all(|plan| load::run(&leader, plan), plans, arguments.json)
 }
 
 /// Measures each plan in turn and prints the figures.
 pub(crate) fn measure_all(
-    leader: &Leader,
+    run: impl Fn(&Plan) -> Result<Latencies, Box<dyn Error>>,
     plans: impl Iterator<Item = Plan>,
     json: bool,
 ) -> Result<(), Box<dyn Error>> {
     let mut all = Vec::new();
     for plan in plans {
-        let figures = figures(&plan, &load::run(leader, &plan)?);
+        let figures = figures(&plan, &run(&plan)?);
         told::tell(json, text(&figures));
         all.push(figures);
     }
@@ -170,6 +183,11 @@ fn figures(plan: &Plan, latencies: &Latencies) -> Figures {
         p99_us: latencies.quantile_us(0.99),
         p999_us: latencies.quantile_us(0.999),
         max_us: latencies.max_us(),
+        mb_per_s: (latencies.count() as f64 * plan.record_size as f64
+            / 1e5
+            / plan.duration.as_secs_f64())
+        .round()
+            / 10.0,
         commits_per_s: (latencies.count() as f64 / plan.duration.as_secs_f64()).round(),
     }
 }
@@ -182,9 +200,10 @@ fn text(figures: &Figures) -> String {
         p999_us,
         max_us,
         commits_per_s,
+        mb_per_s,
     } = figures;
     format!(
         "{clients:5} clients: p50 {p50_us} us, p99 {p99_us} us, p99.9 {p999_us} us, \
-         max {max_us} us, {commits_per_s} commits/s"
+         max {max_us} us, {commits_per_s} commits/s, {mb_per_s} MB/s"
     )
 }

@@ -7,6 +7,7 @@
 mod contestant;
 #[cfg_attr(not(feature = "peers"), path = "compare/no_peers.rs")]
 pub(crate) mod peers;
+mod sustained;
 
 use crate::commit::Plan;
 use crate::latency::Latencies;
@@ -52,6 +53,10 @@ pub(crate) struct Arguments {
     /// Number of blocks of each cell
     #[arg(long, default_value_t = 2)]
     rounds: usize,
+    /// At the end, measure the throughput of each system for this long without a pause. Quorate
+    /// alone can write 2 GB in each second
+    #[arg(long, value_name = "SECONDS")]
+    sustain: Option<f64>,
     /// Directory in which `bench/peers/get` stored the other systems
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
@@ -141,7 +146,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     field.warm_up()?;
     let mut rows = Vec::new();
     for (rank, &record_size) in arguments.record_size.iter().enumerate() {
-        for &in_flight in &arguments.in_flight {
+        // Java gains from each further second, so the cell with one client is the last.
+        for &in_flight in arguments.in_flight.iter().rev() {
             let chosen = field.contestants.iter();
             let chosen = chosen.filter(|one| rank == 0 || !one.is_brief);
             let cell = measure(arguments, chosen, Loop::Closed(in_flight), record_size)?;
@@ -162,6 +168,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         };
         let cell = peers::kafka_raft(arguments, record_size, ours)?;
         report(&mut rows, cell, arguments.json);
+    }
+    if let Some(seconds) = arguments.sustain {
+        sustained::measure(arguments, field, seconds, &mut rows)?;
     }
     told::finish(arguments.json, &rows)
 }
@@ -194,21 +203,11 @@ fn measure<'a>(
     };
     let chosen: Vec<&Contestant> = chosen.collect();
     let mut cells: Vec<Cell> = chosen.iter().map(|_| Cell::new()).collect();
-    for _ in 0..arguments.rounds {
-        for (one, cell) in chosen.iter().zip(&mut cells) {
-            let meter = Meter::new(one.processes.clone(), &arguments.dir)?;
-            let before = meter.read()?;
-            let latencies = (one.run)(&plan);
-            let latencies = latencies.map_err(|error| format!("{}: {error}", one.name))?;
-            // What it left in the page cache is its own, and not to be written beside the next one.
-            syncfs(File::open(&arguments.dir)?)?;
-            // The warm-up is in the usage, so its part is taken off.
-            let whole = (plan.warm_up + plan.duration).as_secs_f64();
-            let part = plan.duration.as_secs_f64() / whole;
-            cell.usage += (meter.read()? - before) * part;
-            cell.seconds += plan.duration.as_secs_f64();
-            cell.latencies.add(&latencies);
-            meter.wait_until_still()?;
+    for round in 0..arguments.rounds {
+        // Each round begins with another system.
+        let first = round * chosen.len() / arguments.rounds;
+        for index in (0..chosen.len()).cycle().skip(first).take(chosen.len()) {
+            cells[index].add_block(arguments, chosen[index], &plan)?;
         }
     }
     let rows = chosen.iter().zip(&cells);
@@ -231,6 +230,26 @@ impl Cell {
             usage: Usage::default(),
             seconds: 0.0,
         }
+    }
+
+    fn add_block(
+        &mut self,
+        arguments: &Arguments,
+        one: &Contestant,
+        plan: &Plan,
+    ) -> Result<(), Box<dyn Error>> {
+        let meter = Meter::new(one.processes.clone(), &arguments.dir)?;
+        let before = meter.read()?;
+        let latencies = (one.run)(plan).map_err(|error| format!("{}: {error}", one.name))?;
+        // What it left in the page cache is its own, and not to be written beside the next one.
+        syncfs(File::open(&arguments.dir)?)?;
+        // The warm-up is in the usage, so its part is taken off.
+        let part = plan.duration.div_duration_f64(plan.warm_up + plan.duration);
+        self.usage += (meter.read()? - before) * part;
+        self.seconds += plan.duration.as_secs_f64();
+        self.latencies.add(&latencies);
+        meter.wait_until_still()?;
+        Ok(())
     }
 
     fn row(&self, name: &str, load: Loop, record_size: usize) -> Row {

@@ -3,18 +3,22 @@
 //! Calls, switches and CPU time come from an ordinary run. Instructions and allocations come from a
 //! second run under callgrind, because virtual machines often have no hardware counters.
 
+mod driver;
+
 use crate::commit::{Plan, load};
 use crate::meter::number_after;
 use crate::quorum::{Home, Quorum, Setup};
 use crate::told;
+use driver::Load;
 use quorate_testbed::own_quorate;
+use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;
 use std::error::Error;
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{self, Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
+use std::process::{Command, Stdio};
 
 /// Runs nodes under callgrind, with the link `program` beside it.
 const WRAPPER: &str = r#"#!/bin/sh
@@ -25,7 +29,8 @@ exec valgrind -q --tool=callgrind --separate-threads=yes --compress-strings=no -
 "#;
 
 /// Callgrind and busy machines are slow. Timers must not add work that an ordinary commit lacks.
-const SLOW_SETTINGS: [&str; 5] = [
+const SLOW_SETTINGS: [&str; 6] = [
+    "quorate.cores=fused",
     "log.flush.method=parallel",
     "fetch.hw.linger.ms=400",
     "fetch.pipeline.depth=1",
@@ -43,6 +48,12 @@ pub(crate) struct Arguments {
     /// Keep the profiles in this directory, for callgrind_annotate
     #[arg(long, value_name = "DIRECTORY")]
     profiles: Option<PathBuf>,
+    /// Consumers that wait at the end of the log. Each of them gets each commit alone
+    #[arg(long, default_value_t = 0)]
+    consumers: usize,
+    /// Additional setting for the voters. Can be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
     #[command(flatten)]
     home: Home,
     /// Print one JSON array
@@ -56,6 +67,8 @@ struct Row {
     role: &'static str,
     /// Of io_uring_enter.
     calls: f64,
+    /// Of all threads, if strace is there.
+    all_calls: Option<f64>,
     switches: f64,
     cpu_us: f64,
     /// In user space.
@@ -64,22 +77,18 @@ struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
-    let plan = Plan {
-        warm_up: Duration::ZERO,
-        ..Plan::one_client(arguments.seconds)
-    };
-    let settings = &SLOW_SETTINGS.map(str::to_owned);
+    let settings = &[&SLOW_SETTINGS.map(str::to_owned)[..], &arguments.set].concat();
     let setup = Setup {
         settings,
         ..arguments.home.setup()
     };
-    let mut rows = count(&setup, &plan)?;
+    let mut rows = count(&setup, arguments)?;
     if valgrind_version() >= Some((3, 27)) {
         let own = setup
             .parent
             .join(format!("quorate-bench-{}-profiles", std::process::id()));
         let dir = path::absolute(arguments.profiles.as_ref().unwrap_or(&own))?;
-        let profiled = profile(&setup, &plan, &dir, &mut rows);
+        let profiled = profile(&setup, arguments, &dir, &mut rows);
         let _ = fs::remove_dir_all(own);
         profiled?;
     } else {
@@ -89,6 +98,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         let known =
             |count: Option<f64>| count.map_or("-".to_owned(), |count| format!("{count:.1}"));
         let (instructions, allocations) = (known(row.instructions), known(row.allocations));
+        let all_calls = known(row.all_calls);
         let Row {
             role,
             calls,
@@ -99,7 +109,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         told::tell(
             arguments.json,
             format!(
-                "{role:8}: {calls:.2} calls, {switches:.2} switches, {cpu_us:.0} us of CPU, \
+                "{role:8}: {calls:.2} calls ({all_calls} of all threads), {switches:.2} switches, \
+                 {cpu_us:.0} us of CPU, \
              {allocations} allocations, {instructions} instructions"
             ),
         );
@@ -123,10 +134,11 @@ fn start(setup: &Setup<'_>) -> Result<(Quorum, [i32; 2]), Box<dyn Error>> {
     Ok((quorum, [leader, leader % 3 + 1]))
 }
 
-fn count(setup: &Setup<'_>, plan: &Plan) -> Result<Vec<Row>, Box<dyn Error>> {
+fn count(setup: &Setup<'_>, arguments: &Arguments) -> Result<Vec<Row>, Box<dyn Error>> {
     let (quorum, ids) = start(setup)?;
+    let mut load = Load::new(&quorum, arguments)?;
     let before = ids.map(|id| counters(&quorum, id));
-    let commits = load::run(&quorum.leader()?, plan)?.count() as f64;
+    let commits = load.run()?;
     let roles = ["leader", "follower"].into_iter().zip(ids).zip(before);
     let rows = roles.map(|((role, id), before)| {
         let (before, after) = (before?, counters(&quorum, id)?);
@@ -136,11 +148,32 @@ fn count(setup: &Setup<'_>, plan: &Plan) -> Result<Vec<Row>, Box<dyn Error>> {
             calls,
             switches,
             cpu_us,
+            all_calls: None,
             instructions: None,
             allocations: None,
         })
     });
-    rows.collect()
+    let mut rows = rows.collect::<Result<Vec<_>, Box<dyn Error>>>()?;
+    for (row, id) in rows.iter_mut().zip(ids) {
+        row.all_calls = all_calls(quorum.process(id)?, &mut load);
+    }
+    Ok(rows)
+}
+
+/// The system calls of all threads of a process, for one commit.
+fn all_calls(process: u32, load: &mut Load) -> Option<f64> {
+    let mut strace = Command::new("strace");
+    strace.args(["-f", "-c", "-U", "calls", "-p", &process.to_string()]);
+    let mut strace = strace.stderr(Stdio::piped()).spawn().ok()?;
+    let mut lines = BufReader::new(strace.stderr.take()?)
+        .lines()
+        .map_while(Result::ok);
+    // The first line says that it is attached.
+    let commits = lines.next().and_then(|_| load.run().ok());
+    let _ = kill_process(Pid::from_child(&strace), Signal::INT);
+    let total = lines.find(|line| line.ends_with("total"));
+    strace.wait().ok()?;
+    Some(number_after(total?.trim(), "").ok()? / commits?)
 }
 
 /// Calls, switches and microseconds of the raft thread so far.
@@ -161,7 +194,7 @@ fn counters(quorum: &Quorum, id: i32) -> Result<[f64; 3], Box<dyn Error>> {
 
 fn profile(
     setup: &Setup<'_>,
-    plan: &Plan,
+    arguments: &Arguments,
     dir: &Path,
     rows: &mut [Row],
 ) -> Result<(), Box<dyn Error>> {
@@ -197,9 +230,9 @@ fn profile(
                 .ok_or_else(|| std::io::Error::other(error()))
         })
     };
-    let leader = quorum.leader()?;
+    let mut load = Load::new(&quorum, arguments)?;
     order("zero")?;
-    let commits = load::run(&leader, plan)?.count() as f64;
+    let commits = load.run()?;
     order("dump")?;
     for (row, process) in rows.iter_mut().zip(processes) {
         let mut files = fs::read_dir(dir)?.flatten().filter(|file| {
@@ -208,9 +241,9 @@ fn profile(
                 .starts_with(&format!("{process}."))
         });
         let of_raft = |file: fs::DirEntry| {
-            fs::read_to_string(file.path())
-                .ok()
-                .filter(|text| text.contains("RaftLoop"))
+            fs::read_to_string(file.path()).ok().filter(|text| {
+                text.contains("quorate_replica::replica") || text.contains("RaftLoop")
+            })
         };
         let text = files
             .find_map(of_raft)

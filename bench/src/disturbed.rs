@@ -88,6 +88,8 @@ enum Disturbance {
     Snapshot,
     /// A new voter joins and loads the snapshot of a compacted log
     Load,
+    /// No other work, which shows the noise
+    Nothing,
 }
 
 /// What one disturbance came to. Times in microseconds.
@@ -120,6 +122,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let mut all = Vec::new();
     for &by in &arguments.by {
         let figures = match by {
+            Disturbance::Nothing => undisturbed(arguments)?,
             Disturbance::Roll => rolls(arguments)?,
             Disturbance::Reader => beside_reader(arguments)?,
             Disturbance::CatchUp => catch_up(arguments)?,
@@ -138,6 +141,19 @@ fn plan(seconds: f64, record_size: usize) -> Plan {
         record_size,
         ..Plan::one_client(seconds)
     }
+}
+
+fn undisturbed(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
+    let quorum = start(arguments, &[])?;
+    quorum.wait_until_quiet()?;
+    let (leader, plan) = (quorum.leader()?, plan(arguments.seconds, 256));
+    let mut rounds = Rounds::default();
+    for _ in 0..arguments.rounds {
+        rounds
+            .0
+            .push([load::run(&leader, &plan)?, load::run(&leader, &plan)?]);
+    }
+    Ok(rounds.figures(Disturbance::Nothing, arguments.rounds))
 }
 
 fn start(arguments: &Arguments, settings: &[String]) -> Result<Quorum, Box<dyn Error>> {

@@ -92,5 +92,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         duration: Duration::from_secs_f64(arguments.seconds),
         spin: Duration::ZERO,
     });
-    commit::measure_all(&echo.leader(), plans, arguments.json)
+    commit::measure_all(
+        |plan| commit::load::run(&echo.leader(), plan),
+        plans,
+        arguments.json,
+    )
 }

@@ -3,11 +3,14 @@
 //!
 //! Three voters with default timeouts, and a client at each of them that commits record after
 //! record, or is refused as long as its voter does not lead. Election, LeaderChange record, the
-//! client's own record and its response are all in the time. After each round the quorum is made
-//! whole again.
+//! client's own record and its response are all in the time. Each round has a new quorum, because
+//! voters wait longer for a leader after several were silent.
 
 pub(crate) mod writers;
 
+use crate::commit::load::batch;
+use crate::compare::peers;
+use crate::key_calls::connect;
 use crate::latency::Latencies;
 use crate::quorum::{Home, Quorum, Setup};
 use crate::told;
@@ -15,7 +18,7 @@ use clap::ValueEnum;
 use rustix::process::Signal;
 use serde::Serialize;
 use std::error::Error;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use writers::Writers;
 
 /// Size of a record's value.
@@ -33,6 +36,12 @@ pub(crate) struct Arguments {
     /// Number of rounds for each fault
     #[arg(long, default_value_t = 50)]
     rounds: usize,
+    /// Who commits. Real clients take only the faults kill, stop and partition
+    #[arg(long, default_value = "each")]
+    client: Caller,
+    /// Additional setting of librdkafka. Can be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    client_set: Vec<String>,
     #[command(flatten)]
     home: Home,
     /// Keep the data and logs of the voters
@@ -58,6 +67,19 @@ enum Fault {
     Transfer,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Caller {
+    /// A bare connection to each voter, which shows the time of the quorum alone
+    Each,
+    /// quorate-client with its defaults
+    Quorate,
+    /// librdkafka. Build with `--features peers`
+    Librdkafka,
+}
+
+/// Commits one record.
+pub(crate) type Commit = Box<dyn FnMut() -> Result<(), Box<dyn Error>>>;
+
 /// What one fault came to.
 #[derive(Debug, Serialize)]
 struct Figures {
@@ -82,37 +104,89 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     told::finish(arguments.json, &all)
 }
 
-/// A quorum of its own for each fault: between voters that can be cut off from each other stands a
-/// relay, which would answer for a dead one.
 fn measure(arguments: &Arguments, fault: Fault) -> Result<Latencies, Box<dyn Error>> {
-    let mut quorum = Quorum::start(&Setup {
-        is_relayed: fault == Fault::Partition,
-        is_kept: arguments.keep,
-        ..arguments.home.setup()
-    })?;
-    let mut writers = Writers::start(&quorum.addresses(), RECORD_BYTES)?;
     let mut latencies = Latencies::new();
     for round in 1..=arguments.rounds {
-        let leader = quorum.wait_until_whole()?;
-        writers.wait_for_commit_of(leader)?;
-        let mut start = Instant::now();
-        match fault {
-            Fault::Kill => quorum.signal(leader, Signal::KILL)?,
-            Fault::Term => quorum.signal(leader, Signal::TERM)?,
-            Fault::Stop => quorum.signal(leader, Signal::STOP)?,
-            Fault::Partition => quorum.cut_off(leader),
-            Fault::Transfer => quorum.order_transfer(leader)?,
-        }
-        let change = writers.next_change_from(leader, start)?;
-        if fault == Fault::Transfer {
-            start = change.last_before;
-        }
-        let (successor, latency) = (change.successor, change.at - start);
+        // A relay would accept connections for a dead voter.
+        let mut quorum = Quorum::start(&Setup {
+            is_relayed: fault == Fault::Partition,
+            is_kept: arguments.keep,
+            ..arguments.home.setup()
+        })?;
+        let leader = quorum.wait_until_quiet()?;
+        let latency = match arguments.client {
+            Caller::Each => at_each_voter(&mut quorum, leader, fault),
+            Caller::Quorate => by_client(own_client(&quorum)?, &mut quorum, leader, fault),
+            Caller::Librdkafka => by_client(
+                peers::producer(&quorum.servers(), &arguments.client_set)?,
+                &mut quorum,
+                leader,
+                fault,
+            ),
+        }?;
         latencies.record(latency);
-        eprintln!("{fault:?} {round}: voter {leader}, then {successor} after {latency:.1?}");
-        quorum.repair(leader)?;
+        eprintln!(
+            "{fault:?}, round {round} of {}: {latency:.1?}",
+            arguments.rounds
+        );
     }
     Ok(latencies)
+}
+
+fn cause(quorum: &mut Quorum, leader: i32, fault: Fault) -> Result<Instant, Box<dyn Error>> {
+    let start = Instant::now();
+    match fault {
+        Fault::Kill => quorum.signal(leader, Signal::KILL)?,
+        Fault::Term => quorum.signal(leader, Signal::TERM)?,
+        Fault::Stop => quorum.signal(leader, Signal::STOP)?,
+        Fault::Partition => quorum.cut_off(leader),
+        Fault::Transfer => quorum.order_transfer(leader)?,
+    }
+    Ok(start)
+}
+
+fn at_each_voter(
+    quorum: &mut Quorum,
+    leader: i32,
+    fault: Fault,
+) -> Result<Duration, Box<dyn Error>> {
+    let mut writers = Writers::start(&quorum.addresses(), RECORD_BYTES)?;
+    writers.wait_for_commit_of(leader)?;
+    let mut start = cause(quorum, leader, fault)?;
+    let change = writers.next_change_from(leader, start)?;
+    if fault == Fault::Transfer {
+        start = change.last_before;
+        quorum.repair(leader)?;
+    }
+    Ok(change.at - start)
+}
+
+fn by_client(
+    mut commit: Commit,
+    quorum: &mut Quorum,
+    leader: i32,
+    fault: Fault,
+) -> Result<Duration, Box<dyn Error>> {
+    if matches!(fault, Fault::Term | Fault::Transfer) {
+        return Err("this --client needs --fault with kill, stop or partition".into());
+    }
+    (0..100).try_for_each(|_| commit())?;
+    let start = cause(quorum, leader, fault)?;
+    // The old leader must not take the record.
+    std::thread::sleep(Duration::from_millis(5));
+    commit()?;
+    Ok(start.elapsed())
+}
+
+fn own_client(quorum: &Quorum) -> Result<Commit, Box<dyn Error>> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let mut client = runtime.block_on(connect(quorum))?;
+    Ok(Box::new(move || {
+        runtime.block_on(client.produce(batch(RECORD_BYTES)?.into()))?;
+        Ok(())
+    }))
 }
 
 impl Figures {

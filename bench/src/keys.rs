@@ -22,6 +22,7 @@ pub(crate) const UPDATE: &str = "NATS: key-value update";
 pub(crate) const GET: &str = "Quorate: get";
 pub(crate) const RANGE: &str = "etcd: linearizable Range";
 pub(crate) const PUT_OFF: &str = "Quorate: plain put, conditions off";
+pub(crate) const CONTROL: &str = "control: that plain put again, conditions off";
 pub(crate) const PUT_ON: &str = "Quorate: plain put, conditions on";
 
 #[derive(clap::Args)]
@@ -75,6 +76,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         (RANGE, &etcd, Call::Get),
         (PUT_OFF, &off, Call::Put),
         (PUT_ON, &on, Call::Put),
+        (CONTROL, &off, Call::Put),
     ];
     let mut rows = calls.map(|(name, ..)| Row {
         name,

@@ -96,17 +96,22 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     }
     let scratch = Scratch::below(&arguments.dir)?;
     let mut rows = Vec::new();
-    for shape in shape::all() {
-        if !shape.to_string().contains(&arguments.row) {
-            continue;
-        }
-        let row = pairs::compare(&shape, arguments, &scratch.0)?;
+    let shapes = shape::all()
+        .into_iter()
+        .filter(|shape| shape.to_string().contains(&arguments.row));
+    let shapes: Vec<Shape> = shapes.collect();
+    for (number, shape) in (1..).zip(&shapes) {
+        eprintln!("group {number} of {}: {shape}", shapes.len());
+        let row = pairs::compare(shape, arguments, &scratch.0)?;
         eprintln!("{row}");
         rows.push(row);
     }
     let rolls = match arguments.rolls {
         0 => None,
-        count => Some(rolls::measure(count, arguments.flush_method, &scratch.0)?),
+        count => {
+            eprintln!("{count} segment rolls, of a few seconds each");
+            Some(rolls::measure(count, arguments.flush_method, &scratch.0)?)
+        }
     };
     let overlap = match arguments.overlap {
         0 => Vec::new(),

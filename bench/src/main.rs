@@ -134,6 +134,12 @@ enum Command {
 }
 
 fn run(command: Command) -> Result<(), Box<dyn Error>> {
+    if !matches!(
+        command,
+        Command::EchoServer | Command::FloorMember(_) | Command::Report(_)
+    ) {
+        told::show_progress();
+    }
     match command {
         Command::Commit(arguments) => commit::run(&arguments),
         Command::Compare(arguments) => compare::run(&arguments),

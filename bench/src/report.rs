@@ -1,8 +1,7 @@
 //! Reports: measures a topic, and writes its page with CSV files and pictures beside it.
 //!
 //! `performance`, `storage`, `functions`, `failover`, `snapshots`, `security` and `keys` write one
-//! page each. `origin` describes where and when figures were measured, `table` writes them, and
-//! `summary` picks the headline figures.
+//! page each. `origin` describes where and when figures were measured, and `table` writes them.
 //! `plot` and `flame` draw.
 
 mod failover;
@@ -15,7 +14,6 @@ mod plot;
 mod security;
 mod snapshots;
 mod storage;
-mod summary;
 mod table;
 
 use crate::quorum::{FLUSH_METHOD, flush_method};
@@ -29,7 +27,18 @@ use std::process::{Command, Stdio};
 const PUBLISHED: &str = "perf-reports";
 const QUICK: &str = "target/perf-reports";
 
-const TOPICS: [&str; 9] = [
+/// The published pages.
+const PAGES: [&str; 6] = [
+    "performance",
+    "failover",
+    "keys",
+    "security",
+    "snapshots",
+    "storage",
+];
+
+const TOPICS: [&str; 10] = [
+    "all",
     "performance",
     "scale",
     "peers",
@@ -43,7 +52,8 @@ const TOPICS: [&str; 9] = [
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// The report. `scale` and `peers` are parts of the performance report
+    /// The report. `all` writes all published pages. `scale` and `peers` are parts of the
+    /// performance report
     #[arg(value_parser = TOPICS, default_value = "performance")]
     topic: String,
     /// Directory for the report. Default: perf-reports, with --quick target/perf-reports
@@ -53,7 +63,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = ".")]
     dir: PathBuf,
     /// Pairs of blocks for each row of the storage report
-    #[arg(long, default_value_t = 30)]
+    #[arg(long, default_value_t = 12)]
     pairs: usize,
     /// Measure only these parts of the performance report; the others keep their figures
     #[arg(long, value_delimiter = ',')]
@@ -84,10 +94,32 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     if arguments.quorate.is_some() && arguments.topic != "keys" {
         return Err("only the report `keys` takes --quorate. Leave it out".into());
     }
-    let report = Report { arguments };
+    if arguments.topic != "all" {
+        return write(Report {
+            arguments,
+            topic: &arguments.topic,
+        });
+    }
+    let mut failures = Vec::new();
+    for (number, topic) in (1..).zip(PAGES) {
+        eprintln!("page {number} of {}: {topic}", PAGES.len());
+        failures.extend(
+            write(Report { arguments, topic })
+                .err()
+                .map(|error| format!("{topic}: {error}")),
+        );
+    }
+    match failures.is_empty() {
+        true => Ok(()),
+        false => Err(failures.join("; ").into()),
+    }
+}
+
+fn write(report: Report<'_>) -> Result<(), Box<dyn Error>> {
     fs::create_dir_all(report.out())?;
+    let mut missed = Vec::new();
     let text = match report.page() {
-        "performance" => performance::write(&report)?,
+        "performance" => performance::write(&report, &mut missed)?,
         "storage" => storage::write(&report)?,
         "functions" => functions::write(&report)?,
         "snapshots" => snapshots::write(&report)?,
@@ -98,16 +130,20 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let path = report.out().join(format!("{}.md", report.page()));
     fs::write(&path, text)?;
     println!("{}", path.display());
-    Ok(())
+    match missed.is_empty() {
+        true => Ok(()),
+        false => Err(format!("these parts keep their old figures: {}", missed.join("; ")).into()),
+    }
 }
 
 struct Report<'a> {
     arguments: &'a Arguments,
+    topic: &'a str,
 }
 
 impl Report<'_> {
     fn page(&self) -> &str {
-        match self.arguments.topic.as_str() {
+        match self.topic {
             "scale" | "peers" => "performance",
             topic => topic,
         }
@@ -201,7 +237,11 @@ mod tests {
         let words = redraw.map(std::ffi::OsString::from).into_iter().chain(out);
         let matches = command.try_get_matches_from(words).unwrap();
         run(&Arguments::from_arg_matches(&matches).unwrap()).unwrap();
-        let text = |dir: &Path| fs::read_to_string(dir.join("performance.md")).unwrap();
+        let text = |dir: &Path| {
+            ["README.md", "performance.md"]
+                .map(|page| fs::read_to_string(dir.join(page)).unwrap())
+                .concat()
+        };
         let written = text(dir.path());
         assert!(written.contains("Measured on 20"), "{written}");
         assert_eq!(written, text(&published));

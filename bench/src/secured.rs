@@ -46,6 +46,8 @@ struct Row {
     encrypted: f64,
     /// Median of the ratios, encrypted to plain.
     ratio: f64,
+    /// The ratio of each plain round to the one before it.
+    control: Option<f64>,
 }
 
 /// A listener, as its clients know it.
@@ -150,6 +152,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
                 kept.push(figure);
             }
         }
+        let control = median(all[0].windows(2).map(|two| two[1] / two[0]).collect());
         let [plain, encrypted, ratio] = all.map(|figures| median(figures).unwrap_or_default());
         told::tell(
             arguments.json,
@@ -160,6 +163,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             plain,
             encrypted,
             ratio,
+            control,
         });
     }
     told::finish(arguments.json, &rows)

@@ -25,7 +25,8 @@ const NO_RELAY: &str = "defaults, no relay";
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// Settings to compare with the defaults, joined by commas. Can be repeated
+    /// Settings to compare with the defaults, joined by commas. Can be repeated. The word
+    /// `control` adds a second quorum with the defaults
     #[arg(long, value_name = "KEY=VALUE", required_unless_present = "before")]
     set: Vec<String>,
     /// An earlier program to compare with, with its defaults
@@ -168,7 +169,7 @@ fn measure(
         clients,
         rate,
         record_size: arguments.record_size,
-        warm_up: Duration::from_millis(200),
+        warm_up: Duration::from_secs_f64(arguments.seconds.min(0.8) / 4.0),
         duration: Duration::from_secs_f64(arguments.seconds),
         spin: Duration::ZERO,
     };
@@ -201,6 +202,7 @@ fn measure(
 fn in_turn(rounds: usize, trials: &[&Trial], plan: &Plan) -> Result<Vec<Row>, Box<dyn Error>> {
     let mut blocks: Vec<Vec<Latencies>> = trials.iter().map(|_| Vec::new()).collect();
     for round in 0..rounds {
+        eprintln!("round {} of {rounds}", round + 1);
         // Each is first once, and nobody runs twice in a row: a quorum still prepares its next
         // segment then, which made one with the same settings a tenth slower.
         for place in 0..trials.len() {

@@ -20,3 +20,15 @@ pub(crate) fn finish<T: Serialize>(is_json: bool, all: &[T]) -> Result<(), Box<d
     }
     Ok(())
 }
+
+/// Says now and then that this process still measures, so that no long step looks like a hang.
+pub(crate) fn show_progress() {
+    const EVERY_S: u64 = 30;
+    let command = std::env::args().nth(1).unwrap_or_default();
+    std::thread::spawn(move || {
+        for step in 1.. {
+            std::thread::sleep(std::time::Duration::from_secs(EVERY_S));
+            eprintln!("quorate-bench {command}: running for {} s", step * EVERY_S);
+        }
+    });
+}

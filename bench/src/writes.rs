@@ -21,6 +21,7 @@ use std::time::Instant;
 
 const FILE_BYTES: u64 = 64 << 20;
 const BLOCK: usize = 4096;
+const WINDOW: usize = 4 * BLOCK;
 /// Commits before it is the next way's turn.
 const TURN: usize = 100;
 
@@ -50,14 +51,21 @@ enum Way {
     AloneThenFlush,
     TogetherDsync,
     AloneDsync,
+    ApartDsync,
+    /// From the last block to a mark at the end of a window. Data never replaces that mark.
+    WindowThenFlush,
+    WindowDsync,
 }
 
-const WAYS: [Way; 5] = [
+const WAYS: [Way; 8] = [
     Way::ApartThenFlush,
     Way::TogetherThenFlush,
     Way::AloneThenFlush,
     Way::TogetherDsync,
     Way::AloneDsync,
+    Way::ApartDsync,
+    Way::WindowThenFlush,
+    Way::WindowDsync,
 ];
 
 impl fmt::Display for Way {
@@ -67,6 +75,9 @@ impl fmt::Display for Way {
             Way::TogetherThenFlush => "data and mark in one write, then fdatasync",
             Way::AloneThenFlush => "data without a mark, then fdatasync",
             Way::TogetherDsync => "data and mark in one write, RWF_DSYNC",
+            Way::ApartDsync => "data and mark apart, RWF_DSYNC (the log)",
+            Way::WindowThenFlush => "one write to a mark in 16 KiB, then fdatasync",
+            Way::WindowDsync => "one write to a mark in 16 KiB, RWF_DSYNC",
             Way::AloneDsync => "data without a mark, RWF_DSYNC",
         })
     }
@@ -153,7 +164,7 @@ impl Disk {
             entries: 8,
             ..RingConfig::default()
         })?;
-        let (data, mark) = (AlignedBuf::zeroed(2 * BLOCK), AlignedBuf::zeroed(BLOCK));
+        let (data, mark) = (AlignedBuf::zeroed(WINDOW), AlignedBuf::zeroed(BLOCK));
         Ok(Disk {
             bare: BareRing::new(ring, data, mark),
             file: Arc::new(zeroed(path, FILE_BYTES)?.into()),
@@ -167,11 +178,24 @@ impl Disk {
         let data_at = self.commits / 12 * BLOCK as u64 % (FILE_BYTES / 2);
         let mark_at = FILE_BYTES - (self.commits % 4 + 1) * BLOCK as u64;
         let mut data = self.bare.take_data();
-        let is_together = matches!(way, Way::TogetherThenFlush | Way::TogetherDsync);
-        data.set_len(if is_together { 2 * BLOCK } else { BLOCK });
+        data.set_len(match way {
+            Way::TogetherThenFlush | Way::TogetherDsync => 2 * BLOCK,
+            Way::WindowThenFlush | Way::WindowDsync => WINDOW - data_at as usize % WINDOW,
+            _ => BLOCK,
+        });
         data[..8].copy_from_slice(&self.commits.to_ne_bytes());
+        if way == Way::ApartDsync {
+            let mark = self.bare.take_mark();
+            self.bare
+                .ring
+                .write_dsync(&self.file, data_at, data, DATA, false);
+            self.bare
+                .ring
+                .write_dsync(&self.file, mark_at, mark, MARK, false);
+            return self.bare.wait_for(2);
+        }
         let ring = &mut self.bare.ring;
-        if matches!(way, Way::TogetherDsync | Way::AloneDsync) {
+        if matches!(way, Way::TogetherDsync | Way::AloneDsync | Way::WindowDsync) {
             ring.write_dsync(&self.file, data_at, data, DATA, false);
             return self.bare.wait_for(1);
         }

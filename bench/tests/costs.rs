@@ -15,12 +15,12 @@ fn bench(arguments: &str) -> Value {
 #[test]
 #[ignore = "needs io_uring, and valgrind 3.27 or later"]
 fn commit_takes_no_more_calls_and_allocations() {
-    let rows = bench("costs --seconds 3");
+    let rows = bench("costs --seconds 3 --set controller.quorum.fetch.timeout.ms=2000");
     // Timers and questions between the nodes add a fraction.
-    for (role, calls, allocations) in [(0, 5.7, 23.0), (1, 3.7, 14.0)] {
+    for (role, calls, allocations) in [(0, 5.7, 0.95), (1, 3.7, 0.95)] {
         let count = |key: &str| rows[role][key].as_f64().expect("valgrind is installed");
         assert!((1.0..calls).contains(&count("calls")), "{rows}");
-        assert!((1.0..allocations).contains(&count("allocations")), "{rows}");
+        assert!((0.0..allocations).contains(&count("allocations")), "{rows}");
     }
 }
 

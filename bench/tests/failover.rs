@@ -10,9 +10,10 @@ use std::process::Command;
 const FETCH_TIMEOUT_MS: f64 = 2_000.0;
 
 /// Median of three rounds on the build's disk (/tmp may be a tmpfs).
-fn median_ms(fault: &str) -> f64 {
+fn median_ms(fault: &str, client: &str) -> f64 {
     let output = Command::new(env!("CARGO_BIN_EXE_quorate-bench"))
         .args(["failover", "--json", "--rounds", "3", "--fault", fault])
+        .args(["--client", client])
         .current_dir(env!("CARGO_TARGET_TMPDIR"))
         .output()
         .unwrap();
@@ -26,12 +27,12 @@ fn median_ms(fault: &str) -> f64 {
 
 #[test]
 fn nobody_waits_for_the_fetch_timeout_when_the_leader_dies_or_hands_over() {
-    assert!(median_ms("kill") < FETCH_TIMEOUT_MS / 2.0);
-    assert!(median_ms("term") < FETCH_TIMEOUT_MS / 2.0);
+    assert!(median_ms("kill", "each") < FETCH_TIMEOUT_MS / 2.0);
+    assert!(median_ms("term", "each") < FETCH_TIMEOUT_MS / 2.0);
 }
 
 #[test]
-fn a_silent_leader_is_replaced_soon_after_the_fetch_timeout() {
-    assert!(median_ms("stop") < 2.0 * FETCH_TIMEOUT_MS);
-    assert!(median_ms("partition") < 2.0 * FETCH_TIMEOUT_MS);
+fn a_silent_leader_is_replaced_before_the_fetch_timeout() {
+    assert!(median_ms("stop", "quorate") < 0.9 * FETCH_TIMEOUT_MS);
+    assert!(median_ms("partition", "quorate") < 0.9 * FETCH_TIMEOUT_MS);
 }

@@ -9,7 +9,7 @@ use crate::outcomes::{FetchResult, OffsetSpec, ProduceAck};
 use crate::producer::{Producer, numbers_for};
 use crate::search::Search;
 use crate::session::Session;
-use crate::transport::Transport;
+use crate::transport::Dialer;
 use crate::tries::Tries;
 use bytes::Bytes;
 use pipeline::Pipelines;
@@ -66,8 +66,7 @@ pub struct Client {
     log: leader::LogId,
     /// Whom to ask first; moves on when one does not help.
     next_candidate: usize,
-    lookups: Lookups,
-    security: ClientSecurity,
+    dialer: Dialer,
     session: Option<Session>,
     search: Search,
     producers: Vec<Producer>,
@@ -83,8 +82,7 @@ impl Clone for Client {
             known: self.known.clone(),
             log: self.log.clone(),
             next_candidate: self.next_candidate,
-            lookups: Lookups::default(),
-            security: self.security.clone(),
+            dialer: self.dialer.clone(),
             session: None,
             search: self.search.clone(),
             producers: Vec::new(),
@@ -154,6 +152,7 @@ macro_rules! at_leader {
 }
 
 // The macro stands before it.
+mod discovery;
 mod groups;
 mod keys;
 mod log_settings;
@@ -199,6 +198,11 @@ impl Client {
         }
         let addresses = bootstrap.into_iter();
         let mut client = Self {
+            dialer: Dialer {
+                lookups: Lookups::default(),
+                client_id: options.client_id.clone(),
+                security,
+            },
             kind,
             options,
             bootstrap: addresses
@@ -207,8 +211,6 @@ impl Client {
             known: Vec::new(),
             log: leader::LogId::default(),
             next_candidate: 0,
-            lookups: Lookups::default(),
-            security,
             session: None,
             search,
             producers: Vec::new(),
@@ -385,85 +387,15 @@ impl Client {
         if let Some(error) = failure {
             self.search.on_failure(error);
             // Whoever named this leader may be wrong, and say so again.
-            self.next_candidate = self.next_candidate.wrapping_add(1);
+            let named_by = session.successor.named_by.as_ref();
+            let knows = self
+                .candidates()
+                .iter()
+                .position(|one| Some(one) == named_by);
+            self.next_candidate = knows.unwrap_or(self.next_candidate.wrapping_add(1));
         } else {
             self.search.end();
             self.session = Some(session);
         }
-    }
-
-    /// Asks one node after the other, each once. A wrong certificate or a refused login ends the
-    /// search only if no other node responds.
-    async fn find_leader(&mut self, limit: Duration) -> Result<Session, ClientError> {
-        let mut candidates = self.bootstrap.clone();
-        candidates.extend(
-            self.known
-                .iter()
-                .filter(|node| !self.bootstrap.contains(node))
-                .cloned(),
-        );
-        let (mut last, mut refusal, mut has_response) = (ClientError::NoBootstrap, None, false);
-        for _ in 0..candidates.len() {
-            let candidate = &candidates[self.next_candidate % candidates.len()];
-            match self.find_leader_from(candidate, limit).await {
-                Ok(session) => return Ok(session),
-                Err(error) if error.is_retriable() => {
-                    self.search.on_failure(&error);
-                    has_response |= matches!(
-                        error,
-                        ClientError::NoLeader { .. } | ClientError::Server { .. }
-                    ) || error.address() != Some(candidate);
-                    last = error;
-                }
-                Err(error @ ClientError::Connect { .. }) => refusal = refusal.or(Some(error)),
-                Err(error) => return Err(error),
-            }
-            self.next_candidate = self.next_candidate.wrapping_add(1);
-        }
-        Err(refusal.filter(|_| !has_response).unwrap_or(last))
-    }
-
-    async fn find_leader_from(
-        &mut self,
-        address: &Address,
-        limit: Duration,
-    ) -> Result<Session, ClientError> {
-        let client_id = &self.options.client_id;
-        let security = &self.security;
-        let mut transport =
-            Transport::connect(address, &mut self.lookups, client_id, limit, security).await?;
-        if self.options.topic.is_empty() {
-            let named = leader::only_topic(&mut transport, self.kind, limit).await?;
-            self.options.topic = named.unwrap_or(ClientOptions::default().topic);
-        }
-        let topic = &self.options.topic;
-        let cluster = leader::ask(&mut transport, self.kind, topic, limit).await?;
-        self.log
-            .meet(&cluster.log, address, self.bootstrap.contains(address))?;
-        self.known = cluster
-            .nodes
-            .iter()
-            .map(|(_, address)| address.clone())
-            .collect();
-        let Some(leader) = cluster.leader() else {
-            let address = address.clone();
-            return Err(ClientError::NoLeader { address });
-        };
-        if leader != address {
-            self.search.on_named(address, leader);
-            let lookups = &mut self.lookups;
-            transport = Transport::connect(leader, lookups, client_id, limit, security).await?;
-            // The address may be old.
-            if !cluster.log.cluster.is_empty() {
-                let found = leader::ask(&mut transport, self.kind, topic, limit).await?;
-                self.log.meet(&found.log, leader, false)?;
-            }
-        }
-        Ok(Session {
-            transport,
-            topic: topic.clone(),
-            topic_id: cluster.topic_id,
-            limit,
-        })
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::error::{Address, ClientError};
 use crate::transport::Transport;
-use quorate_raft::{ErrorCode, NodeId};
+use quorate_raft::{Epoch, ErrorCode, NodeId};
 use quorate_wire::describe_cluster::{
     DescribeClusterRequest, DescribeClusterResponse, ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER,
 };
@@ -15,6 +15,8 @@ use std::time::Duration;
 pub(crate) struct Cluster {
     pub(crate) log: LogId,
     pub(crate) leader_id: NodeId,
+    /// Controller listeners do not tell it.
+    pub(crate) epoch: Option<Epoch>,
     pub(crate) nodes: Vec<(NodeId, Address)>,
     /// Zero on controller listeners, which do not tell it.
     pub(crate) topic_id: Uuid,
@@ -170,6 +172,7 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
             ..LogId::default()
         },
         leader_id,
+        epoch: topic.partitions.first().map(|one| one.leader_epoch),
         nodes: nodes
             .filter_map(|node| known(node.node_id, node.host, node.port))
             .collect(),
@@ -192,6 +195,7 @@ fn from_cluster(
     Ok(Cluster {
         log,
         leader_id: response.controller_id,
+        epoch: None,
         nodes: nodes
             .filter_map(|node| known(node.broker_id, node.host, node.port))
             .collect(),

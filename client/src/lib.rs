@@ -51,6 +51,7 @@ mod run;
 mod search;
 mod session;
 mod stream;
+mod successor;
 mod transport;
 mod tries;
 

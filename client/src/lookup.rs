@@ -2,8 +2,9 @@
 
 use crate::error::Address;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{io, thread};
-use tokio::sync::oneshot;
+use tokio::sync::watch;
 
 type Found = io::Result<Vec<SocketAddr>>;
 
@@ -12,44 +13,54 @@ type Found = io::Result<Vec<SocketAddr>>;
 /// The resolver blocks, and cannot be cancelled. A lookup that outlasts its call is therefore kept
 /// for the next one, so that a client never has two for the same address. It has a thread of its
 /// own: a tokio loop would wait for it at its end.
-#[derive(Default)]
-pub(crate) struct Lookups(Vec<(Address, oneshot::Receiver<Found>)>);
+#[derive(Clone, Default)]
+pub(crate) struct Lookups(Arc<Mutex<Vec<(Address, Lookup)>>>);
+
+type Lookup = watch::Receiver<Option<Found>>;
 
 impl Lookups {
     /// All addresses of a host, in the resolver's order.
-    pub(crate) async fn resolve(&mut self, address: &Address) -> Found {
+    pub(crate) async fn resolve(&self, address: &Address) -> Found {
         if let Ok(ip) = address.host.parse::<IpAddr>() {
             return Ok(vec![SocketAddr::new(ip, address.port)]);
         }
         self.resolve_by(address, system_resolver).await
     }
 
-    async fn resolve_by(&mut self, address: &Address, resolver: fn(&Address) -> Found) -> Found {
-        let under_way = self.0.iter().position(|(asked, _)| asked == address);
-        let index = match under_way {
-            Some(index) => index,
-            None => {
-                self.0.push((address.clone(), start(address, resolver)?));
-                self.0.len() - 1
+    async fn resolve_by(&self, address: &Address, resolver: fn(&Address) -> Found) -> Found {
+        let mut lookup = {
+            let mut all = self.all();
+            match all.iter().find(|(asked, _)| asked == address) {
+                Some((_, under_way)) => under_way.clone(),
+                None => {
+                    let lookup = start(address, resolver)?;
+                    all.push((address.clone(), lookup.clone()));
+                    lookup
+                }
             }
         };
-        let found = (&mut self.0[index].1).await;
-        self.0.swap_remove(index);
-        found.unwrap_or_else(|_| Err(io::Error::other("the name lookup ended without a result")))
+        let found = match lookup.wait_for(Option::is_some).await.as_deref() {
+            Ok(Some(Ok(found))) => Ok(found.clone()),
+            Ok(Some(Err(error))) => Err(io::Error::new(error.kind(), error.to_string())),
+            _ => Err(io::Error::other("the name lookup ended without a result")),
+        };
+        self.all().retain(|(_, other)| !other.same_channel(&lookup));
+        found
+    }
+
+    fn all(&self) -> MutexGuard<'_, Vec<(Address, Lookup)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn start(
-    address: &Address,
-    resolver: fn(&Address) -> Found,
-) -> io::Result<oneshot::Receiver<Found>> {
-    let (result, found) = oneshot::channel();
+fn start(address: &Address, resolver: fn(&Address) -> Found) -> io::Result<Lookup> {
+    let (result, found) = watch::channel(None);
     let address = address.clone();
     thread::Builder::new()
         .name("quorate-lookup".into())
         .spawn(move || {
             // The client may have been dropped meanwhile.
-            let _ = result.send(resolver(&address));
+            let _ = result.send(Some(resolver(&address)));
         })?;
     Ok(found)
 }
@@ -85,7 +96,7 @@ mod tests {
         runtime.block_on(async {
             let host = "a.slow.host".to_owned();
             let address = Address { host, port: 9 };
-            let mut lookups = Lookups::default();
+            let lookups = Lookups::default();
             for _ in 0..3 {
                 let lookup = lookups.resolve_by(&address, slow_resolver);
                 let limited = tokio::time::timeout(Duration::from_millis(10), lookup).await;
@@ -96,7 +107,7 @@ mod tests {
             let found = lookups.resolve_by(&address, slow_resolver).await.unwrap();
             assert_eq!(found, [SocketAddr::from(([127, 0, 0, 1], 9))]);
             assert_eq!(STARTED.load(Ordering::Relaxed), 1);
-            assert!(lookups.0.is_empty());
+            assert!(lookups.all().is_empty());
         });
     }
 }

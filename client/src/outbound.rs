@@ -11,6 +11,7 @@ use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, PeerPr
 use quorate_wire::frame::{FRAME_BYTES_MAX, FrameError, FrameReader, write_frame};
 use quorate_wire::sasl_authenticate::SaslAuthenticateRequest;
 use quorate_wire::sasl_handshake::SaslHandshakeRequest;
+use quorate_wire::template::Template;
 use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, DecodeError, EncodeError, ListenerKind, Name, Reader,
     RequestHeader, ResponseHeader, Writer,
@@ -31,7 +32,7 @@ const API_VERSIONS_MAX: i16 = 5;
 const NEGOTIATION_ID: i32 = 0;
 
 /// An output buffer that grew above this is not kept for reuse, in bytes.
-const BUFFER_KEPT_MAX: usize = 256 << 10;
+const BUFFER_KEPT_MAX: usize = 2 << 20;
 
 /// The peer has no version of an API in which a request could be said.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -137,6 +138,26 @@ pub struct Outbound {
     login_lifetime_ms: u64,
     output: Writer,
     spare: Vec<u8>,
+}
+
+/// The last response that was read here. A like one changes only its numbers and its records.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct LastResponse {
+    /// Its user may take the records, or the response as a whole. It must change nothing else.
+    pub response: ApiResponse,
+    template: Template,
+    version: i16,
+}
+
+impl Default for LastResponse {
+    fn default() -> Self {
+        Self {
+            response: ApiResponse::empty(ApiKey::Heartbeat),
+            template: Template::default(),
+            version: -1,
+        }
+    }
 }
 
 impl Outbound {
@@ -279,9 +300,30 @@ impl Outbound {
     /// # Errors
     /// The connection must be closed.
     pub fn next_response(&mut self) -> Result<Option<(i32, ApiResponse)>, OutboundError> {
+        let mut last = LastResponse::default();
+        Ok(self.read_response(&mut last)?.map(|id| (id, last.response)))
+    }
+
+    /// The bytes from the socket.
+    #[doc(hidden)]
+    pub fn input(&mut self) -> &mut FrameReader {
+        &mut self.input
+    }
+
+    /// As [`Self::next_response`], into the memory of an earlier response.
+    #[doc(hidden)]
+    pub fn read_response(&mut self, last: &mut LastResponse) -> Result<Option<i32>, OutboundError> {
         while let Some(frame) = self.input.next_frame()? {
+            let is_like = |asked: &mut InFlight| {
+                (asked.api, asked.version) == (ApiKey::Fetch, last.version)
+                    && last.template.read_response(&frame, &mut last.response)
+                        == Some(asked.correlation_id)
+            };
+            if let Some(asked) = self.in_flight.pop_front_if(is_like) {
+                return Ok(Some(asked.correlation_id));
+            }
             if self.is_ready() {
-                return self.on_response(&frame).map(Some);
+                return self.on_response(&frame, last).map(Some);
             }
             match self.peer {
                 Some(_) => self.on_login(&frame)?,
@@ -330,7 +372,33 @@ impl Outbound {
         request: &ApiRequest,
         correlation_id: i32,
     ) -> Result<(), EncodeError> {
-        let api = request.api();
+        self.send_body(request.api(), version, correlation_id, |out| {
+            request.encode(version, out)
+        })
+    }
+
+    /// Sends a Fetch from a template of `version`.
+    #[doc(hidden)]
+    pub fn enqueue_like(
+        &mut self,
+        template: &Template,
+        version: i16,
+        correlation_id: i32,
+    ) -> Result<(), EncodeError> {
+        self.send_body(ApiKey::Fetch, version, correlation_id, |out| {
+            template.write(&[], out);
+            Ok(())
+        })
+    }
+
+    #[inline]
+    fn send_body(
+        &mut self,
+        api: ApiKey,
+        version: i16,
+        correlation_id: i32,
+        body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
+    ) -> Result<(), EncodeError> {
         let header = RequestHeader {
             api_key: api.code(),
             api_version: version,
@@ -339,7 +407,7 @@ impl Outbound {
         };
         let written = write_frame(&mut self.output, |out| {
             header.encode(api, out)?;
-            request.encode(version, out)
+            body(out)
         });
         self.client_id = header.client_id.unwrap_or_default();
         written?;
@@ -351,15 +419,26 @@ impl Outbound {
         Ok(())
     }
 
-    fn on_response(&mut self, frame: &Bytes) -> Result<(i32, ApiResponse), OutboundError> {
+    #[inline(never)]
+    fn on_response(
+        &mut self,
+        frame: &Bytes,
+        last: &mut LastResponse,
+    ) -> Result<i32, OutboundError> {
+        last.template.clear();
         let (asked, mut reader) = self.pair(frame)?;
-        let response = ApiResponse::decode(asked.api, asked.version, &mut reader);
-        let response = response.map_err(|error| asked.malformed(error))?;
-        Ok((asked.correlation_id, response))
+        last.response
+            .decode_into(asked.api, asked.version, &mut reader)
+            .map_err(|error| asked.malformed(error))?;
+        last.template
+            .keep_response(frame, &reader, &last.response, asked.version);
+        last.version = asked.version;
+        Ok(asked.correlation_id)
     }
 
     /// The response to ApiVersions. A peer that does not have the version asked for responses 35 in
     /// version 0 and names those that it has (KIP-511): one more try with the highest of them.
+    #[inline(never)]
     fn on_versions(&mut self, frame: &Bytes) -> Result<(), OutboundError> {
         let (asked, mut reader) = self.pair(frame)?;
         let error = peek_error(frame, reader.position());
@@ -386,11 +465,13 @@ impl Outbound {
     }
 
     /// A response of the login.
+    #[inline(never)]
     fn on_login(&mut self, frame: &Bytes) -> Result<(), OutboundError> {
-        let (_, response) = self.on_response(frame)?;
+        let mut last = LastResponse::default();
+        self.on_response(frame, &mut last)?;
         let refuse = |error| Err(OutboundError::Negotiation { error });
         let login = self.login.as_mut().expect("there is one");
-        let message = match response {
+        let message = match last.response {
             ApiResponse::SaslHandshake(response) if response.error_code.is_none() => {
                 Some(login.first())
             }

@@ -3,6 +3,7 @@
 
 use crate::error::ClientError;
 use crate::producer::Producer;
+use crate::successor::Successor;
 use crate::transport::Transport;
 use crate::{FetchResult, OffsetSpec, ProduceAck, leader};
 use bytes::Bytes;
@@ -23,13 +24,14 @@ use quorate_wire::list_offsets::{
     ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
-use quorate_wire::{ApiKey, ApiRequest, ListenerKind, Uuid};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Uuid};
 use std::collections::VecDeque;
 use std::time::Duration;
 
 /// A connection to the leader.
 pub(crate) struct Session {
     pub(crate) transport: Transport,
+    pub(crate) successor: Successor,
     pub(crate) topic: String,
     pub(crate) topic_id: Uuid,
     /// How long the leader may take to respond.
@@ -37,6 +39,16 @@ pub(crate) struct Session {
 }
 
 impl Session {
+    /// A call that the next leader can take over. This one may hold it for `wait`.
+    async fn read<R: TryFrom<ApiResponse>>(
+        &mut self,
+        request: impl Into<ApiRequest>,
+        wait: Duration,
+    ) -> Result<R, ClientError> {
+        let call = self.transport.call(request, self.limit + wait);
+        self.successor.unless_found(wait, call).await
+    }
+
     /// Appends the batches that are `open`, in order, and takes them out as they are committed.
     pub(crate) async fn produce_all(
         &mut self,
@@ -52,7 +64,11 @@ impl Session {
                 self.queue_append(numbers[open[sent]].number(&batches[open[sent]]))?;
                 sent += 1;
             }
-            let response = self.transport.answer(self.limit).await?;
+            let response = self.transport.answer(self.limit);
+            let response = self
+                .successor
+                .unless_found(Duration::ZERO, response)
+                .await?;
             let ack = self.produce_ack(response)?;
             open.pop_front();
             sent -= 1;
@@ -147,7 +163,7 @@ impl Session {
             ..Default::default()
         };
         let wait = Duration::from_millis(max_wait_ms.max(0).unsigned_abs().into());
-        let response = self.transport.call(request, self.limit + wait).await?;
+        let response = self.read(request, wait).await?;
         self.fetch_result(response)
     }
 
@@ -184,7 +200,7 @@ impl Session {
             topics: vec![topic],
             ..Default::default()
         };
-        let response: ListOffsetsResponse = self.transport.call(request, self.limit).await?;
+        let response: ListOffsetsResponse = self.read(request, Duration::ZERO).await?;
         let topic = response.topics.into_iter().next();
         let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
         let partition = partition.ok_or_else(|| self.incomplete(api))?;
@@ -201,7 +217,7 @@ impl Session {
         let request = DescribeQuorumRequest {
             topics: vec![topic],
         };
-        let response: DescribeQuorumResponse = self.transport.call(request, self.limit).await?;
+        let response: DescribeQuorumResponse = self.read(request, Duration::ZERO).await?;
         self.check(api, response.error_code, response.error_message.clone())?;
         let partition = response
             .topics
@@ -217,7 +233,7 @@ impl Session {
         kind: ListenerKind,
     ) -> Result<DescribeClusterResponse, ClientError> {
         let request = leader::cluster_request(kind);
-        let response: DescribeClusterResponse = self.transport.call(request, self.limit).await?;
+        let response: DescribeClusterResponse = self.read(request, Duration::ZERO).await?;
         let message = response.error_message.clone();
         self.check(ApiKey::DescribeCluster, response.error_code, message)?;
         Ok(response)

@@ -17,6 +17,14 @@ use tokio::time::Instant;
 /// Room for one read, in bytes.
 const RECEIVE_BYTES: usize = 64 << 10;
 
+/// What all connections of a client share.
+#[derive(Clone)]
+pub(crate) struct Dialer {
+    pub lookups: Lookups,
+    pub client_id: String,
+    pub security: ClientSecurity,
+}
+
 pub(crate) struct Transport {
     stream: Stream,
     address: Address,
@@ -32,11 +40,14 @@ impl Transport {
     /// Connects and negotiates versions.
     pub(crate) async fn connect(
         address: &Address,
-        lookups: &mut Lookups,
-        client_id: &str,
+        dialer: &Dialer,
         limit: Duration,
-        security: &ClientSecurity,
     ) -> Result<Self, ClientError> {
+        let Dialer {
+            lookups,
+            client_id,
+            security,
+        } = dialer;
         let connecting = async {
             let stream = connect_any(address, lookups, limit).await;
             let stream = stream.map_err(|error| ClientError::Connect {
@@ -223,11 +234,7 @@ async fn within<T>(
 
 /// Connects to the first of the host's addresses that takes the connection. Each has its part of
 /// `limit`: one that is silent must not keep the others from being tried.
-async fn connect_any(
-    address: &Address,
-    lookups: &mut Lookups,
-    limit: Duration,
-) -> io::Result<Stream> {
+async fn connect_any(address: &Address, lookups: &Lookups, limit: Duration) -> io::Result<Stream> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     let candidates = lookups.resolve(address).await?;
     let parts = u32::try_from(candidates.len() + 1).unwrap_or(u32::MAX);

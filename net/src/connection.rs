@@ -16,6 +16,7 @@ use quorate_wire::apis::RequestError;
 use quorate_wire::frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, FrameStart, LENGTH_SIZE, write_frame,
 };
+use quorate_wire::template::Template;
 use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, EncodeError, ListenerKind, Reader, RequestHeader,
     ResponseHeader, Writer, apis,
@@ -136,6 +137,38 @@ pub struct Inbound {
     pub frame_bytes: usize,
 }
 
+/// The last request that was read here. A like one changes only its numbers and its records.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct LastRequest {
+    /// Its user may take the records, or the request as a whole. It must change nothing else.
+    pub inbound: Inbound,
+    pub(crate) template: Template,
+    /// No further request will be read here, so a template would not pay.
+    is_single: bool,
+}
+
+impl LastRequest {
+    pub(crate) fn single() -> Self {
+        Self {
+            is_single: true,
+            ..Self::default()
+        }
+    }
+}
+
+impl Default for Inbound {
+    /// A place to read requests into.
+    fn default() -> Self {
+        Self {
+            slot: Slot::nowhere(ApiKey::Heartbeat, 0),
+            header: RequestHeader::default(),
+            request: ApiRequest::empty(ApiKey::Heartbeat),
+            frame_bytes: 0,
+        }
+    }
+}
+
 /// Why a connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectionError {
@@ -167,7 +200,7 @@ enum Place {
 pub struct Connection {
     kind: ListenerKind,
     limits: Limits,
-    input: FrameReader,
+    pub(crate) input: FrameReader,
     /// Responses of the requests in flight; the first is number `first_sequence`.
     responses: VecDeque<Place>,
     first_sequence: u64,
@@ -256,41 +289,59 @@ impl Connection {
     /// # Errors
     /// The connection must be closed; responses that are due already may still be sent.
     pub fn next_request(&mut self) -> Result<Option<Inbound>, ConnectionError> {
+        let mut last = LastRequest::single();
+        Ok(self.read_request(&mut last)?.then_some(last.inbound))
+    }
+
+    /// As [`Self::next_request`], into the memory of an earlier request. Returns whether there is
+    /// one.
+    pub(crate) fn read_request(&mut self, last: &mut LastRequest) -> Result<bool, ConnectionError> {
         if let Some(error) = &self.unencodable {
             return Err(ConnectionError::AnswerLost(error.clone()));
         }
         self.finish_check()?;
         while self.may_take_request() {
-            if let Some(inbound) = self.finish_discarded()? {
-                return Ok(Some(inbound));
+            if self.too_large.is_some()
+                && let Some(discarded) = self.finish_discarded()?
+            {
+                last.inbound = discarded;
+                last.template.clear();
+                return Ok(true);
             }
-            let start = match self.input.peek() {
-                Ok(Some(start)) => start,
-                Ok(None) => return self.refuse_empty_frame(),
+            match self.input.peek() {
+                Ok(Some(start)) => {
+                    self.check_start(start)?;
+                    if self.has_fetches_enough() && start.first_int16 == ApiKey::Fetch.code() {
+                        break;
+                    }
+                }
+                // A frame too short for an API key is refused once it is whole.
+                Ok(None) => {}
                 Err(error) if self.discard_produce(error)? => continue,
-                Err(_) => return Ok(None),
-            };
-            self.check_start(start)?;
-            if self.has_fetches_enough() && start.first_int16 == ApiKey::Fetch.code() {
-                return Ok(None);
+                Err(_) => break,
             }
             let Some(frame) = self.input.next_frame()? else {
-                return Ok(None);
+                break;
             };
-            let inbound = self.on_frame(&frame)?;
-            if inbound.is_some() {
-                return Ok(inbound);
+            let LastRequest {
+                inbound, template, ..
+            } = last;
+            let header = &mut inbound.header;
+            if !self.login().is_some_and(Login::is_bare)
+                && template
+                    .read_request(&frame, header, &mut inbound.request)
+                    .is_some()
+            {
+                inbound.slot =
+                    self.open_slot(inbound.slot.api, header.api_version, header.correlation_id);
+                inbound.frame_bytes = LENGTH_SIZE + frame.len();
+                return Ok(true);
+            }
+            if self.on_frame(&frame, last)? {
+                return Ok(true);
             }
         }
-        Ok(None)
-    }
-
-    /// A frame too short for an API key is none; before it is whole nothing can be said.
-    fn refuse_empty_frame(&mut self) -> Result<Option<Inbound>, ConnectionError> {
-        match self.input.next_frame()? {
-            Some(frame) => self.on_frame(&frame),
-            None => Ok(None),
-        }
+        Ok(false)
     }
 
     /// As soon as the API is known, so that a frame that will be refused is not received at all.
@@ -311,48 +362,63 @@ impl Connection {
         .into())
     }
 
-    fn on_frame(&mut self, frame: &Bytes) -> Result<Option<Inbound>, ConnectionError> {
+    #[inline(never)]
+    fn on_frame(&mut self, frame: &Bytes, last: &mut LastRequest) -> Result<bool, ConnectionError> {
+        let LastRequest {
+            inbound, template, ..
+        } = last;
+        template.clear();
         if self.login().is_some_and(Login::is_bare) {
-            return self.on_login_message(None, frame).map(|()| None);
+            return self.on_login_message(None, frame).map(|()| false);
         }
         let mut reader = Reader::new(frame);
-        let mut header = RequestHeader::decode_start(&mut reader).map_err(RequestError::Header)?;
-        let api = match apis::check_served(self.kind, &header) {
+        let Inbound {
+            header, request, ..
+        } = inbound;
+        let start = RequestHeader::decode_start(&mut reader).map_err(RequestError::Header)?;
+        let version = start.api_version;
+        (header.api_key, header.api_version, header.correlation_id) =
+            (start.api_key, version, start.correlation_id);
+        let api = match apis::check_served(self.kind, header) {
             Ok(api) => api,
             Err(RequestError::UnsupportedVersion {
                 api: ApiKey::ApiVersions,
                 ..
             }) => {
-                self.refuse_api_versions(&header);
-                return Ok(None);
+                self.refuse_api_versions(header);
+                return Ok(false);
             }
             Err(error) => return Err(error.into()),
         };
         header
             .decode_rest(api, &mut reader)
             .map_err(RequestError::Header)?;
-        let body = frame.slice(reader.position()..);
-        let request = apis::decode_request(self.kind, &header, &body)?;
+        request
+            .decode_into(api, version, &mut reader)
+            .map_err(|error| RequestError::Body {
+                api,
+                version,
+                error,
+            })?;
         let slot = self.open_slot(api, header.api_version, header.correlation_id);
-        match &request {
+        match request {
             ApiRequest::SaslHandshake(request) => {
-                return self.on_handshake(slot, request).map(|()| None);
+                return self.on_handshake(slot, request).map(|()| false);
             }
             ApiRequest::SaslAuthenticate(request) => {
                 let message = request.auth_bytes.as_deref().unwrap_or_default();
-                return self.on_login_message(Some(slot), message).map(|()| None);
+                return self.on_login_message(Some(slot), message).map(|()| false);
             }
             ApiRequest::ApiVersions(request) => {
                 self.is_kafka_python |= request.client_software_name == "kafka-python";
             }
             _ => {}
         }
-        Ok(Some(Inbound {
-            slot,
-            header,
-            request,
-            frame_bytes: LENGTH_SIZE + frame.len(),
-        }))
+        if !last.is_single {
+            template.keep_request(frame, &reader, request, version);
+        }
+        (inbound.slot, inbound.frame_bytes) = (slot, LENGTH_SIZE + frame.len());
+        Ok(true)
     }
 
     /// In version 0, the only one that is certain to be understood (KIP-511).

@@ -19,6 +19,7 @@ mod open;
 mod origin;
 mod pauses;
 mod pressure;
+mod sockets;
 mod starved;
 mod waits;
 mod warnings;
@@ -29,15 +30,17 @@ pub use origin::{ConnectionId, Origin};
 use quorate_wire::apis::refusals::denied_records;
 use std::borrow::Cow;
 
-use crate::{Connection, ConnectionError, Limits};
+use crate::{Connection, ConnectionError, LastRequest, Limits};
+use bytes::Bytes;
 use leaving::Leaving;
 use pauses::Pauses;
 use quorate_raft::Instant;
 use quorate_ring::{CompletionKind, Ring};
 use quorate_security::{ConnectionSecurity, Gate, Verdict};
+use quorate_wire::frame::LARGE_FRAME_BYTES;
+use quorate_wire::template::Template;
 use quorate_wire::{ApiRequest, ApiResponse, ListenerKind};
 use std::collections::VecDeque;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use warnings::Warnings;
@@ -45,10 +48,6 @@ use warnings::Warnings;
 /// Room for the first receives of a connection: small requests fit, and an idle connection is
 /// cheap.
 const RECEIVE_BYTES_MIN: usize = 4 * 1024;
-
-/// Room for a receive once one was full. Larger frames grow inside the connection, as their bytes
-/// arrive.
-const RECEIVE_BYTES_MAX: usize = 32 * 1024;
 
 /// A connection may keep so many bytes of requests, and as many of responses, even if the common
 /// budget has no room.
@@ -228,6 +227,7 @@ impl ConnectionSet {
         }
     }
 
+    #[cold]
     fn fire_timers(&mut self, ring: &mut Ring, now: Instant) {
         let listeners = &self.listeners;
         let tag = self.tag;
@@ -270,6 +270,8 @@ impl ConnectionSet {
         }
     }
 
+    #[cold]
+    #[inline(never)]
     fn on_accepted(&mut self, now: Instant, listener: usize, socket: OwnedFd) {
         if !self.limits.connections.try_enter() {
             self.stats.refused += 1;
@@ -300,87 +302,6 @@ impl ConnectionSet {
         }
     }
 
-    fn on_received(
-        &mut self,
-        now: Instant,
-        index: u32,
-        mut buf: Vec<u8>,
-        result: io::Result<usize>,
-    ) {
-        let open = self.slots[index as usize]
-            .open
-            .as_mut()
-            .expect("it waited for this receive");
-        open.receiving = false;
-        match result {
-            Ok(count) if count > 0 && !open.closing => {
-                open.active = now;
-                open.received = now;
-                if open.protocol.is_request_arriving() {
-                    open.frame_ns += now.0.saturating_sub(open.asked_at.0);
-                }
-                let taken = open.security.channel.received(&buf, &mut open.protocol);
-                if let Err(error) = taken {
-                    self.refuse(index, &error);
-                    return;
-                }
-                if open.security.is_excused() {
-                    open.protocol.excuse_login();
-                }
-                if buf.len() == buf.capacity() && buf.capacity() < RECEIVE_BYTES_MAX {
-                    buf = Vec::with_capacity(RECEIVE_BYTES_MAX);
-                }
-                buf.clear();
-                open.spare = Some(buf);
-                self.mark_ready(index);
-                self.settle(index);
-            }
-            _ => self.close(index),
-        }
-    }
-
-    fn on_sent(
-        &mut self,
-        ring: &mut Ring,
-        now: Instant,
-        index: u32,
-        buf: Vec<u8>,
-        result: io::Result<usize>,
-    ) {
-        let tag = self.tag;
-        let open = self.slots[index as usize]
-            .open
-            .as_mut()
-            .expect("it waited for this send");
-        open.sending = false;
-        match result {
-            Ok(count) if count > 0 && !open.closing => {
-                open.active = now;
-                open.sent_at = now;
-                open.sent += count;
-                open.unsent -= count;
-                if open.sent < buf.len() {
-                    open.sending = true;
-                    ring.send(
-                        &open.socket,
-                        buf,
-                        open.sent,
-                        tag | SEND << OP_SHIFT | u64::from(index),
-                    );
-                    self.settle(index);
-                    return;
-                }
-                open.security.channel.recycle(buf, &mut open.protocol);
-                // Room for more responses may let more requests in.
-                if open.protocol.may_have_request() {
-                    self.mark_ready(index);
-                }
-                self.settle(index);
-            }
-            _ => self.close(index),
-        }
-    }
-
     /// Whether [`Self::next_request`] may give one.
     #[must_use]
     pub fn has_ready(&self) -> bool {
@@ -395,6 +316,16 @@ impl ConnectionSet {
 
     /// The next whole request, of each connection in turn, while the budget for responses lasts.
     pub fn next_request(&mut self) -> Option<(Origin, ApiRequest)> {
+        self.read_request(&mut [LastRequest::single()])
+            .map(|(origin, request)| (origin, request.take()))
+    }
+
+    /// As [`Self::next_request`], into one of `places`, which serve only this set.
+    #[doc(hidden)]
+    pub fn read_request<'a, const N: usize>(
+        &mut self,
+        places: &'a mut [LastRequest; N],
+    ) -> Option<(Origin, &'a mut ApiRequest)> {
         while !self.limits.answers.is_exhausted() {
             let index = self.ready.pop_front()?;
             let is_tight = self.limits.answers.is_tight();
@@ -407,8 +338,10 @@ impl ConnectionSet {
             if open.closing || open.is_held || (is_tight && open.counted.answers >= SHARE_BYTES) {
                 continue;
             }
-            match open.protocol.next_request() {
-                Ok(Some(mut inbound)) => {
+            let last = &mut places[index as usize % N];
+            match open.protocol.read_request(last) {
+                Ok(true) => {
+                    let inbound = &mut last.inbound;
                     open.frame_ns = 0;
                     let (login, version) = (open.protocol.login(), inbound.header.api_version);
                     match open
@@ -417,10 +350,11 @@ impl ConnectionSet {
                     {
                         Verdict::Pass => {}
                         Verdict::Answer(response) => {
-                            self.respond_for_guard(index, inbound, *response);
+                            self.respond_for_guard(index, std::mem::take(inbound), *response);
                             continue;
                         }
                         Verdict::HangUp(error) => {
+                            *last = LastRequest::default();
                             match error {
                                 Some(error) => self.refuse(index, &error),
                                 None => self.close(index),
@@ -428,9 +362,10 @@ impl ConnectionSet {
                             continue;
                         }
                     }
-                    open.name_sender(&mut inbound);
+                    open.name_sender(inbound);
                     if let Some((edit, _)) = self.editor {
                         edit(&open.security, &mut inbound.request, version);
+                        last.template.clear();
                     }
                     if let ApiRequest::Produce(_) = inbound.request {
                         self.pauses.on_produce(open.received, inbound.frame_bytes);
@@ -451,15 +386,16 @@ impl ConnectionSet {
                         self.mark_ready(index);
                     }
                     self.settle(index);
-                    return Some((origin, inbound.request));
+                    return Some((origin, &mut places[index as usize % N].inbound.request));
                 }
-                Ok(None) if open.protocol.is_checking_password() => self.wait_for_password(index),
-                Ok(None) => {
+                Ok(false) if open.protocol.is_checking_password() => self.wait_for_password(index),
+                Ok(false) => {
                     open.security.note_login(self.now, open.protocol.login());
                     self.settle(index);
                 }
                 Err(ConnectionError::Login(error)) => self.refuse_login(index, error),
                 Err(error) => {
+                    *last = LastRequest::default();
                     self.warnings.broken(self.now, &*open.socket, &error);
                     self.stats.broken += 1;
                     self.close(index);
@@ -467,6 +403,13 @@ impl ConnectionSet {
             }
         }
         None
+    }
+
+    /// Whether [`Self::take_abandoned`] has something.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_abandoned(&self) -> bool {
+        !self.abandoned.is_empty()
     }
 
     /// Connections that were closed with requests that wait, since the last time this was asked:
@@ -477,20 +420,31 @@ impl ConnectionSet {
 
     /// Brings the sums over all connections up to date with one of them, and has it looked after.
     fn settle(&mut self, index: u32) {
-        let Some(open) = self.slots[index as usize].open.as_mut() else {
-            return;
-        };
+        if self
+            .count(index)
+            .is_some_and(|open| !std::mem::replace(&mut open.is_dirty, true))
+        {
+            self.dirty.push(index);
+        }
+    }
+
+    #[inline(always)]
+    fn count(&mut self, index: u32) -> Option<&mut Open> {
+        let open = self.slots[index as usize].open.as_mut()?;
         let now = open.account();
         let before = std::mem::replace(&mut open.counted, now);
         self.request_bytes = self.request_bytes - before.requests + now.requests;
-        let requests = &self.limits.requests;
-        requests.change(before.request_excess(), now.request_excess());
-        if now.answers >= before.answers {
+        if before.requests.max(now.requests) > SHARE_BYTES {
+            self.limits
+                .requests
+                .change(before.request_excess(), now.request_excess());
+        }
+        if now.answers > before.answers {
             self.limits.answers.add(now.answers - before.answers);
-        } else {
+        } else if now.answers < before.answers {
             self.limits.answers.sub(before.answers - now.answers);
         }
-        self.mark_dirty(index);
+        Some(open)
     }
 
     /// Responds to a request; nothing happens if its connection is gone.
@@ -528,6 +482,29 @@ impl ConnectionSet {
                 self.close(index);
             }
         }
+    }
+
+    /// Responds to the Fetch of a peer from a template. Returns false if that needs
+    /// [`Self::respond`].
+    #[doc(hidden)]
+    #[inline]
+    pub fn respond_like(&mut self, origin: Origin, template: &Template, records: &[Bytes]) -> bool {
+        // A client may have lost its rights meanwhile.
+        let is_plain = self.kind == ListenerKind::Controller
+            && self.editor.is_none()
+            && records.iter().map(Bytes::len).sum::<usize>() < LARGE_FRAME_BYTES;
+        if is_plain && let Some(open) = self.finish(origin) {
+            let written = open.protocol.respond(origin.slot, |out| {
+                template.write(records, out);
+                Ok(())
+            });
+            written.expect("a template cannot fail");
+            if open.protocol.buffered() > 0 {
+                self.mark_ready(origin.connection.index);
+            }
+            self.settle(origin.connection.index);
+        }
+        is_plain
     }
 
     /// Marks a request as done without a response (acks=0).
@@ -604,70 +581,8 @@ impl ConnectionSet {
         }
     }
 
-    fn start_io(&mut self, ring: &mut Ring) {
-        self.feed_starved();
-        let is_short = self.limits.requests.is_used();
-        let is_tight = self.limits.answers.is_tight();
-        let mut large = Vec::new();
-        let mut dirty = std::mem::take(&mut self.dirty);
-        for index in dirty.drain(..) {
-            let Some(open) = self.slots[index as usize].open.as_mut() else {
-                continue;
-            };
-            open.is_dirty = false;
-            if open.closing {
-                self.release(index);
-                continue;
-            }
-            if open.is_held {
-                continue;
-            }
-            let user = self.tag | u64::from(index);
-            let is_piece = open.protocol.is_streaming();
-            let must_wait = open.sending || (is_piece && open.is_paused);
-            if !must_wait
-                && let Some(output) = open.security.channel.take_output(&mut open.protocol)
-            {
-                open.sending = true;
-                open.sent = 0;
-                open.unsent = output.len();
-                // What lay unread before was read: the time for this one begins.
-                open.sent_at = self.now;
-                if self.kind == ListenerKind::Controller && output.len() >= SHARE_BYTES {
-                    large.push(index);
-                }
-                if is_piece {
-                    self.pauses.on_piece(index, open, output.len(), self.now);
-                }
-                ring.send_quietly(&open.socket, output, user | SEND << OP_SHIFT);
-            }
-            let is_greedy = is_tight && open.counted.answers >= SHARE_BYTES;
-            if open.receiving
-                || open.is_ready
-                || open.is_starved
-                || is_greedy
-                || !open.protocol.wants_input()
-            {
-                continue;
-            }
-            let may_read = !is_short
-                || open.counted.requests < SHARE_BYTES
-                || (self.favoured == Some(index) && open.requests_open == 0);
-            if !may_read {
-                self.starve(index);
-            } else if let Some(buf) = open.spare.take() {
-                open.receiving = true;
-                open.asked_at = self.now;
-                ring.recv(&open.socket, buf, user | RECEIVE << OP_SHIFT);
-            }
-        }
-        self.dirty = dirty;
-        for index in large {
-            self.watch_leaving(index);
-        }
-    }
-
     /// Frees a closing connection once nothing of it is in flight in the kernel.
+    #[inline(never)]
     fn release(&mut self, index: u32) {
         let entry = &mut self.slots[index as usize];
         let Some(open) = &entry.open else { return };

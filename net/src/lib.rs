@@ -17,5 +17,7 @@ pub mod peers;
 pub mod raft_wire;
 mod released;
 
+#[doc(hidden)]
+pub use connection::LastRequest;
 pub use connection::{Connection, ConnectionError, Inbound, Limits, Slot};
 pub use released::*;

@@ -20,18 +20,20 @@ mod traffic;
 pub use event::PeerEvent;
 pub use traffic::{Total, Traffic};
 
-use crate::raft_wire::{self, Identity};
+use crate::raft_wire::{self, FetchTemplate, Identity};
 use announcement::Announcement;
-use link::{Link, LinkState, understood_by};
+use link::{Link, LinkState};
+use quorate_client::outbound::LastResponse;
 use quorate_problems::Problems;
 use quorate_raft::{
-    Endpoint, Instant, Introduction, NodeId, Peer, Request, RequestFailure, RequestId, Stamp,
+    Endpoint, FetchRequest, Instant, Introduction, NodeId, Peer, Request, RequestFailure,
+    RequestId, Stamp,
 };
 use quorate_ring::{CompletionKind, Ring};
 use quorate_security::{FileSet, Guard};
 use quorate_wire::api_versions::PeerProcess;
 use quorate_wire::describe_cluster::DescribeClusterRequest;
-use quorate_wire::{ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use reach::Reach;
 use round_trip::RoundTrip;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -44,7 +46,11 @@ const SEND: u64 = 2;
 const OP_SHIFT: u32 = 48;
 const INDEX_MASK: u64 = 0xffff_ffff;
 
-const RECEIVE_BYTES: usize = 64 * 1024;
+/// The rest of a large frame arrives in place.
+const RECEIVE_BYTES: usize = 32 * 1024;
+
+/// Fetched records stay in these buffers while the tail of the log has them.
+const INPUT_BYTES: usize = 256 * 1024;
 
 /// A link that is not up after this long is made anew when something is to be sent: the kernel
 /// tries lost connection requests again at longer and longer intervals.
@@ -116,6 +122,10 @@ pub struct Peers {
     clusters: BTreeMap<NodeId, String>,
     /// The results of requests that were passed on to the leader.
     forwarded: Vec<(u64, Option<ApiResponse>)>,
+    /// The last request, the last response and the leader in it. The next ones use their memory.
+    last_request: FetchTemplate<FetchRequest>,
+    last_response: Option<Box<LastResponse>>,
+    last_named: Option<Endpoint>,
 }
 
 impl Peers {
@@ -151,6 +161,9 @@ impl Peers {
             hints: Vec::new(),
             clusters: BTreeMap::new(),
             forwarded: Vec::new(),
+            last_request: FetchTemplate::default(),
+            last_response: None,
+            last_named: None,
         }
     }
 
@@ -259,7 +272,14 @@ impl Peers {
     /// Whether [`Self::take_events`] has something.
     #[must_use]
     pub fn has_events(&self) -> bool {
-        !self.events.is_empty() || !self.forwarded.is_empty()
+        !self.events.is_empty() || self.has_other_news()
+    }
+
+    /// Whether there are introductions, hints or results of forwarded requests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_other_news(&self) -> bool {
+        self.forwarded.len() + self.introductions.len() + self.hints.len() > 0
     }
 
     /// Takes a completion that carries this tag.
@@ -310,79 +330,21 @@ impl Peers {
         }
     }
 
-    fn on_received(
-        &mut self,
-        now: Instant,
-        index: usize,
-        mut buf: Vec<u8>,
-        result: io::Result<usize>,
-    ) {
-        let link = self.links[index].as_mut().expect("checked by the caller");
-        if !matches!(result, Ok(count) if count > 0) {
-            self.reach.on_broken(now, link, result);
-            self.fail(index, RequestFailure::Disconnected);
-            return;
-        }
-        link.waiting_since = now;
-        self.traffic.received_bytes.add(buf.len());
-        if let Err(error) = link.channel.received(&buf, &mut link.outbound) {
-            self.reach
-                .on_unreachable(now, &link.peer, error.to_string());
-            self.fail(index, RequestFailure::Disconnected);
-            return;
-        }
-        self.reach.on_reached(link.peer.id);
-        let bytes = buf.len();
-        buf.clear();
-        link.spare = Some(buf);
-        loop {
-            let link = self.links[index].as_mut().expect("still there");
-            match link.outbound.next_response() {
-                Ok(Some((correlation, response))) => {
-                    self.traffic.responses.add(1);
-                    if !self.on_response(now, index, correlation, response) {
-                        return;
-                    }
-                }
-                Ok(None) => {
-                    if link.outbound.is_receiving() && link.forwards.is_none() {
-                        let from = link.peer.id;
-                        self.events.push(PeerEvent::Arriving { from, bytes });
-                    }
-                    break;
-                }
-                Err(_) if link.outbound.lacks_hash() => {
-                    return self.fail(index, RequestFailure::Disconnected);
-                }
-                Err(error) => {
-                    tracing::warn!(
-                        peer = link.peer.id,
-                        %error,
-                        "a peer refused this node or sent a malformed response"
-                    );
-                    self.fail(index, RequestFailure::Disconnected);
-                    return;
-                }
-            }
-        }
-        self.mark_dirty(index);
-    }
-
     /// Whether the link is still good.
     fn on_response(
         &mut self,
         now: Instant,
         index: usize,
         correlation: i32,
-        response: ApiResponse,
+        response: &mut ApiResponse,
     ) -> bool {
         if self.links[index]
             .as_ref()
             .is_some_and(|link| link.forwards.is_some())
         {
-            return self.on_forward_response(index, response);
+            return self.on_forward_response(index, response.take());
         }
-        if self.is_hint(index, correlation, &response) {
+        if self.is_hint(index, correlation, response) {
             return true;
         }
         let link = self.links[index].as_mut().expect("checked by the caller");
@@ -394,7 +356,7 @@ impl Peers {
             let stamps = self
                 .stamp
                 .zip(self.stamps.get(&link.peer.id).copied().flatten());
-            if let ApiResponse::DescribeCluster(response) = response
+            if let ApiResponse::DescribeCluster(response) = response.take()
                 && !discovery::is_of_other_cluster(&self.identity, &response)
                 && !stamps.is_some_and(|(own, its)| own.contradicts(&its))
             {
@@ -412,20 +374,19 @@ impl Peers {
             return true;
         }
         let from = link.peer.id;
-        self.reach.on_response(now, &link.peer, &response);
-        if self.is_announced(from, correlation, &response) {
+        self.reach.on_response(now, &link.peer, response);
+        if self.is_announced(from, correlation, response) {
             return true;
         }
-        self.stamps
-            .insert(from, raft_wire::response_stamp(&response));
+        *self.stamps.entry(from).or_default() = raft_wire::response_stamp(response);
         let link = self.links[index].as_mut().expect("checked by the caller");
         let is_it = |request: &mut (i32, _, _)| request.0 == correlation;
         let request = link.on_the_wire.pop_front_if(is_it);
         if let (Some(round_trip), Some((_, _, sent))) = (&mut self.round_trip, request) {
-            round_trip.on_response(sent, now, &response);
+            round_trip.on_response(sent, now, response);
         }
         match request {
-            Some((_, id, _)) => match raft_wire::response_from_wire(response) {
+            Some((_, id, _)) => match raft_wire::raft_response(response, &mut self.last_named) {
                 Some((response, records)) => {
                     let is_alone = link.on_the_wire.is_empty() && !records.is_empty();
                     link.records_at = is_alone.then_some(now);
@@ -501,6 +462,13 @@ impl Peers {
         }
     }
 
+    /// Whether [`Self::flush`] has something to do.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_flush(&self) -> bool {
+        !self.dirty.is_empty()
+    }
+
     /// Ends a turn: starts the sends and receives that are due.
     pub fn flush(&mut self, ring: &mut Ring, now: Instant) {
         self.now = now;
@@ -539,10 +507,15 @@ impl Peers {
         if link.forwards.is_some() {
             return self.enqueue_forwards(now, index);
         }
-        let is_quorate = link.outbound.peer_has_feature(QUORATE_PEER_FEATURE);
+        let is_quorate =
+            link.fetch_version.is_some() || link.outbound.peer_has_feature(QUORATE_PEER_FEATURE);
         if !std::mem::replace(&mut link.is_met, true) {
             let id = link.peer.id;
             link.note_login(now);
+            link.fetch_version = link
+                .outbound
+                .version_of(ApiKey::Fetch)
+                .filter(|_| is_quorate);
             let versions = link.outbound.peer_versions();
             if let (Some(guard), Some(peer)) = (&self.guard, versions) {
                 for process in &peer.process {
@@ -566,16 +539,31 @@ impl Peers {
         let link = self.links[index].as_mut().expect("still there");
         while let Some((id, request)) = link.requests.pop_front() {
             let correlation = link.next_correlation();
-            let request = understood_by(&link.outbound, request);
-            let mut wire = request
-                .map(|request| raft_wire::request_to_wire(&self.identity, &link.peer, &request));
-            if let Some(wire) = wire.as_mut().filter(|_| is_quorate) {
-                raft_wire::stamp_request(wire, self.stamp);
-                if let Some(at) = link.records_at.take() {
-                    raft_wire::say_worked(wire, now.0.saturating_sub(at.0) / 1000);
-                }
-            }
-            if wire.is_some_and(|wire| link.outbound.enqueue(&wire, correlation).is_ok()) {
+            let worked_us = link
+                .records_at
+                .take()
+                .map(|at| now.0.saturating_sub(at.0) / 1000);
+            let is_sent = if let (Request::Fetch(fetch), Some(version)) =
+                (&request, link.fetch_version)
+                && let Some(template) = self.last_request.of(
+                    &self.identity,
+                    (&link.peer, version),
+                    fetch,
+                    &self.stamp,
+                    worked_us,
+                ) {
+                link.outbound
+                    .enqueue_like(template, version, correlation)
+                    .is_ok()
+            } else {
+                link.encode(
+                    &self.identity,
+                    request,
+                    correlation,
+                    is_quorate.then_some((self.stamp, worked_us)),
+                )
+            };
+            if is_sent {
                 if link.on_the_wire.is_empty() {
                     link.waiting_since = now;
                 }

@@ -6,16 +6,23 @@
 mod requests;
 mod responses;
 mod stamps;
+mod templates;
 #[cfg(test)]
 mod tests;
 
 pub use quorate_wire::describe_cluster::{ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER};
+#[doc(hidden)]
+pub use requests::raft_request;
 pub use requests::{
     FromWire, repair_request, repairs, request_from_wire, request_to_wire, say_worked, worked_us,
 };
+#[doc(hidden)]
+pub use responses::raft_response;
 pub use responses::{response_from_wire, response_to_wire};
 #[doc(hidden)]
 pub use stamps::{implied_stamp, request_stamp, response_stamp, stamp_request, stamp_response};
+#[doc(hidden)]
+pub use templates::FetchTemplate;
 
 use quorate_raft::{DirectoryId, Endpoint, ErrorCode, Introduction, NodeId, ReplicaKey, VoterSet};
 use quorate_wire::api_versions::PeerProcess;

@@ -142,6 +142,21 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     /// What the file system says; `StorageFull` or `QuotaExceeded` if there is not so much.
     fn reserve_room(&self, bytes: u64) -> io::Result<()>;
 
+    /// A part of a finished file as memory. `None`: it must be read, which also names a bad block.
+    #[doc(hidden)]
+    fn map(&self, _start: u64, _bytes: usize) -> Option<quorate_ring::Mapped> {
+        None
+    }
+
+    /// Extends the file to `bytes` with space that reads as zeros, without writing it. Returns
+    /// false if the file system cannot do that.
+    ///
+    /// # Errors
+    /// As [`Self::reserve_room`].
+    fn allocate(&self, _bytes: u64) -> io::Result<bool> {
+        Ok(false)
+    }
+
     /// Makes the content durable, and of the metadata what reading it needs (fdatasync).
     ///
     /// # Errors

@@ -11,6 +11,9 @@ use std::path::{Path, PathBuf};
 
 const _: () = assert!(BLOCK_BYTES == quorate_ring::BUFFER_ALIGNMENT);
 
+/// A running node writes its last segment, and may still cut the one before it.
+pub(crate) const UNFINISHED_SEGMENTS: usize = 2;
+
 /// A prepared segment that has no offset yet.
 pub(crate) const SPARE_NAME: &str = "segment.spare";
 /// The same, not yet finished: worthless after a crash.

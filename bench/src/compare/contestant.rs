@@ -11,8 +11,8 @@ use std::time::Duration;
 
 /// Before anything is measured. Java compiles what it runs often, and needs so long for it: in its
 /// first seconds a commit takes Kafka ten times as long as later.
-const WARM_UP: Duration = Duration::from_secs(2);
-const JAVA_WARM_UP: Duration = Duration::from_secs(12);
+const WARM_UP: Duration = Duration::from_secs(1);
+const JAVA_WARM_UP: Duration = Duration::from_secs(10);
 
 /// Runs a plan, and gives the latencies of the commits begun after its warm-up.
 type Client = Box<dyn Fn(&Plan) -> Result<Latencies, Box<dyn Error>>>;
@@ -42,6 +42,8 @@ impl Contestant {
             spin: Duration::ZERO,
         };
         (self.run)(&plan)?;
+        // One client takes other paths than many.
+        (self.run)(&Plan { clients: 1, ..plan })?;
         Ok(())
     }
 }
@@ -52,11 +54,11 @@ pub(super) struct Field {
     pub(super) contestants: Vec<Contestant>,
     #[cfg_attr(
         not(feature = "peers"),
-        expect(dead_code, reason = "kept so that it runs")
+        expect(dead_code, reason = "only librdkafka needs them")
     )]
-    pub(super) quorum: Quorum,
-    /// Processes that run as long as this does.
-    pub(super) others: Vec<Box<dyn Any>>,
+    pub(super) servers: Vec<String>,
+    /// Processes that run as long as this does, by the first word of their contestants.
+    pub(super) others: Vec<(&'static str, Box<dyn Any>)>,
 }
 
 impl Field {
@@ -82,8 +84,8 @@ impl Field {
                 ours(&quorum, "quorate", false)?,
                 ours(&unpinned, "quorate, not pinned", true)?,
             ],
-            quorum,
-            others: vec![Box::new(unpinned)],
+            servers: quorum.servers(),
+            others: vec![("quorate", Box::new((quorum, unpinned)))],
         })
     }
 
@@ -105,7 +107,7 @@ impl Field {
             run: Box::new(move |plan| load::run(&leader, plan)),
             is_brief: true,
         });
-        self.others.push(Box::new(echo));
+        self.others.push(("echo", Box::new(echo)));
         Ok(())
     }
 }

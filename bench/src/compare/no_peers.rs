@@ -32,3 +32,10 @@ pub(super) fn kafka_raft(
 pub(crate) fn key_stores(_: &Path, _: &Path) -> Result<[System; 2], Box<dyn Error>> {
     Err(NOT_BUILT.into())
 }
+
+pub(crate) fn producer(
+    _: &[String],
+    _: &[String],
+) -> Result<crate::failover::Commit, Box<dyn Error>> {
+    Err(NOT_BUILT.into())
+}

@@ -22,6 +22,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 pub(super) use kafka_raft::kafka_raft;
+pub(crate) use librdkafka::producer;
 
 /// Kafka's topics: name, contestant, and `flush.messages`, if not the default. Both have three
 /// replicas, of which two must have a record.
@@ -39,7 +40,7 @@ pub(super) fn add_etcd(field: &mut Field, arguments: &Arguments) -> Result<(), B
         run: Box::new(move |plan| grpc::run(&endpoints, plan)),
         is_brief: false,
     });
-    field.others.push(Box::new(processes));
+    field.others.push(("etcd", Box::new(processes)));
     Ok(())
 }
 
@@ -51,7 +52,7 @@ pub(super) fn add_nats(field: &mut Field, arguments: &Arguments) -> Result<(), B
         run: Box::new(nats::run),
         is_brief: true,
     });
-    field.others.push(Box::new(processes));
+    field.others.push(("nats", Box::new(processes)));
     Ok(())
 }
 
@@ -67,10 +68,16 @@ pub(super) fn add_kafka(field: &mut Field, arguments: &Arguments) -> Result<(), 
             is_brief: false,
         });
     }
-    let ours = field.quorum.servers();
+    let ours = field.servers.clone();
     let voters = field.contestants[0].processes.clone();
     for (name, servers, topic, processes) in [
         ("quorate, librdkafka", ours, TOPIC, voters),
+        (
+            "kafka (defaults), librdkafka",
+            servers.clone(),
+            "unflushed",
+            processes.ids(),
+        ),
         (
             "kafka (flushed), librdkafka",
             servers,
@@ -85,7 +92,7 @@ pub(super) fn add_kafka(field: &mut Field, arguments: &Arguments) -> Result<(), 
             is_brief: true,
         });
     }
-    field.others.push(Box::new(processes));
+    field.others.push(("kafka", Box::new(processes)));
     Ok(())
 }
 

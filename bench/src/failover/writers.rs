@@ -36,7 +36,6 @@ pub(crate) struct Commit {
 
 /// Another voter leads commits.
 pub(super) struct Change {
-    pub(super) successor: i32,
     /// Its first commit.
     pub(super) at: Instant,
     /// The last commit of its predecessor, or since when it was looked for.
@@ -93,7 +92,6 @@ impl Writers {
             let commit = self.next_commit(|commit| commit.at > start)?;
             if commit.voter != leader {
                 return Ok(Change {
-                    successor: commit.voter,
                     at: commit.at,
                     last_before,
                 });
@@ -149,12 +147,8 @@ impl Writer {
     }
 
     fn write_until_it_breaks(&self) -> Result<(), Box<dyn Error>> {
-        let mut stream = TcpStream::connect(&self.address)?;
-        stream.set_nodelay(true)?;
         let mut session = Session::new(&self.topic, self.batch.clone());
-        while session.next_committed()?.is_none() && !session.is_ready() {
-            exchange(&mut stream, &mut session)?;
-        }
+        let mut stream = open(&self.address, &mut session)?;
         while !self.stop.load(Ordering::Acquire) {
             let start = Instant::now();
             session.produce(0)?;
@@ -172,8 +166,21 @@ impl Writer {
     }
 }
 
+/// Connects, and waits until the session is ready.
+pub(crate) fn open(address: &str, session: &mut Session) -> Result<TcpStream, Box<dyn Error>> {
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_nodelay(true)?;
+    while session.next_committed()?.is_none() && !session.is_ready() {
+        exchange(&mut stream, session)?;
+    }
+    Ok(stream)
+}
+
 /// Waits for the response. None: another voter leads.
-fn committed(stream: &mut TcpStream, session: &mut Session) -> Result<Option<i64>, Box<dyn Error>> {
+pub(crate) fn committed(
+    stream: &mut TcpStream,
+    session: &mut Session,
+) -> Result<Option<i64>, Box<dyn Error>> {
     loop {
         match session.next_committed() {
             Ok(Some(committed)) => return Ok(Some(committed.base_offset)),

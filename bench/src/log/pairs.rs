@@ -4,6 +4,7 @@ use super::raw::Raw;
 use super::shape::Shape;
 use super::{Arguments, ENGINE};
 use crate::latency::Latencies;
+use crate::latency::median;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_ring::Wait;
 use quorate_storage::LogConfig;
@@ -35,6 +36,8 @@ pub(crate) struct Comparison {
     ratio_high: f64,
     /// System calls of the engine's ring per group.
     enters_per_group: f64,
+    /// The ratio of each block of the engine to its block before.
+    control: Option<f64>,
 }
 
 /// One side's blocks.
@@ -107,6 +110,12 @@ pub(crate) fn compare(
         .collect();
     ratios.sort_unstable_by(f64::total_cmp);
     let (low, high) = median_interval(pairs);
+    let own = if shape.is_busy {
+        &by_engine.totals
+    } else {
+        &by_engine.medians
+    };
+    let control = median(own.windows(2).map(|two| ratio(two[1], two[0])).collect());
     engine.close()?;
     std::fs::remove_dir_all(&log_dir)?;
     Ok(Comparison {
@@ -118,6 +127,7 @@ pub(crate) fn compare(
         raw_p50_us: by_raw.us(0.5),
         raw_p99_us: by_raw.us(0.99),
         ratio: ratios[pairs / 2],
+        control,
         ratio_low: ratios[low],
         ratio_high: ratios[high],
         enters_per_group: enters as f64 / (blocks * block as u64) as f64,

@@ -1,6 +1,7 @@
 //! The failover report: how long clients wait for the next leader.
 
-use super::{Report, list, origin::Origin, table, words};
+use super::origin::{Origin, command};
+use super::{Report, list, table, words};
 use serde_json::Value;
 use std::error::Error;
 
@@ -10,30 +11,60 @@ const INTRODUCTION: &str = "\
 The table shows the time from a fault of the leader to the first commit under its successor, as a
 client sees it. Three voters run on one machine with default timeouts.\n\n";
 
-/// Those that followers notice only by a timeout are the last.
-const FAULTS: &str = "kill,term,transfer,stop,partition";
+const METHOD: &str = "
+Each round has a new quorum. A connection to each voter shows the time of the quorum alone. A real
+client must also find the new leader. librdkafka waits for its own timeout if the leader is silent:
+[clients.md](../docs/clients.md) has the settings.\n\n";
+
+/// The name of each client, its rounds, and its arguments.
+const CLIENTS: [(&str, &str, &str); 4] = [
+    (
+        "a connection to each voter",
+        "7",
+        "--fault kill,term,transfer,stop,partition",
+    ),
+    (
+        "quorate-client",
+        "7",
+        "--fault kill,stop,partition --client quorate",
+    ),
+    (
+        "librdkafka, `socket.timeout.ms=10000`",
+        "2",
+        "--fault kill,stop,partition --client librdkafka --client-set socket.timeout.ms=10000",
+    ),
+    (
+        "librdkafka, `socket.timeout.ms=1000`",
+        "3",
+        "--fault stop,partition --client librdkafka --client-set socket.timeout.ms=1000",
+    ),
+];
 
 /// Measures all faults and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
-    let rounds = report.either("50", "2");
-    let rows = report.measure(&["failover", "--fault", FAULTS, "--rounds", rounds])?;
-    Ok(text(&Origin::now(report, "failover")?, list(&rows)))
-}
-
-fn text(origin: &Origin, rows: &[Value]) -> String {
     let mut text = INTRODUCTION.to_owned();
-    text += &table::header(&["fault", "rounds", "median", "longest"]);
-    for row in rows {
-        text += &table::line(&[
-            fault(words(row, "fault")),
-            &row["rounds"].to_string(),
-            &time(&row["p50_ms"]),
-            &time(&row["max_ms"]),
-        ]);
+    text += &table::header(&["client", "fault", "rounds", "median", "longest"]);
+    for (client, rounds, arguments) in CLIENTS {
+        if client.starts_with("librdkafka") && !cfg!(feature = "peers") {
+            continue;
+        }
+        let mut command = vec!["failover", "--rounds", report.either(rounds, "1")];
+        command.extend(arguments.split(' '));
+        for row in list(&report.measure(&command)?) {
+            text += &table::line(&[
+                client,
+                fault(words(row, "fault")),
+                &row["rounds"].to_string(),
+                &time(&row["p50_ms"]),
+                &time(&row["max_ms"]),
+            ]);
+        }
     }
-    text += "\nAfter the last two faults, followers wait for \
-             `controller.quorum.fetch.timeout.ms` (2 s).\n\n";
-    text + &origin.to_string() + "\n\n" + &origin.command("failover")
+    let origin = Origin::now(report, "failover")?;
+    Ok(format!(
+        "{text}{METHOD}{origin}\n\n{}",
+        command("--features peers -- report failover")
+    ))
 }
 
 /// What a reader knows a fault of `quorate-bench failover` by.

@@ -2,7 +2,7 @@
 
 use super::origin::{Origin, command, versions};
 use super::{Report, list, number, table, words};
-use crate::keys::{CONDITIONAL_PUT, GET, PUT_OFF, PUT_ON, RANGE, TXN, UPDATE};
+use crate::keys::{CONDITIONAL_PUT, CONTROL, GET, PUT_OFF, PUT_ON, RANGE, TXN, UPDATE};
 use crate::latency::median;
 use crate::quorum::flush_method;
 use serde_json::Value;
@@ -44,12 +44,13 @@ page cache before each start, get and list.
   batch of each key.
 - **List** returns 100 keys. The client reads the whole log for it.\n";
 
-const RATIOS: [(&str, &str); 5] = [
+const RATIOS: [(&str, &str); 6] = [
     (CONDITIONAL_PUT, TXN),
     (CONDITIONAL_PUT, UPDATE),
     (GET, RANGE),
     (CONDITIONAL_PUT, PUT_OFF),
     (PUT_ON, PUT_OFF),
+    (CONTROL, PUT_OFF),
 ];
 
 const FIGURES: [&str; 2] = ["p50_us", "calls_per_s"];

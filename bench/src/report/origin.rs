@@ -73,8 +73,15 @@ fn machine(dir: &Path) -> Result<String, Box<dyn Error>> {
             .or_else(|| read(&of_disk))
             .unwrap_or("unknown".into())
     };
+    let name = fs::canonicalize(format!("/sys/dev/block/{device}")).unwrap_or_default();
+    let name = name.file_name().unwrap_or_default().display();
+    let journal = match read(&format!("/sys/fs/ext4/{name}/journal_task")).as_deref() {
+        Some("<none>") => " without a journal",
+        Some(_) => " with a journal",
+        None => "",
+    };
     Ok(format!(
-        "{} CPUs ({}), {} GiB, Linux {}; {}, write cache {}, FUA {}, scheduler {}",
+        "{} CPUs ({}), {} GiB, Linux {}; {}{journal}, write cache {}, FUA {}, scheduler {}",
         std::thread::available_parallelism()?.get(),
         processor(),
         memory_gib().unwrap_or_default(),

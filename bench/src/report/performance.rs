@@ -2,12 +2,12 @@
 //! a quorum, and the effect of settings.
 //!
 //! Its parts are measured one by one, and each keeps its figures in a CSV file. So one part can be
-//! measured again while the others stay. `headlines` has the summary, `text` writes the page,
+//! measured again while the others stay. `overview` is the first page, `text` writes the page,
 //! `compared` its sections about other systems, and `costs` those about costs.
 
 mod compared;
 mod costs;
-mod headlines;
+mod overview;
 mod text;
 
 use super::origin::Origin;
@@ -31,9 +31,10 @@ const TIMELINE_STEP_MS: f64 = 20.0;
 /// Settings that are compared with the defaults: rings and threads, how groups are flushed, where
 /// loops run, how they wait, and how long a high watermark may.
 const SETTINGS: &[&str] = &[
+    "control",
     "io.engine=threads",
+    "io.engine=threads,log.flush.method=thread",
     "io.uring.without=defer-taskrun",
-    "io.uring.without=registered-file",
     "io.uring.without=registered-buffers",
     "log.flush.method=parallel",
     "log.flush.method=linked",
@@ -44,7 +45,6 @@ const SETTINGS: &[&str] = &[
     "quorate.client.loops=1",
     "quorate.pin.cpus=0",
     "fetch.hw.linger.ms=0",
-    "fetch.hw.linger.ms=1",
 ];
 
 /// One Fetch at a time, as in Kafka.
@@ -57,8 +57,6 @@ pub(crate) enum Part {
     Floor,
     /// Calls, switches, allocations and instructions of a commit
     Costs,
-    /// This program and release 0.2.0 in turn
-    Before,
     /// The cost of a commit as the work grows
     Scale,
     /// A consumer reads a cold log
@@ -76,6 +74,7 @@ pub(crate) enum Part {
     /// Baseline and pipelined Fetch by delay between the voters
     Pipeline,
     /// Settings beside the defaults
+    #[value(alias = "before")]
     Settings,
     /// Flamegraphs of leader and follower
     Flames,
@@ -92,7 +91,7 @@ impl Part {
         match self {
             Part::Floor => "floor",
             Part::Costs => "costs",
-            Part::Before => "before",
+
             Part::Scale => "scale",
             Part::Reading => "reading",
             Part::Stages => "stages",
@@ -112,8 +111,10 @@ impl Part {
             Part::Floor => &["what", "method", "p50_us", "p99_us", "p999_us"],
             Part::Stages => &["clients", "role", "stage", "mean_us", "p99_us"],
             Part::Costs => &[
+                "what",
                 "role",
                 "calls",
+                "all_calls",
                 "switches",
                 "cpu_us",
                 "allocations",
@@ -145,7 +146,7 @@ impl Part {
                 "p99_ratio",
             ],
             Part::Timeline => &["at_ms", "slowest_us", "event"],
-            Part::Before | Part::Pipeline | Part::Settings => &[
+            Part::Pipeline | Part::Settings => &[
                 "setting",
                 "delay_ms",
                 "clients",
@@ -184,7 +185,10 @@ impl Figures {
 }
 
 /// Measures the chosen parts, by default all of them, and returns the page.
-pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(
+    report: &Report<'_>,
+    missed: &mut Vec<String>,
+) -> Result<String, Box<dyn Error>> {
     let arguments = report.arguments;
     let chosen = match arguments.topic.as_str() {
         _ if arguments.redraw || !arguments.part.is_empty() => &arguments.part[..],
@@ -197,10 +201,15 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
         match measure(report, *part) {
             Ok(rows) => keep(report, &mut origins, *part, &rows)?,
             // The figures that this part has stay, and the other parts are still measured.
-            Err(error) => eprintln!("not measured: {}: {error}", part.key()),
+            Err(error) => missed.push(format!("{} ({error})", part.key())),
         }
     }
-    text::write(report, &origins, &Figures::read(report)?)
+    let figures = Figures::read(report)?;
+    fs::write(
+        report.out().join("README.md"),
+        overview::write(report, &origins, &figures)?,
+    )?;
+    text::write(report, &figures)
 }
 
 fn measure(report: &Report<'_>, part: Part) -> Result<Vec<Value>, Box<dyn Error>> {
@@ -210,13 +219,19 @@ fn measure(report: &Report<'_>, part: Part) -> Result<Vec<Value>, Box<dyn Error>
         Part::Flames => return flames(report),
         Part::Stages => report.measure(&["stages", "--seconds", report.either("3", "0.5")]),
         Part::Writes => report.measure(&["writes", "--rounds", report.either("30", "5")]),
-        Part::Costs => report.measure(&["costs"]),
-        Part::Before => costs::beside_before(report),
-        Part::Scale => report.measure(&["scale", "--sizes", report.either("5", "1")]),
+        Part::Costs => return costs::measure(report),
+
+        Part::Scale => report.measure(&[
+            "scale",
+            "--seconds",
+            "1",
+            "--sizes",
+            report.either("5", "1"),
+        ]),
         Part::Reading => report.measure(&[
             "reading",
             "--megabytes",
-            report.either("5000", "200"),
+            report.either("2000", "200"),
             "--rounds",
             report.either("3", "1"),
         ]),
@@ -267,9 +282,9 @@ fn others(directory: &Path) -> String {
 
 /// Tries all ways once, then the best of them in turn with commits.
 fn floor(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
-    let all = report.measure(&["floor", "--seconds", report.either("0.4", "0.1")])?;
+    let all = report.measure(&["floor", "--seconds", report.either("0.25", "0.1")])?;
     let method = all["method"].as_str().ok_or("the floor has no method")?;
-    let seconds = report.either("1.5", "0.5");
+    let seconds = report.either("1", "0.5");
     let mut rows: Vec<Value> = list(&all["tried"])
         .iter()
         .map(|row| with(row, "tried"))
@@ -323,30 +338,57 @@ fn compare(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     let mut arguments = vec!["compare", "--peers-dir", &peers];
     if report.arguments.quick {
         arguments.extend(["--in-flight", "1,256,1024", "--record-size", "256"]);
-        arguments.extend(["--rate", "1000", "--seconds", "0.5", "--rounds", "1"]);
+        arguments.extend([
+            "--rate",
+            "1000",
+            "--seconds",
+            "0.5",
+            "--rounds",
+            "1",
+            "--sustain",
+            "1",
+        ]);
     } else {
-        arguments.extend(["--in-flight", "1,16,256,1024", "--record-size", "256,16384"]);
+        arguments.extend(["--in-flight", "1,16,256", "--record-size", "256"]);
+        arguments.extend([
+            "--rate",
+            "1000,5000",
+            "--rounds",
+            "4",
+            "--seconds",
+            "0.4",
+            "--sustain",
+            "20",
+        ]);
     }
     report.measure(&arguments)
 }
 
 fn disturbed(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     let rounds = report.either("3", "2");
-    report.measure(&["disturbed", "--rounds", rounds, "--seconds", "1.5"])
+    report.measure(&[
+        "disturbed",
+        "--by",
+        "nothing,roll,reader,catch-up",
+        "--rounds",
+        rounds,
+        "--seconds",
+        "1.2",
+    ])
 }
 
 fn pipeline(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
-    let mut arguments = vec!["settings", "--clients", "1", "--load", "0.1,0.25,0.5"];
+    let mut arguments = vec!["settings", "--clients", "1", "--load", "0.5"];
     arguments.extend(["--delay-ms", report.either("0,0.5,2.5,10", "0.5")]);
-    arguments.extend(["--rounds", report.either("3", "1"), "--seconds", "0.7"]);
-    arguments.extend(["--set", BASELINE_PULL, "--set", "fetch.pipeline.depth=4"]);
+    arguments.extend(["--rounds", report.either("6", "1"), "--seconds", "0.3"]);
+    arguments.extend(["--set", BASELINE_PULL, "--set", "control"]);
     report.measure(&arguments)
 }
 
 fn settings(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     let mut arguments = vec!["settings", "--clients", "1,64"];
-    arguments.extend(["--seconds", report.either("0.5", "0.3")]);
-    arguments.extend(["--rounds", report.either("3", "1")]);
+    arguments.extend(["--seconds", "0.2"]);
+    arguments.extend(["--rounds", report.either("15", "1")]);
     for setting in SETTINGS {
         arguments.extend(["--set", setting]);
     }

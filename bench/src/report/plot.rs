@@ -58,6 +58,42 @@ pub(super) fn series(rows: &[&Value], name: &str, x: &str, y: &str) -> Vec<Serie
     names.into_iter().map(line).collect()
 }
 
+/// Panels side by side, each with a caption and a bar for each of `names`. All bars begin at zero.
+pub(super) fn bars(
+    path: &Path,
+    names: &[&str],
+    panels: &[(&str, Vec<Option<f64>>)],
+) -> Result<(), Box<dyn Error>> {
+    const PANEL: i32 = 260;
+    let root = SVGBackend::new(path, (SIZE.0 + NAMES_WIDTH, 60 + 36 * names.len() as u32))
+        .into_drawing_area();
+    root.fill(&WHITE)?;
+    let write = |text: String, at| root.draw(&Text::new(text, at, ("sans-serif", 17)));
+    let tops = || (50..).step_by(36);
+    for (name, top) in names.iter().zip(tops()) {
+        write((*name).to_owned(), (10, top + 6))?;
+    }
+    for (number, (caption, figures)) in (0..).zip(panels) {
+        let left = NAMES_WIDTH as i32 + number * PANEL;
+        write((*caption).to_owned(), (left, 15))?;
+        let largest = figures.iter().flatten().copied().fold(1.0, f64::max);
+        for ((figure, top), color) in figures
+            .iter()
+            .zip(tops())
+            .zip(COLORS.iter().cycle().skip(7))
+        {
+            let Some(figure) = figure else { continue };
+            let right = left + (figure / largest * f64::from(PANEL - 80)) as i32;
+            root.draw(&Rectangle::new(
+                [(left, top), (right, top + 24)],
+                color.filled(),
+            ))?;
+            write(format!("{figure:.0}"), (right + 6, top + 6))?;
+        }
+    }
+    Ok(root.present()?)
+}
+
 /// Lines on logarithmic axes, through their points in the order given. Points that are not above
 /// zero are left out.
 pub(super) fn lines(

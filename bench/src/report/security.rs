@@ -1,6 +1,5 @@
 //! The report on encryption: what it costs beside a plain listener.
 
-use super::summary::{Headline, summary};
 use super::{Report, list, number, origin::Origin, table, words};
 use std::error::Error;
 
@@ -16,22 +15,24 @@ voters and the client share the CPUs, so the rates include the work of both ends
 /// Measures everything and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     let rounds = report.either("15", "1");
-    let rows = report.measure(&["secured", "--rounds", rounds])?;
+    let rows = report.measure(&["secured", "--rounds", rounds, "--seconds", "0.4"])?;
     let origin = Origin::now(report, "security")?;
-    let headlines = list(&rows).iter().map(|row| {
-        let subject = format!("{}, relative to the plain listener", words(row, "what"));
-        Headline::new(subject, &row["ratio"])
-    });
     let mut text = INTRODUCTION.to_owned();
-    text += &summary(&headlines.collect::<Vec<_>>());
-    text += &format!("\n{origin}\n\n{}\n{METHOD}", origin.command("security"));
-    text += &table::header(&["figure", "plain", "encrypted", "ratio"]);
+    text += &format!("{origin}\n\n{}\n{METHOD}", origin.command("security"));
+    text += &table::header(&[
+        "figure",
+        "plain",
+        "encrypted",
+        "ratio",
+        "control: plain to plain",
+    ]);
     for row in list(&rows) {
         text += &table::line(&[
             words(row, "what"),
             &number(row, "plain", 0),
             &number(row, "encrypted", 0),
             &number(row, "ratio", 2),
+            &number(row, "control", 2),
         ]);
     }
     Ok(text)

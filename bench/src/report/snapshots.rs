@@ -1,7 +1,6 @@
 //! The report on snapshots: how fast they are made, what commits feel of them, and how soon a
 //! killed node is back.
 
-use super::summary::{Headline, summary};
 use super::{Report, list, number, origin::Origin, table};
 use serde_json::Value;
 use std::error::Error;
@@ -42,14 +41,19 @@ append. Before each start the file system's caches are dropped.\n\n";
 pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     let keys = report.either("10000,1000000,10000000", "1000,10000");
     let making = report.measure(&["snapshot", "--keys", keys])?;
-    let rounds = report.either("5", "1");
-    let beside = ["disturbed", "--by", "snapshot,load", "--rounds", rounds];
+    let rounds = report.either("3", "1");
+    let beside = [
+        "disturbed",
+        "--by",
+        "nothing,snapshot,load",
+        "--rounds",
+        rounds,
+    ];
     let beside = report.measure(&beside)?;
-    let starts = report.measure(&["start", "--mb", report.either("1000,20000", "50")])?;
+    let starts = report.measure(&["start", "--mb", report.either("1000,10000", "50")])?;
     let origin = Origin::now(report, "snapshots")?;
     let mut text = INTRODUCTION.to_owned();
-    text += &summary(&headlines(list(&making), list(&beside), list(&starts)));
-    text += &format!("\n{origin}\n\n{}\n{MAKING}", origin.command("snapshots"));
+    text += &format!("{origin}\n\n{}\n{MAKING}", origin.command("snapshots"));
     text += &rows(
         list(&making),
         &[
@@ -74,6 +78,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     ]);
     for row in list(&beside) {
         let name = match row["by"].as_str() {
+            Some("nothing") => "control: no other work",
             Some("snapshot") => "all voters make a snapshot",
             _ => "a new voter loads one",
         };
@@ -110,31 +115,4 @@ fn rows(rows: &[Value], columns: &[(&str, &str, usize)]) -> String {
         text += &table::line(&cells.collect::<Vec<_>>());
     }
     text
-}
-
-fn headlines(making: &[Value], beside: &[Value], starts: &[Value]) -> Vec<Headline> {
-    let mut headlines = Vec::new();
-    for row in making {
-        let subject = format!(
-            "Speed of a snapshot of {} keys, relative to plain writes",
-            row["keys"]
-        );
-        headlines.push(Headline::new(subject, &row["ratio_to_disk"]));
-    }
-    for row in beside {
-        let what = match row["by"].as_str() {
-            Some("snapshot") => "while the voters make a snapshot",
-            _ => "while a new voter loads one",
-        };
-        let subject = format!("p99 of commits {what}, relative to the quiet one");
-        headlines.push(Headline::new(subject, &row["p99_ratio"]));
-    }
-    for row in starts {
-        let subject = format!(
-            "Start of a killed node with a log of {} MB, in seconds",
-            row["log_mb"]
-        );
-        headlines.push(Headline::new(subject, &row["seconds"]));
-    }
-    headlines
 }

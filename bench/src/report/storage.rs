@@ -1,6 +1,5 @@
 //! The storage report: the engine of the log beside a bare ring.
 
-use super::summary::{Headline, summary};
 use super::{Report, flame, list, number, origin::Origin, table, words};
 use quorate_engine::start::flush_probe;
 use quorate_engine::start::flush_probe::Choice;
@@ -50,7 +49,17 @@ struct Measured {
 /// Measures everything and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     let pairs = report.arguments.pairs.to_string();
-    let log = ["log", "--cpu", "0", "--overlap", "10", "--pairs", &pairs];
+    let log = [
+        "log",
+        "--cpu",
+        "0",
+        "--overlap",
+        "10",
+        "--rolls",
+        "20",
+        "--pairs",
+        &pairs,
+    ];
     let dir = &report.arguments.dir;
     let measured = Measured {
         log: report.measure(&log)?,
@@ -74,8 +83,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
 fn text(report: &Report<'_>, origin: &Origin, measured: &Measured) -> String {
     let Measured { log, methods, open } = measured;
     let mut text = INTRODUCTION.to_owned();
-    text += &summary(&headlines(log, list(open)));
-    text += &format!("\n{origin}\n\n{}\n", origin.command("storage"));
+    text += &format!("{origin}\n\n{}\n", origin.command("storage"));
     text += &groups(list(&log["rows"]));
     text += REASONS;
     text += &format!(
@@ -95,47 +103,20 @@ fn text(report: &Report<'_>, origin: &Origin, measured: &Measured) -> String {
     text
 }
 
-fn headlines(log: &Value, open: &[Value]) -> Vec<Headline> {
-    let rolls = &log["rolls"];
-    let mut headlines = vec![
-        Headline::new(
-            "Latency of a group with one record, relative to the bare ring",
-            &log["latency_ratio_to_raw"],
-        ),
-        Headline::new(
-            "Bandwidth of full groups without a pause, relative to the bare ring",
-            &log["bandwidth_ratio_to_raw"],
-        ),
-        Headline::new(
-            "p99.9 of appends while the next segment is prepared, relative to that without",
-            &rolls["preparing_p999_ratio"],
-        ),
-        Headline::new(
-            "First append of a new segment, in us above the p99 of the others",
-            &rolls["first_over_quiet_p99_us"],
-        ),
-    ];
-    for row in open {
-        let size = gib(row);
-        headlines.push(Headline::new(
-            format!("Recovery of {size} after a crash, relative to a bare sequential read"),
-            &row["scan_ratio_to_raw"],
-        ));
-        headlines.push(Headline::new(
-            format!("Opening {size} after a clean shutdown, in ms"),
-            &row["clean_open_ms"][0],
-        ));
-    }
-    headlines
-}
-
 fn gib(row: &Value) -> String {
     let bytes = row["log_bytes"].as_f64().unwrap_or_default();
     format!("{} GiB", bytes / f64::from(1 << 30))
 }
 
 fn groups(rows: &[Value]) -> String {
-    let columns = ["group", "bytes", "engine p50 us", "ring p50 us", "ratio"];
+    let columns = [
+        "group",
+        "bytes",
+        "engine p50 us",
+        "ring p50 us",
+        "ratio",
+        "control: engine to engine",
+    ];
     let mut text = "## Groups by size\n\n".to_owned() + &table::header(&columns);
     for row in rows {
         text += &table::line(&[
@@ -149,6 +130,7 @@ fn groups(rows: &[Value]) -> String {
                 number(row, "ratio_low", 2),
                 number(row, "ratio_high", 2)
             ),
+            number(row, "control", 2),
         ]);
     }
     text
@@ -231,6 +213,7 @@ fn opening(rows: &[Value]) -> String {
         "segments",
         "longest clean open, ms",
         "recovery, MB/s",
+        "share of a bare read",
     ]);
     for row in rows {
         let figure =
@@ -240,6 +223,7 @@ fn opening(rows: &[Value]) -> String {
             row["segments"].to_string(),
             figure(&row["clean_open_ms"][1], 1.0),
             figure(&row["recovery_bytes_per_second"], 1e6),
+            number(row, "scan_ratio_to_raw", 2),
         ]);
     }
     text

@@ -9,6 +9,7 @@ use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::producer::Producer;
 use crate::session::Session;
+use crate::successor::PATIENCE;
 use crate::tries::{BACKOFF_MAX, BACKOFF_MIN};
 use bytes::Bytes;
 use quorate_format::FailedCondition;
@@ -193,22 +194,33 @@ impl Pipeline {
                 .front()
                 .map(|first| self.limit_for(first, heard_at));
             let timeout_at = limit.and_then(|limit| heard_at.checked_add(limit));
+            let doubt_at = limit.map(|_| heard_at + PATIENCE);
+            let is_silent = doubt_at.is_some_and(|at| at <= now);
             let wake_at = timeout_at
                 .into_iter()
-                .chain(self.deferred.front().map(|(at, _)| *at))
+                .chain(
+                    self.deferred
+                        .front()
+                        .map(|(at, _)| *at)
+                        .filter(|_| !is_silent),
+                )
+                .chain(doubt_at.filter(|_| !is_silent))
                 .min();
             wake_at.inspect(|at| timer.as_mut().reset(*at));
             let has_received = {
                 let mut receiving = pin!(session.transport.receive());
+                let mut replaced = pin!(session.successor.find(Duration::ZERO));
                 poll_fn(|cx| {
                     let mut has_news = wake_at.is_some() && timer.as_mut().poll(cx).is_ready();
-                    while let Poll::Ready(call) = self.incoming.poll_recv(cx) {
+                    // New calls wait meanwhile, so that they do not interrupt the search.
+                    while !is_silent && let Poll::Ready(call) = self.incoming.poll_recv(cx) {
                         has_news = true;
                         let Some(call) = call else { break };
                         self.unsent.push_back(call);
                     }
                     match receiving.as_mut().poll(cx) {
                         Poll::Pending if has_news => Poll::Ready(Ok(false)),
+                        Poll::Pending if is_silent => replaced.as_mut().poll(cx).map(Err),
                         received => received.map_ok(|()| true),
                     }
                 })
@@ -257,10 +269,8 @@ impl Pipeline {
             .sent
             .front()
             .map(|first| self.limit_for(first, Instant::now()));
-        session
-            .transport
-            .flush(limit.unwrap_or(session.limit))
-            .await
+        let sent = session.transport.flush(limit.unwrap_or(session.limit));
+        session.successor.unless_found(Duration::ZERO, sent).await
     }
 
     /// An error ends the connection.

@@ -23,6 +23,12 @@ const SECRETS: [&str; 5] = [
     ".certificates",
 ];
 
+/// Whether a key is absent from the file, and a program has left its `value` as it was.
+pub(super) fn is_default(described: &[DescribedConfig], key: &Key, value: u64) -> bool {
+    let found = described.iter().find(|one| one.name == key.name);
+    found.is_some_and(|one| one.config_source == DEFAULT && one.value == Some(value.to_string()))
+}
+
 /// All keys. A secret, and a default that is derived from other keys, has no value.
 pub(super) fn describe(values: &Values) -> Vec<DescribedConfig> {
     let describe = |key: &&'static Key| {

@@ -259,8 +259,10 @@ keys! {
         ms(1),
         Value("2000"),
         "The time without a response from the leader after which a voter starts an election. \
-         Lower values replace an unresponsive leader sooner, but also one that only had a short \
-         stall. A large response counts as long as it arrives at 1 Mbit/s or faster.";
+         Without this key it is only the upper bound: voters wait 350 ms, and longer after late \
+         responses. With it they wait exactly this long. Lower values also replace a leader that \
+         only had a short stall. A large response counts as long as it arrives at 1 Mbit/s or \
+         faster.";
     PROGRESS_TIMEOUT = "controller.quorum.progress.timeout.ms" also "quorum.progress.timeout.ms",
         ms(1),
         Derived("1.5 x `controller.quorum.fetch.timeout.ms`"),
@@ -360,8 +362,9 @@ keys! {
         "The number of Fetch requests that a follower keeps in flight to its leader. With 1, the \
          follower sends the next one after it has fsynced the previous records, as in Kafka. With \
          higher values, new records arrive during that fsync. Without this key, the follower \
-         measures the round trip. It uses 1 below 0.8 ms, 4 at 1 ms and 16 from 5.6 ms on. Only \
-         Quorate leaders support a pipeline; towards a Kafka leader the node uses 1.";
+         measures the round trip. It uses 1 below 0.8 ms, 4 at 1 ms and 16 from 5.6 ms on. It \
+         uses at least 4 while many responses have 512 KiB. Only Quorate leaders support a \
+         pipeline; towards a Kafka leader the node uses 1.";
     FETCH_HW_LINGER = "fetch.hw.linger.ms", ms(0), Value("5"),
         "The time for which a leader may delay a response that carries only a newer high \
          watermark. New records sent in that time carry it too. Higher values save messages, but \

@@ -185,6 +185,13 @@ pub enum Wait {
 }
 
 impl ServerConfig {
+    /// Whether nobody has set the fetch timeout. It is then only an upper bound.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_fetch_timeout_adaptive(&self) -> bool {
+        described::is_default(&self.described, &keys::FETCH_TIMEOUT, self.fetch_timeout_ms)
+    }
+
     /// Reads and checks the configuration file at `path`.
     ///
     /// # Errors

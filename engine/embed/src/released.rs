@@ -3,17 +3,22 @@
 use crate::loops::background::{Background, BackgroundCounts, Done};
 use crate::loops::client_loop::{ClientLane, ClientLoop};
 use crate::loops::raft_loop::{Parts, RaftLoop};
+use crate::loops::raft_service::{RaftService, Routed};
 use crate::loops::repair::{RepairDone, RepairTask};
 use crate::loops::wait::WaitKind;
+use bytes::Bytes;
+use quorate_net::connection_set::Origin;
 use quorate_net::connection_set::{ConnectionSet, SetLimits};
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::SetMetrics;
 use quorate_raft::{DirectoryId, ElectionSeq, ElectionState, Endpoint, Holder, NodeId};
+use quorate_raft::{Instant, RequestToken, Response};
 use quorate_replica::client_service::{BatchCheck, Forward, LeaderQuestion};
 use quorate_replica::replica::{ReadId, SnapshotTask};
 use quorate_ring::{Ring, Waker};
 use quorate_security::{ClientSecurity, Gate, Guard};
 use quorate_storage::{FileDisk, Job, ReadPlan, SnapshotRead};
+use quorate_wire::ApiRequest;
 use quorate_wire::ListenerKind;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -58,6 +63,24 @@ impl RaftLoop {
     #[must_use]
     pub fn new(parts: Parts) -> Self {
         Self::start(parts, None, None)
+    }
+}
+
+#[doc(hidden)]
+impl RaftService {
+    pub fn on_request(&mut self, origin: Origin, mut request: ApiRequest) -> Routed {
+        self.route(&origin, &mut request)
+    }
+
+    pub fn respond(
+        &mut self,
+        now: Instant,
+        connections: &mut ConnectionSet,
+        token: RequestToken,
+        response: Response,
+        mut records: Vec<Bytes>,
+    ) {
+        self.send(now, connections, token, &response, &mut records);
     }
 }
 

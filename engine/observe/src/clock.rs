@@ -2,41 +2,35 @@
 
 use quorate_raft::Instant;
 use quorate_replica::Now;
+use quorate_ring::clocks::{monotonic_ns, wall_ms};
 
 /// The real clocks. Only loops own one.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    zero: std::time::Instant,
+    zero_ns: u64,
 }
 
 impl Clock {
     /// A clock whose monotonic zero is now.
     #[must_use]
-    #[allow(clippy::disallowed_methods)] // the one place where loops get their time from
     pub fn new() -> Self {
         Self {
-            zero: std::time::Instant::now(),
+            zero_ns: monotonic_ns(),
         }
     }
 
     /// Reads the monotonic clock only.
     #[must_use]
-    #[allow(clippy::disallowed_methods)]
     pub fn instant(&self) -> Instant {
-        let elapsed = self.zero.elapsed();
-        Instant(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX))
+        Instant(monotonic_ns().saturating_sub(self.zero_ns))
     }
 
     /// Reads both clocks.
     #[must_use]
-    #[allow(clippy::disallowed_methods)]
     pub fn read(&self) -> Now {
-        let wall = std::time::SystemTime::now()
-            .duration_since(std::time::UNIX_EPOCH)
-            .unwrap_or_default();
         Now {
             instant: self.instant(),
-            wall_ms: i64::try_from(wall.as_millis()).unwrap_or(i64::MAX),
+            wall_ms: wall_ms(),
         }
     }
 }

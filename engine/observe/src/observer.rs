@@ -212,6 +212,15 @@ impl Observer {
 
     /// All responses of the turn that began at `now` are with their connections, at `worked`.
     pub fn on_worked(&mut self, now: Instant, worked: Instant, replica: &Replica) {
+        self.on_short_turn(now, worked, replica);
+        self.watch_log_size(replica.log_size());
+        self.disks.watch(worked, replica, self.disk_free);
+    }
+
+    /// The same for a turn in which only records have moved.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn on_short_turn(&mut self, now: Instant, worked: Instant, replica: &Replica) {
         self.count_appends(now);
         if let Some(slow) = self.trace.on_answered(worked) {
             tracing::warn!(
@@ -234,8 +243,6 @@ impl Observer {
         raft.log_end.set(core.log_end_offset().0);
         raft.unflushed_bytes.set_size(replica.unflushed_bytes());
         raft.idle_since.set(worked.0.max(1));
-        self.watch_log_size(replica.log_size());
-        self.disks.watch(worked, replica, self.disk_free);
     }
 
     /// So many bytes are free on the disk of the log, if that is known.

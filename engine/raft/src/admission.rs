@@ -332,10 +332,9 @@ impl Raft {
             return false;
         }
         let vacant_since = held.map_or(0, |held| held.vacant_since);
-        let mut others = leader.voters.iter().filter(|(other, _)| **other != id);
         let is_stored = identities.stored >= vacant_since
-            && others.all(|(other, progress)| {
-                progress.told >= vacant_since || identities.is_claimed(*other, now)
+            && leader.voters.iter().all(|(other, progress)| {
+                *other == id || progress.told >= vacant_since || identities.is_claimed(*other, now)
             });
         if is_stored {
             identities.change(id, now, replica.directory_id, start);

@@ -45,6 +45,10 @@ impl Raft {
     /// `bytes` of a response of `from` have arrived, and not all of it. At a sufficient rate they
     /// restart the timers that wait for it.
     pub fn on_response_arriving(&mut self, now: Instant, from: NodeId, bytes: usize) {
+        if self.leader_id() == Some(from) {
+            self.end_silence(now);
+            self.watch_leader(now);
+        }
         if !self.arriving.take(now, bytes, &self.config) {
             return;
         }
@@ -61,8 +65,11 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        let mut voters = leader.voters.iter_mut();
-        let receiving = voters.find(|(_, voter)| voter.is_on(connection));
+
+        let receiving = leader
+            .voters
+            .iter_mut()
+            .find(|(_, voter)| voter.is_on(connection));
         let Some((&id, voter)) = receiving else {
             return;
         };

@@ -120,7 +120,15 @@ impl Raft {
     }
 
     /// Sends BeginQuorumEpoch to each replica that owes a response and has no request in flight.
+    #[inline]
     pub(crate) fn ask_for_confirmation(&mut self, now: Instant, out: &mut Outputs) {
+        if matches!(&self.state, State::Leader(leader) if leader.rounds.newest.is_some()) {
+            self.ask_in_newest_round(now, out);
+        }
+    }
+
+    #[inline(never)]
+    fn ask_in_newest_round(&mut self, now: Instant, out: &mut Outputs) {
         let State::Leader(leader) = &mut self.state else {
             return;
         };

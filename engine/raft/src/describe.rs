@@ -1,6 +1,7 @@
 //! What an operator sees of the quorum (DescribeQuorum), and what must hold at any time.
 
 use crate::config::{QuorumDescription, ReplicaDescription};
+use crate::identity::Introduction;
 use crate::output::Role;
 use crate::progress::Progress;
 use crate::raft::{EPOCH_LIMIT, Raft, State};
@@ -14,6 +15,23 @@ impl Raft {
             && replica != self.config.local
         {
             leader.namesake.insert(Progress::new(replica)).last_fetch = Some(now);
+        }
+    }
+
+    /// Copies of an observer's directory share one entry, in which their starts take turns.
+    pub(crate) fn note_start(&mut self, now: Instant, sender: &Introduction) {
+        if let State::Leader(leader) = &mut self.state
+            && let Some(progress) = leader.progress_of(sender.replica)
+            && progress.start != sender.start
+        {
+            let is_back = progress.former_start == sender.start;
+            (progress.former_start, progress.start) = (progress.start, sender.start);
+            if is_back && leader.observers.get(sender.replica).is_some() {
+                leader
+                    .namesake
+                    .insert(Progress::new(sender.replica))
+                    .last_fetch = Some(now);
+            }
         }
     }
 

@@ -2,14 +2,15 @@
 //! wait for the fetch timeout to find that out.
 //!
 //! When a process dies, the kernel closes its connections and refuses new ones at once. A follower
-//! whose connection breaks connects again; only a refusal counts, for silence or an unreachable
-//! network may be the follower's own trouble. From then on it grants pre-votes, and after a short
+//! whose connection breaks connects again; a refusal counts at once, and silence after the
+//! time that `silence.rs` allows. From then on it grants pre-votes, and after a short
 //! pause at random it asks for them itself. Nothing else changes: an election still needs the
 //! pre-votes of a majority, and whoever still hears the leader refuses. The follower then goes back
 //! to what it was, with what is left of its fetch timer.
 
 use crate::raft::{Raft, State};
 use crate::requests::backoff_ms;
+use crate::silence::Watch;
 use crate::types::{Instant, NodeId};
 
 const NANOS_PER_MS: u64 = 1_000_000;
@@ -17,7 +18,7 @@ const NANOS_PER_MS: u64 = 1_000_000;
 /// What a follower makes of a leader that may be dead.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Early {
-    /// Nobody listened at the leader's address, and it has given no sign of life since.
+    /// The leader was silent or its port was closed, and it has given no sign of life since.
     pub(crate) is_leader_gone: bool,
     /// When to ask for pre-votes although the fetch timer still runs.
     pub(crate) deadline: Option<Instant>,
@@ -31,6 +32,7 @@ pub(crate) struct WayBack {
     /// The fetch timer of the follower that it was. Once it is over nothing is early any more.
     fetch_deadline: Instant,
     attempts: u32,
+    watch: Watch,
 }
 
 impl WayBack {
@@ -40,8 +42,8 @@ impl WayBack {
 }
 
 impl Raft {
-    /// Nobody listens at the leader's address. That says something only of a leader that was there
-    /// before; and if it had resigned, its successors have an order.
+    /// The leader is silent or its port is closed. That says something only of a leader that was
+    /// there before; and if it had resigned, its successors have an order.
     pub(crate) fn on_leader_gone(&mut self, now: Instant) {
         let may_ask = self.may_stand() && self.voter_without_pre_vote.is_none();
         let State::Follower(follower) = &mut self.state else {
@@ -92,6 +94,7 @@ impl Raft {
         is_early.then_some(WayBack {
             fetch_deadline: follower.fetch_deadline,
             attempts: follower.early.attempts,
+            watch: follower.watch,
         })
     }
 
@@ -117,6 +120,8 @@ impl Raft {
         if let State::Follower(follower) = &mut self.state {
             follower.fetch_deadline = back.fetch_deadline;
             follower.has_fetched = true;
+            follower.watch = back.watch;
+            follower.watch.deadline = None;
             follower.early = Early {
                 is_leader_gone: true,
                 deadline: None,

@@ -12,6 +12,7 @@ use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs};
 use crate::pipeline::Following as Session;
 use crate::raft::{Raft, State};
+use crate::silence::Watch;
 use crate::snapshot::Loading;
 use crate::stamp::Mismatch;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
@@ -33,6 +34,7 @@ pub(crate) struct Follower {
     pub(crate) has_put_off: bool,
     /// What it makes of a leader that may be dead.
     pub(crate) early: Early,
+    pub(crate) watch: Watch,
     /// What this leader last said its high watermark was; it can only rise.
     pub(crate) leader_high_watermark: Option<Offset>,
     /// An observer's: how far behind it was, and when the leader said so.
@@ -59,6 +61,7 @@ impl Follower {
             leader_resigned: false,
             has_put_off: false,
             early: Early::default(),
+            watch: Watch::default(),
             leader_high_watermark: None,
             lag: None,
             session: None,
@@ -115,6 +118,7 @@ impl Raft {
 
     /// Returns whether this replica still waits for its leader.
     fn restart_fetch_timer(&mut self, now: Instant) -> bool {
+        self.end_silence(now);
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         if let State::Follower(follower) = &mut self.state
             && !follower.leader_resigned
@@ -160,7 +164,9 @@ impl Raft {
                     follower.fetch_deadline = follower.fetch_deadline.min(now);
                     follower.has_put_off = true;
                 }
-                if follower.early.deadline.is_some() {
+                if follower.early.deadline.is_some()
+                    || follower.watch.is_silent && self.voter_without_pre_vote.is_none()
+                {
                     follower.early.deadline = Some(now);
                 }
             }
@@ -188,6 +194,7 @@ impl Raft {
             self.requests.knew_nothing(now, from, &mut self.rng);
             return;
         }
+        self.expect_responses(false);
         if !response.error.is_none() {
             self.end_session();
             self.on_fetch_refused(now, from, response.error, out);
@@ -236,6 +243,7 @@ impl Raft {
                 self.current_at = Some(now);
             }
         }
+        self.expect_responses(taken && self.leader_id() == Some(from));
         if taken {
             self.requests.succeeded(from);
         } else {

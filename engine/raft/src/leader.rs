@@ -12,6 +12,7 @@ use crate::handover::Transfer;
 use crate::log_view::FetchPosition;
 use crate::message::{FetchRequest, FetchResponse, Lag};
 use crate::mutant::Mutant;
+use crate::node_map::NodeMap;
 use crate::output::{ElectionState, Output, Outputs, RequestId, RequestToken};
 use crate::pipeline::Serving;
 use crate::progress::{Observers, Progress};
@@ -19,7 +20,6 @@ use crate::quorum::majority_offset;
 use crate::raft::{Raft, State};
 use crate::slow_disk::FlushRace;
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// Fetches of observers that may wait at once; those without an id cannot be told apart. Above it
@@ -49,9 +49,10 @@ pub(crate) struct Leader {
     /// Unknown until a record of this epoch is on a majority. Invariant: above `epoch_start`.
     pub(crate) high_watermark: Option<Offset>,
     /// The other voters.
-    pub(crate) voters: BTreeMap<NodeId, Progress>,
+    pub(crate) voters: NodeMap<Progress>,
     pub(crate) observers: Observers,
-    /// Another directory with this leader's id. It cannot follow, but an operator must see it.
+    /// A second process with the id of this leader, or with the directory of an observer. It has no
+    /// place of its own above, but an operator must see it.
     pub(crate) namesake: Option<Progress>,
     pub(crate) rounds: Rounds,
     /// Changes of the voters that wait for their rounds.
@@ -207,7 +208,7 @@ impl Raft {
     pub(crate) fn become_leader(&mut self, now: Instant, granting: Vec<NodeId>, out: &mut Outputs) {
         let others = self.voters().voters().iter().map(|voter| voter.key);
         let others = others.filter(|key| key.id != self.local_id());
-        let voters: BTreeMap<_, _> = others.map(|key| (key.id, Progress::new(key))).collect();
+        let voters: NodeMap<_> = others.map(|key| (key.id, Progress::new(key))).collect();
         let has_peers = !voters.is_empty();
         let check_quorum_deadline = now.plus_ms(self.check_quorum_ms());
         let hand_over_deadline = self.hand_over_deadline(now).filter(|_| has_peers);
@@ -457,9 +458,9 @@ impl Raft {
         if let Some(progress) = progress {
             progress.key = request.replica;
             progress.stamp = self.history.incoming;
-            let before = progress.session;
+            let before = if keeps_sent { progress.session } else { None };
             progress.serve(now, request, may_open);
-            if keeps_sent && let (Some(before), Some(session)) = (before, &mut progress.session) {
+            if let (Some(before), Some(session)) = (before, &mut progress.session) {
                 session.keep_next(before);
             }
             progress.on_fetch(now, request.fetch_offset, visible_end);
@@ -501,11 +502,13 @@ impl Raft {
         };
         let lease_ms = self.config.fetch_timeout_ms * 9 / 10;
         let counts_removed = self.is_mutant(Mutant::LeaseCountsRemoved);
-        let others = leader.observers.active(now).filter(|_| counts_removed);
-        let known = leader.voters.values().chain(others);
-        let heard = known.filter_map(|voter| voter.heard_at);
-        let lately = heard.filter(|heard| now.ms_since(*heard) < lease_ms);
-        lately.count() + 1 >= self.voters().majority() || self.is_mutant(Mutant::LeaseIgnored)
+        let is_recent =
+            |one: &&Progress| one.heard_at.is_some_and(|at| now.ms_since(at) < lease_ms);
+        let mut lately = leader.voters.values().filter(is_recent).count();
+        if counts_removed {
+            lately += leader.observers.active(now).filter(is_recent).count();
+        }
+        lately + 1 >= self.voters().majority() || self.is_mutant(Mutant::LeaseIgnored)
     }
 
     /// Raises the high watermark to what a majority has flushed, if that is a record of this epoch.
@@ -626,12 +629,15 @@ impl Raft {
     /// high watermark get their responses soon: a response without records uses up the Fetch that
     /// the next record needs.
     pub(crate) fn respond_to_parked_with_news(&mut self, now: Instant, out: &mut Outputs) {
-        let lingered = now.plus_ms(self.config.fetch_hw_linger_ms);
-        if let State::Leader(leader) = &mut self.state {
-            leader.records_deadline = None;
-            if leader.has_begun {
-                leader.hurry_parked(lingered);
-            }
+        let State::Leader(leader) = &mut self.state else {
+            return;
+        };
+        leader.records_deadline = None;
+        if leader.parked.is_empty() {
+            return;
+        }
+        if leader.has_begun {
+            leader.hurry_parked(now.plus_ms(self.config.fetch_hw_linger_ms));
         }
         self.respond_to_parked(now, out, |leader, log_end, parked| {
             let next_offset = leader.next_offset(&parked.request);

@@ -349,13 +349,13 @@ impl Raft {
     /// The same for a process that introduced itself, with each of its Fetches. If it is a voter
     /// that has moved, the log says so as soon as it can.
     pub(crate) fn on_fetched_by(&mut self, now: Instant, sender: &Introduction, out: &mut Outputs) {
+        self.note_start(now, sender);
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         let Some(progress) = leader.progress_of(sender.replica) else {
             return;
         };
-        progress.start = sender.start;
         progress.loads_snapshots = sender.loads_snapshots;
         if sender.kraft_version < 1 {
             return;
@@ -688,7 +688,7 @@ impl Raft {
         leader.checks.clear();
         // The process that fetched as an observer holds the id from now on.
         if let Some(identities) = &mut self.identities {
-            for (id, progress) in &leader.voters {
+            for (id, progress) in leader.voters.iter() {
                 let directory_id = progress.key.directory_id;
                 let known = identities.held.get(id).map(|held| held.holder);
                 let is_known = known.is_some_and(|known| {

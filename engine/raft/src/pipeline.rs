@@ -272,7 +272,7 @@ impl Raft {
             return false;
         };
         let serving = leader.progress_of(request.replica);
-        let serving = serving.and_then(|progress| Some((progress.session?, progress.end)));
+        let serving = serving.and_then(|progress| Some((progress.session.as_ref()?, progress.end)));
         let is_current = serving.is_some_and(|(serving, end)| {
             let takes_back = Some(request.fetch_offset) < end;
             (serving.is(session) || ended_counts) && (!takes_back || may_take_back)

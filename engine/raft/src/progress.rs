@@ -63,6 +63,8 @@ pub(crate) struct Progress {
     pub(crate) endpoint: Option<Endpoint>,
     /// The start of the process that fetches; 0 if it did not say.
     pub(crate) start: u64,
+    /// The start before that one. If it returns, two copies of the directory run.
+    pub(crate) former_start: u64,
     /// It has said that it can go on from a snapshot.
     pub(crate) loads_snapshots: bool,
     /// The stamp of its last Fetch that continued this log.
@@ -91,6 +93,7 @@ impl Progress {
             is_quorate: false,
             endpoint: None,
             start: 0,
+            former_start: 0,
             loads_snapshots: false,
             stamp: None,
         }

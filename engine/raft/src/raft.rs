@@ -24,6 +24,7 @@ use crate::requests::RequestManager;
 use crate::resigned::Resigned;
 use crate::rng::Rng;
 use crate::save_time::SaveTime;
+use crate::silence::Delays;
 use crate::snapshot::StoredSnapshot;
 use crate::stamp::Rejected;
 use crate::trouble::OffsetRange;
@@ -112,6 +113,8 @@ pub struct Raft {
     pub(crate) was_sent_back: bool,
     /// The response to a Fetch of this replica that is arriving.
     pub(crate) arriving: Arrival,
+    /// `None`: only the fetch timeout ends the wait for a silent leader.
+    pub(crate) delays: Option<Delays>,
     /// How long the disk takes to save a vote.
     pub(crate) save_time: SaveTime,
     /// Elections lost since a leader was last known.
@@ -223,6 +226,7 @@ impl Raft {
             self.state_deadline(),
             self.requests.next_deadline(),
             self.session_deadline(),
+            self.silence_deadline(),
             self.discovery.due_at,
         ])
     }

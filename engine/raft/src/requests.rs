@@ -7,10 +7,10 @@
 
 use crate::config::Config;
 use crate::discovery::is_probe;
+use crate::node_map::NodeMap;
 use crate::output::RequestId;
 use crate::rng::Rng;
 use crate::types::{Instant, NodeId};
-use alloc::collections::BTreeMap;
 
 /// What was asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub(crate) struct RequestManager {
     retry_backoff_max_ms: u64,
     next_id: u64,
     /// Peers that were ever asked in this state; bounded by voters and bootstrap servers.
-    destinations: BTreeMap<NodeId, Destination>,
+    destinations: NodeMap<Destination>,
 }
 
 /// `base_ms` doubled with each failure after the first, at most `max_ms`, and a fifth more or less
@@ -71,7 +71,7 @@ impl RequestManager {
             retry_backoff_ms: config.retry_backoff_ms,
             retry_backoff_max_ms: config.retry_backoff_max_ms,
             next_id: 1,
-            destinations: BTreeMap::new(),
+            destinations: NodeMap::new(),
         }
     }
 
@@ -242,7 +242,7 @@ impl RequestManager {
     /// Counts what got no response in time as failed, and ends pauses that are over.
     pub(crate) fn expire(&mut self, now: Instant, rng: &mut Rng) {
         let mut timed_out = None;
-        for (&peer, destination) in &mut self.destinations {
+        for (&peer, destination) in self.destinations.iter_mut() {
             match destination.connection {
                 Connection::BackingOff { until } if until <= now => {
                     destination.connection = Connection::Ready;
@@ -273,10 +273,13 @@ impl RequestManager {
     }
 
     fn destination(&mut self, peer: NodeId) -> &mut Destination {
-        self.destinations.entry(peer).or_insert(Destination {
-            connection: Connection::Ready,
-            failures: 0,
-        })
+        self.destinations.get_or_insert(
+            peer,
+            Destination {
+                connection: Connection::Ready,
+                failures: 0,
+            },
+        )
     }
 }
 
@@ -290,7 +293,7 @@ mod tests {
             retry_backoff_ms: 20,
             retry_backoff_max_ms: 1000,
             next_id: 1,
-            destinations: BTreeMap::new(),
+            destinations: NodeMap::new(),
         }
     }
 

@@ -41,6 +41,8 @@ pub struct StoredState {
     pub process: Option<(Introduction, Vec<Holder>)>,
     /// The node can serve clients as a leader.
     pub may_lead: bool,
+    /// A voter may give up a silent leader before the fetch timeout.
+    pub notices_silence: bool,
     /// The simulator has the replica act as the release that reads this log version.
     #[cfg(feature = "mutants")]
     pub older_release: Option<u8>,
@@ -59,6 +61,7 @@ impl StoredState {
             first_batch: None,
             process: None,
             may_lead: true,
+            notices_silence: false,
             #[cfg(feature = "mutants")]
             older_release: None,
         }
@@ -84,6 +87,7 @@ impl Raft {
     ) -> Self {
         let mut raft = Self::restored(config, stored.election, stored.log, stored.voters, now);
         raft.may_lead = stored.may_lead;
+        raft.delays = stored.notices_silence.then(Default::default);
         if let Some(epoch) = stored.start_epoch {
             raft.know_start_epoch(epoch);
         }
@@ -151,6 +155,7 @@ impl Raft {
             shutdown: Shutdown::NotAsked,
             has_storage_failed: false,
             may_lead: true,
+            delays: None,
             is_disk_full: false,
             damaged: None,
             has_led_ailing: false,

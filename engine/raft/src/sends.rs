@@ -101,6 +101,9 @@ impl Raft {
         };
         let version = self.holders_version();
         let is_asked = |voter: &Progress| voter.is_silent || voter.told < version;
+        if !leader.voters.values().any(is_asked) {
+            return;
+        }
         let asked = leader.voters.iter().filter(|(_, voter)| is_asked(voter));
         let asked: Vec<NodeId> = asked.map(|(id, _)| *id).collect();
         for voter in self.ready_voters(&asked) {
@@ -144,6 +147,9 @@ impl Raft {
     /// records again. A leader that fails is left alone for a while, and others are asked whether
     /// there is a new one.
     fn fetch_from_leader(&mut self, now: Instant, out: &mut Outputs) {
+        if !self.log.is_flushed() && !self.is_pipelining() && self.may_wait() {
+            return;
+        }
         let (Some(id), Some(endpoint)) = (self.leader_id(), self.leader_endpoint.clone()) else {
             unreachable!("a follower without a leader");
         };
@@ -265,7 +271,7 @@ impl Raft {
             fetch_offset: position.offset,
             last_fetched_epoch: position.epoch,
             max_wait_ms: match self.may_wait() {
-                true => self.config.fetch_max_wait_ms,
+                true => self.fetch_wait_ms(),
                 false => 0,
             },
             max_bytes: self.config.fetch_max_bytes,

@@ -19,16 +19,22 @@ impl Raft {
         self.election.release(out);
         self.requests.expire(now, &mut self.rng);
         self.expire_session(now);
-        if self.state_deadline().is_some_and(|due| due <= now) {
+        if self.silence_deadline().is_some_and(|due| due <= now) {
+            self.watch_leader(now);
+        }
+        let is_early = matches!(&self.state, State::Follower(state) if state.next_deadline() > now);
+        if !is_early && self.state_deadline().is_some_and(|due| due <= now) {
             self.on_timer(now, out);
         }
         if !self.may_lead && matches!(self.state, State::Leader(_)) {
             self.resign(now, "this node cannot serve clients", out);
         }
-        self.maybe_correct_address(now, out);
-        self.maybe_take_step(now, out);
-        self.maybe_finish_transfer(now, out);
-        self.maybe_name_history(now);
+        if matches!(self.state, State::Leader(_)) {
+            self.maybe_correct_address(now, out);
+            self.maybe_take_step(now, out);
+            self.maybe_finish_transfer(now, out);
+            self.maybe_name_history(now);
+        }
         if let Some(seq) = self.election.write(out) {
             self.save_time.on_asked(now, seq);
         }
@@ -36,6 +42,7 @@ impl Raft {
         self.election.release(out);
         self.ask_for_confirmation(now, out);
         self.send_requests(now, out);
+        self.watch_leader(now);
         if self.discovery.due_at.is_some_and(|due| due <= now) {
             self.discover(now, out);
         }
@@ -58,6 +65,7 @@ impl Raft {
         }
     }
 
+    #[inline(never)]
     fn on_timer(&mut self, now: Instant, out: &mut Outputs) {
         if self.puts_off_election(now) {
             return;
@@ -75,7 +83,7 @@ impl Raft {
             State::Follower(follower) => {
                 let reason = if follower.leader_resigned {
                     "the leader resigned"
-                } else if follower.fetch_deadline <= now {
+                } else if follower.fetch_deadline <= now || follower.watch.is_silent {
                     "the leader is silent"
                 } else {
                     "nobody listens at the leader's address"

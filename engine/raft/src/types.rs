@@ -105,7 +105,7 @@ impl Instant {
     pub fn earliest<const N: usize>(deadlines: [Option<Self>; N]) -> Option<Self> {
         // Asked several times in a turn. Nothing waits for the end of time.
         const NEVER: Instant = Instant(u64::MAX);
-        let earlier = |first: Self, next: Option<Self>| first.min(next.unwrap_or(NEVER));
+        let earlier = |first: Self, next: Option<Self>| next.map_or(first, |next| first.min(next));
         let first = deadlines.into_iter().fold(NEVER, earlier);
         (first != NEVER).then_some(first)
     }

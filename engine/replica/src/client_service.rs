@@ -51,6 +51,7 @@ use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
 use quorate_raft::{ErrorCode, Instant, Offset, Role};
 use quorate_security::answer_without_security;
+use quorate_wire::fetch::FetchResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
 use waiting::Waiting;
@@ -129,6 +130,18 @@ impl ClientService {
         self.waiting.deadline()
     }
 
+    /// The deadlines that a Produce or a Fetch can set.
+    pub(crate) fn deadline_of_records(&self) -> Option<Instant> {
+        Instant::earliest([
+            self.waiting.appends.deadline(),
+            self.waiting.readers.deadline(),
+        ])
+    }
+
+    pub(crate) fn needs_each_turn(&self) -> bool {
+        self.waiting.needs_each_turn()
+    }
+
     fn parts<'a>(
         &'a mut self,
         now: Now,
@@ -154,7 +167,24 @@ impl ClientService {
         replica: &mut Replica,
         lane: Lane,
         origin: Origin,
-        request: ApiRequest,
+        mut request: ApiRequest,
+        responses: &mut Vec<Answer>,
+    ) {
+        self.take_request(now, replica, lane, origin, &mut request, responses);
+    }
+
+    pub(crate) fn recycle(&mut self, replica: &mut Replica, response: &mut FetchResponse) {
+        self.waiting.readers.recycle(replica, response);
+    }
+
+    /// A Produce or Fetch stays in its place if it need not wait as a whole.
+    pub(crate) fn take_request(
+        &mut self,
+        now: Now,
+        replica: &mut Replica,
+        lane: Lane,
+        origin: Origin,
+        request: &mut ApiRequest,
         responses: &mut Vec<Answer>,
     ) {
         let requester = Requester { lane, origin };
@@ -165,15 +195,16 @@ impl ClientService {
         let (cx, waiting) = &mut self.parts(now, replica, responses);
         match request {
             ApiRequest::Produce(request) => waiting.appends.take(cx, requester, request),
-            request if confirmations::is_needed(cx, &request) => {
-                waiting.confirmations.take(cx, requester, request);
+            request if confirmations::is_needed(cx, request) => {
+                waiting.confirmations.take(cx, requester, request.take());
                 // An only voter is its own majority.
                 serve_confirmed(cx, waiting);
             }
-            request if waiting.forwards.wants(cx, lane, &request) => {
-                waiting.forwards.take(cx, requester, request)
+            ApiRequest::Fetch(request) => waiting.readers.fetch(cx, requester, request),
+            request if waiting.forwards.wants(cx, lane, request) => {
+                waiting.forwards.take(cx, requester, request.take())
             }
-            request => serve(cx, waiting, requester, request),
+            request => serve(cx, waiting, requester, request.take()),
         }
     }
 
@@ -294,6 +325,7 @@ fn serve_confirmed(cx: &mut Context, waiting: &mut Waiting) {
 }
 
 /// Responds to a request at once, or passes it to the part in which it waits.
+#[inline(never)]
 fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request: ApiRequest) {
     let (now, broker, origin) = (cx.now, cx.broker, requester.origin);
     let (replica, changes) = (&*cx.replica, &mut waiting.changes);

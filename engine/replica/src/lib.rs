@@ -16,4 +16,4 @@ mod work;
 pub use now::Now;
 #[doc(hidden)]
 pub use released::{directory, tail};
-pub use work::Work;
+pub use work::{Emitted, Work};

@@ -6,7 +6,9 @@
 //! [`Member::next_work`]. Requests and responses of peers and results of reads concern only the
 //! replica, so they go to [`Member::replica`] directly.
 
-use crate::client_service::{Answer, BatchChecked, ClientService, Lane};
+mod turns;
+
+use crate::client_service::{Answer, BatchChecked, ClientService, Lane, Reply};
 use crate::now::Now;
 #[doc(hidden)]
 pub use crate::released::Action;
@@ -60,13 +62,13 @@ pub struct Member {
     holders_version: u64,
     /// The disk was full: not before then.
     store_holders_at: Option<Instant>,
-    emitted: VecDeque<Emitted>,
     /// The newest responses of the service, and those that are being handed out.
     responses: Vec<Answer>,
     leaving: VecDeque<Answer>,
     tasks: VecDeque<Work>,
     /// The next step of a shutdown may be due.
     is_turn_over: bool,
+    turns: turns::Turns,
 }
 
 /// The next item of `queue`. If it is empty, it trades its memory for the `waiting` items.
@@ -89,11 +91,12 @@ impl Member {
             stage: Stage::Running,
             stage_ends: None,
             store_holders_at: None,
-            emitted: VecDeque::new(),
+
             responses: Vec::new(),
             leaving: VecDeque::new(),
             tasks: VecDeque::new(),
             is_turn_over: false,
+            turns: turns::Turns::default(),
         }
     }
 
@@ -114,15 +117,62 @@ impl Member {
         ])
     }
 
+    /// Whether [`Self::next_work`] may have something.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn has_work(&self) -> bool {
+        self.is_turn_over
+            || self.replica.emitted.len()
+                + self.tasks.len()
+                + self.leaving.len()
+                + self.responses.len()
+                > 0
+    }
+
+    /// Hands over all work of the replica, to be carried out in its place. Each item must pass
+    /// [`Self::on_emitted`]. That is [`Self::next_work`] without its moves.
+    #[doc(hidden)]
+    #[inline]
+    pub fn swap_emitted(&mut self, empty: &mut VecDeque<Emitted>) -> bool {
+        let has_some = !self.replica.emitted.is_empty();
+        if has_some {
+            std::mem::swap(&mut self.replica.emitted, empty);
+        }
+        has_some
+    }
+
+    /// The same for the responses, if they are next.
+    #[doc(hidden)]
+    #[inline]
+    pub fn swap_responses(&mut self, empty: &mut Vec<Answer>) -> bool {
+        let are_next = !self.responses.is_empty()
+            && self.replica.emitted.len() + self.tasks.len() + self.leaving.len() == 0;
+        if are_next {
+            std::mem::swap(&mut self.responses, empty);
+        }
+        are_next
+    }
+
+    /// Takes the memory of a response that has left, for the next one.
+    #[doc(hidden)]
+    #[inline]
+    pub fn recycle(&mut self, answer: &mut Answer) {
+        if let Reply::Response(ApiResponse::Fetch(response)) = &mut answer.reply {
+            self.service.recycle(&mut self.replica, response);
+        }
+    }
+
     /// The next thing to do, until there is nothing more. May be called in the middle of a turn, so
     /// that responses leave early.
     #[doc(hidden)]
+    #[inline(never)]
     pub fn next_work(&mut self, now: Now) -> Option<Work> {
         loop {
-            if let Some(emitted) = next(&mut self.emitted, &mut self.replica.emitted) {
-                let work = self.on_emitted(now, emitted);
-                if work.is_some() {
-                    return work;
+            if let Some(mut emitted) = self.replica.emitted.pop_front() {
+                self.on_emitted(now, &mut emitted);
+                if let Emitted::Work(work) = emitted {
+                    return Some(work);
                 }
             } else if let Some(task) = self.tasks.pop_front() {
                 return Some(task);
@@ -138,12 +188,25 @@ impl Member {
     }
 
     /// A client's request came in.
-    pub fn on_client_request(&mut self, now: Now, lane: Lane, origin: Origin, request: ApiRequest) {
+    pub fn on_client_request(
+        &mut self,
+        now: Now,
+        lane: Lane,
+        origin: Origin,
+        mut request: ApiRequest,
+    ) {
+        self.serve_client(now, lane, origin, &mut request);
+    }
+
+    /// The same for a caller that uses the request's memory again.
+    #[doc(hidden)]
+    pub fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: &mut ApiRequest) {
+        self.replica.is_routine &= matches!(request, ApiRequest::Produce(_) | ApiRequest::Fetch(_));
         // After a pause or a partition another leader may exist, and reads would be stale.
         self.service.look_who_leads(now, &self.replica);
         let (replica, responses) = (&mut self.replica, &mut self.responses);
         self.service
-            .on_request(now, replica, lane, origin, request, responses);
+            .take_request(now, replica, lane, origin, request, responses);
     }
 
     /// The batches of a request are checked.
@@ -270,6 +333,7 @@ impl Member {
 
     /// Ends a turn: fires due timers and responds to waiting Fetches. The last work of the turn
     /// is that of the next step of a shutdown, if that is due.
+    #[inline(never)]
     pub fn finish_turn(&mut self, now: Now) {
         self.service.look_who_leads(now, &self.replica);
         let (replica, responses) = (&mut self.replica, &mut self.responses);
@@ -284,39 +348,34 @@ impl Member {
             self.tasks.push_back(Work::Check(check));
         }
         replica.finish_turn(now);
-        self.tasks
-            .extend(replica.next_key_hashing().map(Work::Check));
+        if let Some(check) = replica.next_key_hashing() {
+            self.tasks.push_back(Work::Check(check));
+        }
         self.store_holders(now);
-        self.is_turn_over = true;
+        self.is_turn_over = self.stage != Stage::Running;
     }
 
-    /// Tells the service what concerns it, and passes the work on.
-    fn on_emitted(&mut self, now: Now, emitted: Emitted) -> Option<Work> {
+    /// Tells the service what concerns it.
+    #[doc(hidden)]
+    #[inline]
+    pub fn on_emitted(&mut self, now: Now, emitted: &mut Emitted) {
         let (service, replica, responses) =
             (&mut self.service, &mut self.replica, &mut self.responses);
-        let work = match emitted {
-            Emitted::Work(work) => work,
-            Emitted::ConsumerRead(id, records) => {
-                service.on_read(now, replica, id, records, responses);
-                return None;
-            }
-            Emitted::ShutdownComplete => {
-                if self.stage == Stage::Leaving {
-                    self.linger(now);
-                }
-                return None;
-            }
-        };
-        match work {
-            Work::Committed(high_watermark) => {
-                service.on_commit(now, replica, high_watermark, responses)
-            }
-            Work::Became(role, ..) if role != Role::Leader => {
+        match emitted {
+            Emitted::Work(Work::Committed(end)) => service.on_commit(now, replica, *end, responses),
+            Emitted::Work(Work::Became(role, ..)) if *role != Role::Leader => {
                 service.on_leadership_lost(replica, responses)
             }
+            Emitted::ConsumerRead(id, records) => service.on_read(
+                now,
+                replica,
+                *id,
+                std::mem::replace(records, Ok(Default::default())),
+                responses,
+            ),
+            Emitted::ShutdownComplete if self.stage == Stage::Leaving => self.linger(now),
             _ => {}
         }
-        Some(work)
     }
 
     /// Has the holders of voter ids stored whenever they change.

@@ -15,7 +15,7 @@ impl Now {
     /// The wall-clock ms of an earlier (or later) `instant`.
     #[must_use]
     pub fn wall_ms_of(self, instant: Instant) -> i64 {
-        let elapsed_ns = i128::from(self.instant.0) - i128::from(instant.0);
-        self.wall_ms - i64::try_from(elapsed_ns / 1_000_000).unwrap_or(0)
+        self.wall_ms - self.instant.ms_since(instant).cast_signed()
+            + instant.ms_since(self.instant).cast_signed()
     }
 }

@@ -285,7 +285,7 @@ impl Replica {
             }
         }
         self.check_room(batch)?;
-        self.append_produced(now, batch, info)
+        self.append_produced(now, batch.into(), info)
     }
     pub fn take_effects(&mut self, into: &mut Vec<Effect>) {
         into.clear();

@@ -18,6 +18,7 @@ mod history;
 mod indexing;
 mod loading;
 mod options;
+mod outputs;
 mod producers;
 mod quota;
 mod read_results;
@@ -52,13 +53,10 @@ pub(crate) use indexing::KeyState;
 use loading::Loading;
 pub use options::{ReplicaOptions, StoredLog};
 pub use producers::{ProduceError, Produced};
-use quorate_format::{
-    BatchHeader, CleanupPolicy, ConditionSettings, LeaderChange, batches, leader_change_batch,
-    leader_change_keeping_members,
-};
+use quorate_format::{BatchHeader, ConditionSettings, batches};
 use quorate_raft::{
-    BatchMeta, ElectionSeq, Epoch, ErrorCode, FetchResponse, Instant, Introduction, NodeId, Offset,
-    OffsetRange, Output, Outputs, Raft, RequestFailure, RequestId, RequestToken, Response, Round,
+    BatchMeta, ElectionSeq, ErrorCode, FetchResponse, Instant, Introduction, NodeId, Offset,
+    OffsetRange, Outputs, Raft, RequestFailure, RequestId, RequestToken, Response, Role, Round,
     Stamp,
 };
 use quorate_storage::tail::Tail;
@@ -74,6 +72,7 @@ use snapshot_repair::SnapshotCheck;
 pub use snapshots::LogKeeping;
 use snapshots::Snapshots;
 pub use space::SnapshotFailures;
+use std::collections::VecDeque;
 pub use voters::voters_record;
 
 /// The error for a reader whose records cannot be read. Kafka's replicas ask again
@@ -101,7 +100,7 @@ pub(crate) fn end_of_batches(mut bytes: &[u8]) -> Option<Offset> {
 pub struct Replica {
     raft: Raft,
     outputs: Outputs,
-    pub(crate) emitted: Vec<Emitted>,
+    pub(crate) emitted: VecDeque<Emitted>,
     tail: Tail,
     index: SegmentIndex,
     reads: Reads,
@@ -122,6 +121,10 @@ pub struct Replica {
     first_conditions: Option<ConditionSettings>,
     /// Records that a read has just failed to give; the core is told at the end of the turn.
     unreadable: Option<OffsetRange>,
+    /// Since the last full turn, only records have moved (`member/turns.rs`).
+    pub(crate) is_routine: bool,
+    /// Many parts wait for the commit of a control batch.
+    control_end: Offset,
 }
 
 impl Replica {
@@ -149,7 +152,7 @@ impl Replica {
         let mut replica = Self {
             raft,
             outputs,
-            emitted: Vec::new(),
+            emitted: VecDeque::new(),
             tail,
             cleaner: Cleaner::new(now, index.take_ages()),
             index,
@@ -169,6 +172,8 @@ impl Replica {
             times: times::Times::default(),
             first_conditions: options.first_conditions,
             unreadable: None,
+            is_routine: false,
+            control_end: Offset(0),
         };
         replica.carry_out(now);
         let derived = &mut replica.derived;
@@ -209,16 +214,31 @@ impl Replica {
         self.tail.unflushed_bytes()
     }
 
-    /// When [`Self::on_tick`] has something to do next.
+    /// Takes back the list of a response's records, for the next response.
+    #[doc(hidden)]
+    pub fn recycle(&mut self, records: Vec<Bytes>) {
+        self.tail.recycle(records);
+    }
+
+    /// When [`Self::on_tick`] or [`Self::finish_turn`] has something to do next.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
+        Instant::earliest([self.raft.next_deadline(), self.deadline_beside_core()])
+    }
+
+    /// Says that this turn has other input than messages of peers and clients, and flushes.
+    #[doc(hidden)]
+    pub fn needs_full_turn(&mut self) {
+        self.is_routine = false;
+    }
+
+    pub(crate) fn deadline_beside_core(&self) -> Option<Instant> {
         Instant::earliest([
-            self.raft.next_deadline(),
+            self.election_deadline(),
+            self.catch_up.next_deadline(),
             self.raft.history_deadline(),
             self.derived.replay.next_deadline(),
             self.derived.keys.next_deadline(),
-            self.election_deadline(),
-            self.catch_up.next_deadline(),
             self.snapshots_deadline(),
             self.cleanup_deadline(),
             self.damage_deadline(),
@@ -278,6 +298,10 @@ impl Replica {
         response: &Response,
         records: &Bytes,
     ) {
+        self.is_routine &= matches!(response, Response::Fetch(fetch)
+            if fetch.error.is_none()
+                && fetch.snapshot.is_none()
+                && fetch.cleanup == self.raft.leader_cleanup());
         if let Response::FetchSnapshot(_) = response {
             self.loading.on_piece(records.clone());
             let out = &mut self.outputs;
@@ -361,6 +385,7 @@ impl Replica {
 
     /// The log writer reports.
     pub fn on_log_event(&mut self, now: Now, event: &LogEvent) {
+        self.is_routine &= matches!(event, LogEvent::Flushed(_));
         let (generation, end_offset) = match event {
             LogEvent::Flushed(flushed) => (flushed.generation, flushed.end_offset),
             LogEvent::Truncated {
@@ -411,6 +436,31 @@ impl Replica {
                 .on_log_damaged(now.instant, range, &mut self.outputs);
             self.carry_out(now);
         }
+        self.respond_to_parked(now);
+        self.follow_log(now);
+        self.follow_keys(now);
+        self.tick_cleanup(now);
+        self.care_for_snapshots(now);
+        self.care_for_damage(now);
+        self.remove_abandoned_download();
+        let has_joined = self.raft.role() == Role::Leader
+            || self.raft.following().is_some_and(|own| own.has_fetched);
+        self.is_routine = has_joined
+            && self.raft.high_watermark() >= Some(self.control_end.min(self.raft.log_end_offset()));
+    }
+
+    #[inline]
+    pub(crate) fn finish_short_turn(&mut self, now: Now) {
+        if self.raft.role() == Role::Leader {
+            self.respond_to_parked(now);
+        }
+        if self.derived.keys.index.is_some() {
+            self.follow_keys(now);
+            self.is_routine &= self.current_keys().is_some();
+        }
+    }
+
+    fn respond_to_parked(&mut self, now: Now) {
         loop {
             self.raft.finish_turn(now.instant, &mut self.outputs);
             if self.outputs.is_empty() {
@@ -419,12 +469,6 @@ impl Replica {
             // Of a session the next Fetch may take what did not fit into this response.
             self.carry_out(now);
         }
-        self.follow_log(now);
-        self.follow_keys(now);
-        self.tick_cleanup(now);
-        self.care_for_snapshots(now);
-        self.care_for_damage(now);
-        self.remove_abandoned_download();
     }
 
     /// The disk failed: nothing is acknowledged any more, a leader resigns.
@@ -445,8 +489,9 @@ impl Replica {
         self.index.generation() == self.raft.generation()
     }
 
+    #[inline(always)]
     fn emit(&mut self, work: Work) {
-        self.emitted.push(Emitted::Work(work));
+        self.emitted.push_back(Emitted::Work(work));
     }
 
     fn start_read(&mut self, plan: ReadPlan, read: PendingRead) -> ReadId {
@@ -456,6 +501,7 @@ impl Replica {
     }
 
     fn note_read(&mut self, read: PendingRead) -> ReadId {
+        self.is_routine = false;
         self.reads.begin(self.raft.generation(), read)
     }
 
@@ -473,147 +519,14 @@ impl Replica {
 
     fn append(&mut self, now: Now, batch: StampedBatch) {
         let header = BatchHeader::parse(&batch.bytes).expect("the log takes whole batches only");
+        if header.is_control() {
+            (self.is_routine, self.control_end) = (false, batch.end_offset);
+        }
         if batch.base_offset == Offset(0) {
             self.raft.know_first_batch(header.epoch, header.crc);
         }
         self.derived.on_append(now, &header, &batch.bytes);
         self.tail.push(batch.clone());
         self.emit(Work::Log(LogCommand::Append(batch)));
-    }
-
-    /// Turns the core's outputs into work, in order.
-    fn carry_out(&mut self, now: Now) {
-        self.carry_out_with(now, None);
-    }
-
-    /// The same. A new record of the voters gets `policy`, if there is one.
-    fn carry_out_with(&mut self, now: Now, policy: Option<CleanupPolicy>) {
-        let mut outputs = std::mem::take(&mut self.outputs);
-        for output in outputs.drain(..) {
-            self.carry_out_one(now, output, policy);
-        }
-        self.outputs = outputs;
-    }
-
-    fn carry_out_one(&mut self, now: Now, output: Output, policy: Option<CleanupPolicy>) {
-        match output {
-            Output::Send { to, id, request } => self.send(now, to, id, request),
-            Output::Respond { token, response } => {
-                self.emit(Work::Respond(token, response, Vec::new()));
-            }
-            Output::RespondFetch {
-                token,
-                response,
-                max_bytes,
-                records_end,
-                tell_end,
-            } => {
-                let bounds = (max_bytes, records_end);
-                self.respond_fetch(now.instant, token, response, bounds, tell_end);
-            }
-            Output::AppendLeaderChange {
-                base_offset,
-                epoch,
-                voters,
-                granting,
-            } => {
-                self.append_leader_change(now, base_offset, epoch, voters, granting);
-            }
-            Output::AppendVoters {
-                base_offset,
-                epoch,
-                record,
-            } => self.append_voters(now, base_offset, epoch, &record, policy),
-            Output::AppendFetched { count } => {
-                assert!(
-                    count <= self.fetched.len(),
-                    "the core appends only what it was given"
-                );
-                let fetched = std::mem::take(&mut self.fetched);
-                for (meta, bytes) in fetched.iter().take(count) {
-                    let batch = StampedBatch {
-                        bytes: bytes.clone(),
-                        base_offset: meta.base_offset,
-                        end_offset: meta.end_offset,
-                        epoch: meta.epoch,
-                    };
-                    self.append(now, batch);
-                }
-                self.fetched = fetched;
-            }
-            Output::Truncate {
-                end_offset,
-                generation,
-            } => {
-                self.tail.truncate(end_offset);
-                self.derived
-                    .on_truncate(self.raft.log_start_offset(), end_offset);
-                self.emit(Work::Log(LogCommand::Truncate {
-                    end_offset,
-                    generation,
-                }));
-            }
-            Output::RespondSnapshot {
-                token,
-                response,
-                max_bytes,
-            } => self.respond_snapshot(now, token, response, max_bytes),
-            Output::StoreSnapshot { id, position, size } => {
-                self.store_piece(id, position, size);
-            }
-            Output::ReplaceLog {
-                id,
-                generation,
-                names_voters,
-            } => self.replace_log(now, id, generation, names_voters),
-            Output::PersistElection { seq, election } => {
-                self.persist_election(seq, election);
-            }
-            Output::Commit { high_watermark } => {
-                self.derived.replay.on_commit(high_watermark);
-                self.emit(Work::Committed(high_watermark));
-            }
-            Output::Become {
-                role,
-                epoch,
-                leader_id,
-                reason,
-            } => {
-                self.emit(Work::Became(role, epoch, leader_id, reason));
-            }
-            Output::Conflict { what, from } => self.emit(Work::Conflict(what, from)),
-            Output::ShutdownComplete => self.emitted.push(Emitted::ShutdownComplete),
-        }
-    }
-
-    fn append_leader_change(
-        &mut self,
-        now: Now,
-        base_offset: Offset,
-        epoch: Epoch,
-        voters: Vec<NodeId>,
-        granting: Vec<NodeId>,
-    ) {
-        let change = LeaderChange {
-            leader_id: self.raft.leader_id().expect("a leader knows itself"),
-            voters,
-            granting_voters: granting,
-        };
-        let has_no_members = self
-            .derived_state()
-            .is_some_and(|known| known.group_members.bytes() == 0);
-        let build = match has_no_members {
-            true => leader_change_batch,
-            false => leader_change_keeping_members,
-        };
-        let bytes = build(base_offset, epoch, now.wall_ms, &change).into();
-        self.group_records_end = Offset(base_offset.0 + 1);
-        let batch = StampedBatch {
-            bytes,
-            base_offset,
-            end_offset: Offset(base_offset.0 + 1),
-            epoch,
-        };
-        self.append(now, batch);
     }
 }

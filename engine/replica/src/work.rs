@@ -22,6 +22,7 @@ use snapshot_tasks::SnapshotTask;
 /// One thing that the driver must do, in the order given.
 #[derive(Debug)]
 #[doc(hidden)]
+#[repr(u8)] // a plain tag is quicker to test
 pub enum Work {
     /// Send a request to a peer. One that is still in flight to it is obsolete.
     Send(Peer, RequestId, Request),
@@ -61,7 +62,8 @@ pub enum Work {
 
 /// What a replica emits. The member passes the work on, and takes the rest itself.
 #[derive(Debug)]
-pub(crate) enum Emitted {
+#[doc(hidden)]
+pub enum Emitted {
     Work(Work),
     /// A read for a consumer is done: whole committed batches, or the consumer's error.
     ConsumerRead(ReadId, Result<Bytes, ErrorCode>),

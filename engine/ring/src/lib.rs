@@ -28,12 +28,16 @@
 #![allow(unsafe_code)]
 
 mod buffer;
+#[doc(hidden)]
+pub mod clocks;
 mod completion;
 mod cpu;
+mod map;
 mod names;
 mod op;
 mod open_files;
 mod pace;
+mod parts;
 mod ring;
 mod setup;
 mod slots;
@@ -45,6 +49,8 @@ mod waker;
 pub use buffer::{AlignedBuf, BUFFER_ALIGNMENT};
 pub use completion::{Completion, CompletionKind, Counters, Wait};
 pub use cpu::{give_way_to_loops, pin_to_cpu, reserve_cpus, run_only_when_idle};
+#[doc(hidden)]
+pub use map::Mapped;
 pub use names::{bind_all, use_built_in_resolver};
 pub use open_files::raise_open_files_limit;
 pub use pace::{Appended, SnapshotPace};

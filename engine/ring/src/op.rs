@@ -5,6 +5,7 @@
 
 use crate::buffer::AlignedBuf;
 use crate::completion::CompletionKind;
+use crate::parts::Parts;
 use crate::waker::WakeState;
 use io_uring::{opcode, squeue, types};
 use std::mem::size_of;
@@ -21,6 +22,7 @@ const SEND_BYTES_MAX: usize = 64 * 1024;
 const TRANSFER_BYTES_MAX: usize = 0x7fff_f000;
 
 /// An operation and everything that must live until it ends.
+#[repr(u8)] // a plain tag is quicker to test
 pub(crate) enum Op {
     Accept {
         listener: Arc<OwnedFd>,
@@ -45,6 +47,10 @@ pub(crate) enum Op {
         sent: usize,
         /// Nobody waits to hear that it is done.
         quiet: bool,
+    },
+    SendParts {
+        socket: Arc<OwnedFd>,
+        parts: Box<Parts>,
     },
     Write {
         file: Arc<OwnedFd>,
@@ -117,7 +123,7 @@ impl Op {
     pub(crate) fn goes_on(&self, result: i32) -> bool {
         match self {
             Op::Accept { .. } => result >= 0,
-            Op::Recv { .. } | Op::Send { .. } => result == -libc::EINTR,
+            Op::Recv { .. } | Op::Send { .. } | Op::SendParts { .. } => result == -libc::EINTR,
             _ => false,
         }
     }
@@ -129,16 +135,6 @@ impl Op {
                 usize::try_from(result).is_ok_and(|count| count == buf.len())
             }
             _ => result >= 0,
-        }
-    }
-
-    /// Whether its caller need not be woken to hear of `result`.
-    pub(crate) fn ends_quietly(&self, result: i32) -> bool {
-        match self {
-            Op::Send { buf, quiet, .. } => {
-                *quiet && usize::try_from(result).is_ok_and(|count| count == buf.len())
-            }
-            _ => false,
         }
     }
 
@@ -178,7 +174,10 @@ impl Op {
         use Op::*;
         match self {
             Accept { listener } => Some(listener),
-            Connect { socket, .. } | Recv { socket, .. } | Send { socket, .. } => Some(socket),
+            Connect { socket, .. }
+            | Recv { socket, .. }
+            | Send { socket, .. }
+            | SendParts { socket, .. } => Some(socket),
             _ => None,
         }
     }
@@ -202,6 +201,7 @@ impl Op {
     /// The submission entry, for a ring that knows the operation's buffer and file by these
     /// numbers, if it knows them. Its pointers lead into heap memory that `self` owns and that does
     /// not move when `self` does.
+    #[inline(always)]
     pub(crate) fn entry(&mut self, known: Known) -> squeue::Entry {
         match self {
             Op::Accept { listener } => {
@@ -231,6 +231,9 @@ impl Op {
                 let send = opcode::Send::new(fd(socket), part.as_ptr(), transfer_len(part.len()));
                 send.flags(libc::MSG_NOSIGNAL | libc::MSG_WAITALL).build()
             }
+            Op::SendParts { socket, parts } => opcode::SendMsg::new(fd(socket), parts.message())
+                .flags(libc::MSG_NOSIGNAL.cast_unsigned())
+                .build(),
             Op::Write {
                 file,
                 position,
@@ -274,6 +277,7 @@ impl Op {
 
     /// The end of the operation as its caller hears it. `result` is the kernel's: a count or a
     /// negated errno. None for internal operations.
+    #[inline(always)]
     pub(crate) fn finish(self, result: i32) -> Option<CompletionKind> {
         Some(match self {
             Op::Accept { .. } => CompletionKind::AcceptEnded {
@@ -287,6 +291,10 @@ impl Op {
             }
             Op::Send { buf, .. } => CompletionKind::Sent {
                 buf,
+                result: count(result),
+            },
+            Op::SendParts { .. } => CompletionKind::Sent {
+                buf: Vec::new(),
                 result: count(result),
             },
             Op::Write { buf, .. } => CompletionKind::Wrote {
@@ -328,7 +336,7 @@ fn count(result: i32) -> io::Result<usize> {
 }
 
 /// Takes in `count` bytes that the kernel wrote behind the end of `buf`.
-fn advance(buf: &mut Vec<u8>, count: usize) {
+pub(crate) fn advance(buf: &mut Vec<u8>, count: usize) {
     let spare = buf.capacity() - buf.len();
     assert!(count <= spare, "{count} bytes received into {spare}");
     let len = buf.len() + count;

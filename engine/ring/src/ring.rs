@@ -7,10 +7,12 @@
 use crate::buffer::AlignedBuf;
 use crate::completion::{Completion, Counters, Wait};
 use crate::op::Op;
+use crate::parts::Parts;
 use crate::setup::{ENTRIES_MIN, Engine, RingConfig, RingError, explain};
 use crate::threads::Threads;
 use crate::uring::Uring;
 use crate::waker::Waker;
+use bytes::Bytes;
 use std::io;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
@@ -114,6 +116,14 @@ impl Ring {
     pub fn send_quietly(&mut self, socket: &Arc<OwnedFd>, buf: Vec<u8>, user: u64) {
         let quiet = buf.len() <= QUIET_BYTES_MAX;
         self.push_send(socket, buf, 0, user, quiet);
+    }
+
+    /// Sends as much of `parts` as the socket takes, and waits only if it takes nothing. The
+    /// completion has the count, and an empty buffer.
+    #[doc(hidden)]
+    pub fn send_parts(&mut self, socket: &Arc<OwnedFd>, parts: Vec<Bytes>, user: u64) {
+        let (socket, parts) = (socket.clone(), Parts::new(parts));
+        self.push(Op::SendParts { socket, parts }, user, false);
     }
 
     fn push_send(
@@ -296,6 +306,7 @@ impl Ring {
         }
     }
 
+    #[inline(always)]
     fn push(&mut self, op: Op, user: u64, link: bool) {
         match &mut self.backend {
             Backend::Uring(uring) => uring.push(op, user, link),

@@ -55,54 +55,63 @@ pub(crate) struct Slots {
 }
 
 impl Slots {
+    #[inline(always)]
     pub(crate) fn insert(&mut self, op: Op, user: u64) -> Key {
-        let slot = Some(Slot {
+        self.place(Slot {
             op,
             user,
             submitted: false,
             turn: 0,
-        });
-        if let Some(index) = self.free.pop() {
-            let place = &mut self.places[index as usize];
-            assert!(place.slot.is_none(), "slot {index} was free and is taken");
-            place.slot = slot;
-            return Key {
-                index,
-                generation: place.generation,
-            };
-        }
-        let index = u32::try_from(self.places.len()).expect("fewer than 2^32 operations");
-        self.places.push(Place {
-            generation: 0,
-            slot,
-        });
+        })
+    }
+
+    #[inline(always)]
+    pub(crate) fn insert_submitted(&mut self, op: Op, user: u64, turn: u64) -> Key {
+        self.place(Slot {
+            op,
+            user,
+            submitted: true,
+            turn,
+        })
+    }
+
+    #[inline(always)]
+    fn place(&mut self, slot: Slot) -> Key {
+        let index = self.free.pop().unwrap_or_else(|| self.grow());
+        let place = &mut self.places[index as usize];
+        assert!(place.slot.is_none(), "a free slot is taken");
+        place.slot = Some(slot);
         Key {
             index,
-            generation: 0,
+            generation: place.generation,
         }
+    }
+
+    #[cold]
+    fn grow(&mut self) -> u32 {
+        self.places.push(Place {
+            generation: 0,
+            slot: None,
+        });
+        u32::try_from(self.places.len() - 1).expect("fewer than 2^32 operations")
     }
 
     /// # Panics
     /// If `key` names no operation: the kernel completed one twice, or we mixed them up.
+    #[inline(always)]
     pub(crate) fn get_mut(&mut self, key: Key) -> &mut Slot {
         let place = &mut self.places[key.index as usize];
-        assert_eq!(
-            place.generation, key.generation,
-            "slot {} was reused",
-            key.index
-        );
-        place
-            .slot
-            .as_mut()
-            .unwrap_or_else(|| panic!("slot {} is empty", key.index))
+        assert!(place.generation == key.generation, "the slot was reused");
+        place.slot.as_mut().expect("the slot is empty")
     }
 
     /// Takes the operation out; its key is void from then on. Panics as `get_mut` does.
+    #[inline(always)]
     pub(crate) fn remove(&mut self, key: Key) -> Slot {
+        self.free.push(key.index);
         self.get_mut(key);
         let place = &mut self.places[key.index as usize];
         place.generation = place.generation.wrapping_add(1);
-        self.free.push(key.index);
         place.slot.take().expect("looked at it above")
     }
 

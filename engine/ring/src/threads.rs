@@ -8,7 +8,7 @@
 pub(crate) mod disk;
 mod sockets;
 
-use crate::completion::{Completion, Counters, Wait};
+use crate::completion::{Completion, CompletionKind, Counters, Wait};
 use crate::op::Op;
 use crate::slots::{Pending, Slots};
 use crate::waker::{WakeState, Waker};
@@ -95,9 +95,9 @@ impl Threads {
         let before = out.len();
         out.append(&mut self.ready);
         self.sockets.go_on(&mut self.slots, out);
-        self.begin_pushed(out);
+        let quiet = self.begin_pushed(out);
         self.disk.collect(out);
-        let idle = out.len() == before && !self.sockets.has_more();
+        let idle = out.len() == before + quiet && !self.sockets.has_more();
         match wait {
             Wait::Until { timeout } if idle => self.sleep(timeout)?,
             Wait::Spin { for_, timeout } if idle => self.spin_then_sleep(for_, timeout)?,
@@ -110,11 +110,22 @@ impl Threads {
     }
 
     /// Tries socket operations, and hands disk operations to the pool, whole chains together.
-    fn begin_pushed(&mut self, out: &mut Vec<Completion>) {
+    /// Returns the number of quiet sends that have ended.
+    fn begin_pushed(&mut self, out: &mut Vec<Completion>) -> usize {
+        let mut quiet = 0;
         self.counters.submissions += self.backlog.len() as u64;
         while let Some(Pending { key, link }) = self.backlog.pop_front() {
-            if self.slots.get_mut(key).op.socket().is_some() {
+            let op = &self.slots.get_mut(key).op;
+            if op.socket().is_some() {
+                let (is_quiet, before) = (matches!(op, Op::Send { quiet: true, .. }), out.len());
                 self.sockets.begin(key, &mut self.slots, out);
+                if let Some(CompletionKind::Sent {
+                    buf,
+                    result: Ok(count),
+                }) = out.get(before).map(|ended| &ended.kind)
+                {
+                    quiet += usize::from(is_quiet && *count == buf.len());
+                }
             } else {
                 let slot = self.slots.remove(key);
                 let (op, user) = (slot.op, slot.user);
@@ -122,6 +133,7 @@ impl Threads {
             }
         }
         self.disk.submit(&mut self.steps, out);
+        quiet
     }
 
     fn sleep(&mut self, timeout: Option<Duration>) -> io::Result<()> {

@@ -4,8 +4,9 @@
 //! It never retries a disk operation and never drops one; whatever was pushed comes back as exactly
 //! one completion (accepts: any number). How the queues fit together:
 //!
-//! - `backlog` holds what was pushed, in order; `urgent` the ring's own operations, which go first.
-//!   Both are as long as what their callers push, so a caller bounds them by its own operations.
+//! - `backlog` holds chains and what did not fit; `urgent` the ring's own operations, which go
+//!   first. Both are as long as what their callers push, so a caller bounds them by its own
+//!   operations.
 //! - From there whole chains go into the submission queue, none cut in two: the kernel severs a
 //!   link at the end of what it takes in at once.
 //! - Operations that end by themselves (disk) never exceed the completion queue. Those that wait
@@ -22,14 +23,15 @@ use crate::setup::{self, Facility, RingConfig, RingError};
 use crate::slots::{Key, Pending, Slots};
 use crate::threads::disk::{Disk, Step};
 use crate::waker::{WakeState, Waker};
+use entry::Entry;
 use io_uring::IoUring;
 use registered::Registered;
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::time::Instant;
 
+mod entry;
 mod registered;
 mod turn;
 
@@ -85,7 +87,10 @@ pub(crate) struct Uring {
     wake: Arc<WakeState>,
     wake_armed: bool,
     /// Timers in flight, and when they end; a few.
-    timers: Vec<(Key, Instant)>,
+    timers: Vec<(Key, u64)>,
+    /// The memory of timers that have ended.
+    #[allow(clippy::vec_box)] // the kernel has their addresses
+    spare_timers: Vec<Box<io_uring::types::Timespec>>,
     /// Turns that are over.
     turns: u64,
     /// Entries in the submission queue or beyond that have not ended.
@@ -126,6 +131,7 @@ impl Uring {
             wake,
             wake_armed: false,
             timers: Vec::new(),
+            spare_timers: Vec::new(),
             turns: 0,
             in_flight: 0,
             bounded_in_flight: 0,
@@ -195,24 +201,35 @@ impl Uring {
     ///
     /// # Panics
     /// If a chain of links grows longer than the submission queue.
-    pub(crate) fn push(&mut self, op: Op, user: u64, link: bool) {
+    #[inline(always)]
+    pub(crate) fn push(&mut self, mut op: Op, user: u64, link: bool) {
         if let Some(offload) = &mut self.offload
             && op.ends_by_itself()
         {
             offload.steps.push(Step { op, user, link });
             return;
         }
+        let may_begin = !link
+            && self.backlog.is_empty()
+            && (!op.ends_by_itself() || self.bounded_in_flight < self.bounded_max);
+        if may_begin && self.submission_room() > 0 {
+            let entry = Entry::of(&mut op, &self.registered, self.writes_in_workers);
+            let key = self.slots.insert_submitted(op, user, self.turns);
+            return self.submit_entry(key, entry, false);
+        }
+        self.defer(op, user, link);
+    }
+
+    #[inline(never)]
+    fn defer(&mut self, op: Op, user: u64, link: bool) {
         let key = self.slots.insert(op, user);
         self.backlog.push_back(Pending { key, link });
-        self.open_chain += 1;
+        self.open_chain = if link { self.open_chain + 1 } else { 0 };
         let chain_max = self.uring.params().sq_entries() as usize;
         assert!(
-            self.open_chain <= chain_max,
+            !link || self.open_chain < chain_max,
             "a chain longer than {chain_max} operations"
         );
-        if !link {
-            self.open_chain = 0;
-        }
     }
 }
 

@@ -303,6 +303,11 @@ impl Scenario {
     pub fn fetch_timeout_ms(&self) -> u64 {
         2 * self.election_timeout_ms
     }
+
+    /// Whether the fetch timeout is the default, and thus only an upper bound.
+    pub(crate) fn notices_silence(&self) -> bool {
+        self.fetch_timeout_ms() == 2000 && self.mutant.is_none()
+    }
 }
 
 /// Half of all quorums have leaders that stay long enough to be left alone.

@@ -30,7 +30,7 @@ impl World {
         };
         self.take_turn(node, &mut running)?;
         let is_over = running.member.stage() == Stage::Done;
-        running.deadline = self.next_deadline(node, &running);
+        running.deadline = self.next_deadline(node, &mut running);
         self.turns[node] = running.deadline.unwrap_or(NEVER).max(self.now);
         if !running.inbox.is_empty() {
             self.ready.push(node);
@@ -48,6 +48,19 @@ impl World {
         self.check_lease(node, running)?;
         running.member.service.set_room(self.some_room());
         while let Some(input) = running.inbox.pop_front() {
+            let moves_records = matches!(
+                input,
+                Input::Request { .. }
+                    | Input::Answer(_)
+                    | Input::GroupDone { .. }
+                    | Input::Produce(_)
+                    | Input::Consume { .. }
+                    | Input::Arriving { .. }
+                    | Input::Leaving { .. }
+            );
+            if !moves_records {
+                running.member.replica.needs_full_turn();
+            }
             self.take_input(node, running, input)?;
         }
         // These scenarios stand for a depth that follows the round trip.
@@ -55,11 +68,15 @@ impl World {
             let round_trip_us = [100, 1_000, 3_000, 900][(self.now / (300 * MS) % 4) as usize];
             running.member.replica.on_round_trip(round_trip_us);
         }
-        running.member.finish_turn(now);
+        // The seeds that find a mutant were chosen with full turns.
+        if self.scenario.mutant.is_some() {
+            running.member.replica.needs_full_turn();
+        }
+        let is_full = running.member.end_turn(now);
         while let Some(work) = running.member.next_work(now) {
             self.carry_out(node, running, work)?;
         }
-        if let Some(write) = running.member.replica.next_history_write(now) {
+        if is_full && let Some(write) = running.member.replica.next_history_write(now) {
             running
                 .background
                 .tasks
@@ -113,8 +130,8 @@ impl World {
             .on_leads(now, leader, epoch, others_needed, patience_ms)
     }
 
-    fn next_deadline(&self, node: usize, running: &Running) -> Option<Nanos> {
-        let member = running.member.next_deadline();
+    fn next_deadline(&self, node: usize, running: &mut Running) -> Option<Nanos> {
+        let member = running.member.plan_turn();
         // A deadline of the past was just handled; the next look is not at the same instant.
         let member = member.map(|at| self.nodes[node].time_of(at).max(self.now + 1));
         // A disk that failed is not tried again.

@@ -364,9 +364,11 @@ impl World {
     }
 
     /// Whether a leader must know whether it is replaced. Not where a voter knows no pre-votes: it
-    /// votes for another although it hears the leader.
+    /// votes for another although it hears the leader. Nor where voters notice silence.
     pub(crate) fn do_leases_hold(&self) -> bool {
-        self.now >= self.leases_hold_from && self.scenario.without_pre_vote.is_none()
+        self.now >= self.leases_hold_from
+            && self.scenario.without_pre_vote.is_none()
+            && !self.scenario.notices_silence()
     }
 
     /// The node that leads the newest epoch, if any does.

@@ -1,14 +1,17 @@
-//! Large responses to consumers leave piece by piece. One copy of 50 MB would stop the loop, and
-//! all commits, for tens of milliseconds.
+//! Large responses leave piece by piece, from the memory that has their records. One copy of 50 MB
+//! would stop the loop, and all commits, for tens of milliseconds.
 
 use super::{Connection, Slot};
 use bytes::{Buf, Bytes};
-use quorate_wire::frame::LENGTH_SIZE;
+use quorate_wire::frame::{LARGE_FRAME_BYTES, LENGTH_SIZE};
 use quorate_wire::{ApiResponse, ListenerKind, ResponseHeader, Writer};
 use std::collections::VecDeque;
 
 /// It is more than one send of a ring takes. So the end of a piece always wakes the loop.
 const PIECE_BYTES: usize = 256 << 10;
+
+/// A copy of smaller parts costs less than their description for the kernel.
+const PART_BYTES_MIN: usize = 4 << 10;
 
 /// The bytes that leave before the output of a connection.
 #[derive(Debug, Default)]
@@ -18,6 +21,19 @@ pub(super) struct Stream {
 }
 
 impl Stream {
+    /// Removes up to `left` bytes from the front, and shows them to `each`.
+    fn take(&mut self, mut left: usize, mut each: impl FnMut(&[u8])) {
+        while left > 0
+            && let Some(part) = self.parts.front_mut()
+        {
+            let count = part.len().min(left);
+            each(&part[..count]);
+            part.advance(count);
+            (left, self.bytes) = (left - count, self.bytes - count);
+            self.parts.pop_front_if(|part| part.is_empty());
+        }
+    }
+
     fn push(&mut self, part: Bytes) {
         if !part.is_empty() {
             self.bytes += part.len();
@@ -26,11 +42,25 @@ impl Stream {
     }
 }
 
+fn has_large_parts(response: &ApiResponse, bytes: usize) -> bool {
+    let ApiResponse::Fetch(fetch) = response else {
+        return false;
+    };
+    let partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);
+    bytes >= PART_BYTES_MIN * partitions.map(|one| one.records.len()).sum::<usize>()
+}
+
 impl Connection {
     /// Takes a large response that is the next to leave. `None`: it must be written as a whole.
     pub(super) fn stream(&mut self, slot: Slot, response: &ApiResponse) -> Option<()> {
         let bytes = response.record_bytes();
-        if self.kind != ListenerKind::Client || bytes <= PIECE_BYTES || self.index_of(&slot) > 0 {
+        let pays = match self.kind {
+            ListenerKind::Client => bytes > PIECE_BYTES,
+            ListenerKind::Controller => {
+                bytes >= LARGE_FRAME_BYTES && has_large_parts(response, bytes)
+            }
+        };
+        if !pays || self.index_of(&slot) > 0 {
             return None;
         }
         let mut out = Writer::new();
@@ -59,6 +89,32 @@ impl Connection {
         self.stream.bytes > 0
     }
 
+    /// The next piece without a copy, unless its parts are small. It stays here until
+    /// [`Self::on_parts_sent`].
+    #[cfg(feature = "server")]
+    pub(crate) fn next_parts(&self) -> Option<Vec<Bytes>> {
+        // Commits wait for the responses to peers.
+        let pieces = if self.kind == ListenerKind::Client {
+            1
+        } else {
+            5
+        };
+        let mut left = self.stream.bytes.min(pieces * PIECE_BYTES);
+        let parts = self.stream.parts.iter().take(left / PART_BYTES_MIN + 3);
+        let parts = parts.map_while(|part| {
+            let count = part.len().min(left);
+            left -= count;
+            (count > 0).then(|| part.slice(..count))
+        });
+        let parts = parts.collect();
+        (left == 0).then_some(parts)
+    }
+
+    #[cfg(feature = "server")]
+    pub(crate) fn on_parts_sent(&mut self, count: usize) {
+        self.stream.take(count, |_| {});
+    }
+
     /// Offers the next piece to `send` without a copy, unless it is the last of its part. `send`
     /// returns the bytes that it took. Returns whether it took any.
     #[cfg(feature = "server")]
@@ -83,17 +139,9 @@ impl Connection {
     pub(super) fn next_piece(&mut self) -> Vec<u8> {
         let mut piece = self.buffers.pop().unwrap_or_default();
         piece.reserve_exact(PIECE_BYTES);
-        let stream = &mut self.stream;
-        while piece.len() < PIECE_BYTES
-            && let Some(part) = stream.parts.front_mut()
-        {
-            let count = part.len().min(PIECE_BYTES - piece.len());
-            piece.extend_from_slice(&part[..count]);
-            part.advance(count);
-            stream.bytes -= count;
-            stream.parts.pop_front_if(|part| part.is_empty());
-        }
-        if stream.bytes == 0 {
+        self.stream
+            .take(PIECE_BYTES, |bytes| piece.extend_from_slice(bytes));
+        if self.stream.bytes == 0 {
             piece.append(&mut self.output);
         }
         piece
@@ -136,7 +184,7 @@ mod tests {
         for version in [4, 17] {
             let streamed = pieces(ListenerKind::Client, version);
             assert_eq!(streamed.len(), 4);
-            assert!([streamed.concat()] == pieces(ListenerKind::Controller, version)[..]);
+            assert!(streamed.concat() == pieces(ListenerKind::Controller, version).concat());
         }
     }
 }

@@ -58,6 +58,12 @@ impl RequestBudget {
         self.used.load(Ordering::Relaxed) >= self.max
     }
 
+    /// Whether `bytes` may be reserved before they arrive. Half of the budget is never given away
+    /// so.
+    pub(super) fn has_plenty_for(&self, bytes: usize) -> bool {
+        self.used.load(Ordering::Relaxed) + bytes <= self.max / 2
+    }
+
     /// Bytes to be given back before it is not used up any more.
     pub(super) fn over(&self) -> usize {
         (self.used.load(Ordering::Relaxed) + 1).saturating_sub(self.max)

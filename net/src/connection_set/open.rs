@@ -29,7 +29,7 @@ pub(super) struct Open {
     /// The principal, and the encryption.
     pub(super) security: ConnectionSecurity,
     pub(super) protocol: Connection,
-    /// For the next receive; none while one is under way.
+    /// For the next receive; none while one is under way, unless a large frame arrives in place.
     pub(super) spare: Option<Vec<u8>>,
     pub(super) receiving: bool,
     pub(super) sending: bool,
@@ -140,7 +140,7 @@ impl Open {
 
     /// Whether it keeps more of what arrives than its share.
     pub(super) fn has_large_frame(&self) -> bool {
-        self.protocol.buffered() >= SHARE_BYTES
+        self.protocol.input.held() >= SHARE_BYTES
     }
 
     /// Whether the client has still to prove who it is.
@@ -155,7 +155,7 @@ impl Open {
 
     pub(super) fn account(&self) -> Account {
         Account {
-            requests: self.protocol.buffered() + self.in_flight_bytes,
+            requests: self.protocol.input.held() + self.in_flight_bytes,
             answers: self.protocol.unsent() + self.unsent,
         }
     }

@@ -151,12 +151,16 @@ mod tests {
     use std::io::Write;
 
     impl One {
+        fn arrived(&self) -> usize {
+            self.set.open_at(0).unwrap().protocol.buffered()
+        }
+
         /// Sends `bytes` each second. Whether the connection is still open after `seconds`.
         fn survives(&mut self, seconds: u64, bytes: &[u8]) -> bool {
             for _ in 0..seconds {
-                let before = self.set.request_bytes;
+                let before = self.arrived();
                 self.client.write_all(bytes).unwrap();
-                while self.set.request_bytes < before + bytes.len() {
+                while self.arrived() < before + bytes.len() {
                     self.turn();
                 }
                 self.now = self.now.plus_ms(1_000);
@@ -187,6 +191,15 @@ mod tests {
         let mut one = One::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(200, &[0; 17 * 1024]));
+    }
+
+    #[test]
+    fn reserved_memory_earns_no_time() {
+        let mut one = One::new();
+        assert!(one.survives(1, &start()));
+        assert!(one.survives(80, &[0; 16 * 1024]));
+        assert!(one.set.request_bytes > 9_000_000);
+        assert!(!one.survives(40, &[0]));
     }
 
     /// The time before a request begins does not count.

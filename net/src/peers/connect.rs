@@ -52,10 +52,11 @@ impl Peers {
             own.security_files = guard.reported_files();
         }
         // The leader takes the end of an introduced link for the end of a process.
-        let outbound = match self.own.as_ref().filter(|_| forwards.is_none()) {
+        let mut outbound = match self.own.as_ref().filter(|_| forwards.is_none()) {
             Some(own) => Outbound::introducing(&self.client_id, own.clone()),
             None => Outbound::new(&self.client_id),
         };
+        outbound.input().share_buffers_of(super::INPUT_BYTES);
         self.links[index] = Some(Link {
             peer: to,
             state: LinkState::Resolving,
@@ -77,6 +78,7 @@ impl Peers {
             records_at: None,
             has_told_endpoints: false,
             is_met: false,
+            fetch_version: None,
             spare: Some(Vec::with_capacity(RECEIVE_BYTES)),
             busy: 0,
             sending: false,

@@ -32,6 +32,7 @@ impl Peers {
     #[doc(hidden)]
     pub fn set_identity(&mut self, identity: Arc<Identity>) {
         self.identity = identity;
+        self.last_request = Default::default();
         self.clusters.clear();
     }
 

@@ -1,9 +1,10 @@
 //! One link to another node, and what is sent on it.
 
+use crate::raft_wire::{self, Identity};
 use quorate_client::outbound::Outbound;
-use quorate_raft::{DiskTrouble, Instant, Peer, Request, RequestFailure, RequestId};
+use quorate_raft::{DiskTrouble, Instant, Peer, Request, RequestFailure, RequestId, Stamp};
 use quorate_security::Channel;
-use quorate_wire::{ApiRequest, QUORATE_PEER_FEATURE};
+use quorate_wire::ApiRequest;
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
@@ -42,6 +43,9 @@ pub(super) struct Link {
     pub(super) records_at: Option<Instant>,
     /// Whether it was told what the peer is.
     pub(super) is_met: bool,
+    /// Known only for a Quorate node.
+    pub(super) fetch_version: Option<i16>,
+    /// Absent during a receive, unless a large frame arrives in place.
     pub(super) spare: Option<Vec<u8>>,
     pub(super) busy: u8,
     pub(super) sending: bool,
@@ -67,6 +71,30 @@ pub(super) enum LinkState {
 }
 
 impl Link {
+    /// Has the codec write a request, and returns whether it could. A Quorate node also gets this
+    /// node's stamp, and the time of its work.
+    #[inline(never)]
+    pub(super) fn encode(
+        &mut self,
+        identity: &Identity,
+        request: Request,
+        correlation: i32,
+        for_quorate: Option<(Option<Stamp>, Option<u64>)>,
+    ) -> bool {
+        let request = if for_quorate.is_some() {
+            Some(request)
+        } else {
+            for_kafka(request)
+        };
+        request.is_some_and(|request| {
+            let mut wire = raft_wire::request_to_wire(identity, &self.peer, &request);
+            let (stamp, worked_us) = for_quorate.unwrap_or_default();
+            raft_wire::stamp_request(&mut wire, stamp);
+            worked_us.inspect(|us| raft_wire::say_worked(&mut wire, *us));
+            self.outbound.enqueue(&wire, correlation).is_ok()
+        })
+    }
+
     /// Notes when its login ends: a little early, so that the other side never has to end it.
     pub(super) fn note_login(&mut self, now: Instant) {
         let lifetime_ms = self.outbound.login_lifetime_ms();
@@ -85,25 +113,20 @@ impl Link {
     }
 }
 
-/// The request without what Kafka's nodes do not know, unless the peer is Quorate; `None` if
-/// nothing is left of it.
-pub(super) fn understood_by(peer: &Outbound, mut request: Request) -> Option<Request> {
+/// The request without what Kafka's nodes do not know; `None` if nothing is left of it.
+fn for_kafka(mut request: Request) -> Option<Request> {
     match &mut request {
-        Request::Fetch(fetch) if !peer.peer_has_feature(QUORATE_PEER_FEATURE) => {
+        Request::Fetch(fetch) => {
             fetch.wants_lag = false;
             fetch.cleanup = None;
             fetch.session = None;
             fetch.trouble = DiskTrouble::default();
         }
-        Request::BeginQuorumEpoch(begin) if !peer.peer_has_feature(QUORATE_PEER_FEATURE) => {
+        Request::BeginQuorumEpoch(begin) => {
             begin.holders.clear();
         }
         // A candidate gives up its election.
-        Request::EndQuorumEpoch(end) if end.leader_id < 0 => {
-            return peer
-                .peer_has_feature(QUORATE_PEER_FEATURE)
-                .then_some(request);
-        }
+        Request::EndQuorumEpoch(end) if end.leader_id < 0 => return None,
         _ => {}
     }
     Some(request)

@@ -14,12 +14,18 @@ const RESPONSES_MIN: u32 = 16;
 /// microsecond for this many bytes of small records.
 const BYTES_PER_US: u64 = 50;
 
+/// The disk rests while a response of this size travels, as it does on a round trip of this length.
+const FULL_BYTES: u64 = 512 << 10;
+const FULL_AS_US: u64 = 800;
+
 #[derive(Default)]
 pub(crate) struct RoundTrip {
     since: Instant,
     responses: u32,
     shortest_us: u64,
     fewest_bytes: u64,
+    /// Responses of [`FULL_BYTES`] or more.
+    full: u32,
 }
 
 impl RoundTrip {
@@ -32,23 +38,28 @@ impl RoundTrip {
             }
             let us = (now.0.saturating_sub(sent.0) / 1000).saturating_sub(held_us);
             self.shortest_us = self.shortest_us.min(us);
-            self.fewest_bytes = self.fewest_bytes.min(response.record_bytes() as u64);
+            let bytes = response.record_bytes() as u64;
+            self.fewest_bytes = self.fewest_bytes.min(bytes);
+            self.full += u32::from(bytes >= FULL_BYTES);
             self.responses = self.responses.saturating_add(1);
         }
     }
 }
 
 impl Peers {
-    /// The round trip to the leader, once for each period.
+    /// The round trip to the leader, once for each period. Many full responses count as a long one.
     pub fn take_round_trip_us(&mut self) -> Option<u64> {
         let period = self.round_trip.as_mut()?;
         let is_over =
             period.responses >= RESPONSES_MIN && self.now.ms_since(period.since) >= PERIOD_MS;
         let period = is_over.then(|| std::mem::take(period))?;
-        Some(
-            period
-                .shortest_us
-                .saturating_sub(period.fewest_bytes / BYTES_PER_US),
-        )
+        let us = period
+            .shortest_us
+            .saturating_sub(period.fewest_bytes / BYTES_PER_US);
+        Some(if period.full >= RESPONSES_MIN {
+            us.max(FULL_AS_US)
+        } else {
+            us
+        })
     }
 }

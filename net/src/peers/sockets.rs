@@ -1,7 +1,7 @@
-//! Starts the sends and receives of a link, and continues a partial send.
+//! The sends and receives of a link.
 
-use super::{OP_SHIFT, Peers, RECEIVE, SEND};
-use quorate_raft::RequestFailure;
+use super::{OP_SHIFT, PeerEvent, Peers, RECEIVE, SEND};
+use quorate_raft::{Instant, RequestFailure};
 use quorate_ring::Ring;
 use std::io;
 
@@ -21,12 +21,78 @@ impl Peers {
             ring.send_quietly(socket, output, tag | SEND << OP_SHIFT | index as u64);
         }
         if !link.receiving
-            && let Some(buf) = link.spare.take()
+            && let Some(buf) = (link
+                .outbound
+                .input()
+                .lend(|_, _| !link.channel.is_encrypted()))
+            .or_else(|| link.spare.take())
         {
             link.receiving = true;
             link.busy += 1;
             ring.recv(socket, buf, tag | RECEIVE << OP_SHIFT | index as u64);
         }
+    }
+
+    pub(super) fn on_received(
+        &mut self,
+        now: Instant,
+        index: usize,
+        mut buf: Vec<u8>,
+        result: io::Result<usize>,
+    ) {
+        let link = self.links[index].as_mut().expect("checked by the caller");
+        let Ok(bytes @ 1..) = result else {
+            self.reach.on_broken(now, link, result);
+            self.fail(index, RequestFailure::Disconnected);
+            return;
+        };
+        link.waiting_since = now;
+        self.traffic.received_bytes.add(bytes);
+        if link.spare.is_some() {
+            link.outbound.input().give_back(buf);
+        } else if let Err(error) = link.channel.received(&buf, &mut link.outbound) {
+            self.reach
+                .on_unreachable(now, &link.peer, error.to_string());
+            self.fail(index, RequestFailure::Disconnected);
+            return;
+        } else {
+            buf.clear();
+            link.spare = Some(buf);
+        }
+        self.reach.on_reached(link.peer.id);
+        let mut last = self.last_response.take().unwrap_or_default();
+        loop {
+            let link = self.links[index].as_mut().expect("still there");
+            match link.outbound.read_response(&mut last) {
+                Ok(Some(correlation)) => {
+                    self.traffic.responses.add(1);
+                    if !self.on_response(now, index, correlation, &mut last.response) {
+                        return;
+                    }
+                }
+                Ok(None) => {
+                    if link.outbound.is_receiving() && link.forwards.is_none() {
+                        let from = link.peer.id;
+                        self.events.push(PeerEvent::Arriving { from, bytes });
+                    }
+                    break;
+                }
+                Err(_) if link.outbound.lacks_hash() => {
+                    return self.fail(index, RequestFailure::Disconnected);
+                }
+                Err(error) => {
+                    tracing::warn!(
+                        peer = link.peer.id,
+                        %error,
+                        "a peer refused this node or sent a malformed response"
+                    );
+                    self.fail(index, RequestFailure::Disconnected);
+                    return;
+                }
+            }
+        }
+        self.last_response = Some(last);
+        self.mark_dirty(index);
     }
 
     pub(super) fn on_sent(

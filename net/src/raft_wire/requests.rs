@@ -34,48 +34,71 @@ pub enum FromWire {
 /// The raft request in a request of the wire.
 #[must_use]
 pub fn request_from_wire(identity: &Identity, request: ApiRequest) -> FromWire {
-    let checked: Result<Request, ApiResponse> = match request {
-        ApiRequest::Vote(request) => vote_request(identity, &request).map_err(|error_code| {
-            vote::VoteResponse {
-                error_code,
-                ..Default::default()
-            }
-            .into()
-        }),
-        ApiRequest::BeginQuorumEpoch(request) => {
-            begin_request(identity, &request).map_err(|error_code| {
-                begin::BeginQuorumEpochResponse {
+    match raft_request(identity, &request) {
+        Some(Ok(request)) => FromWire::Raft(request),
+        Some(Err(refusal)) => FromWire::Refused(*refusal),
+        None => FromWire::Other(request),
+    }
+}
+
+/// The request for the core, or the response that refuses it. `None`: it is no raft request.
+#[inline]
+#[must_use]
+pub fn raft_request(
+    identity: &Identity,
+    request: &ApiRequest,
+) -> Option<Result<Request, Box<ApiResponse>>> {
+    let checked: Result<Request, Box<ApiResponse>> = match request {
+        ApiRequest::Vote(request) => vote_request(identity, request).map_err(|error_code| {
+            Box::new(
+                vote::VoteResponse {
                     error_code,
                     ..Default::default()
                 }
-                .into()
+                .into(),
+            )
+        }),
+        ApiRequest::BeginQuorumEpoch(request) => {
+            begin_request(identity, request).map_err(|error_code| {
+                Box::new(
+                    begin::BeginQuorumEpochResponse {
+                        error_code,
+                        ..Default::default()
+                    }
+                    .into(),
+                )
             })
         }
         ApiRequest::EndQuorumEpoch(request) => {
-            end_request(identity, &request).map_err(|error_code| {
-                end::EndQuorumEpochResponse {
+            end_request(identity, request).map_err(|error_code| {
+                Box::new(
+                    end::EndQuorumEpochResponse {
+                        error_code,
+                        ..Default::default()
+                    }
+                    .into(),
+                )
+            })
+        }
+        ApiRequest::Fetch(request) if repairs(request) => {
+            return None;
+        }
+        ApiRequest::Fetch(request) => fetch_request(identity, request).map_err(|error_code| {
+            Box::new(
+                fetch::FetchResponse {
                     error_code,
                     ..Default::default()
                 }
-                .into()
-            })
-        }
-        ApiRequest::Fetch(request) if repairs(&request) => {
-            return FromWire::Other(request.into());
-        }
-        ApiRequest::Fetch(request) => fetch_request(identity, &request).map_err(|error_code| {
-            fetch::FetchResponse {
-                error_code,
-                ..Default::default()
-            }
-            .into()
+                .into(),
+            )
         }),
-        ApiRequest::FetchSnapshot(request) => snapshot_request(identity, &request),
-        other => return FromWire::Other(other),
+        ApiRequest::FetchSnapshot(request) => snapshot_request(identity, request).map_err(Box::new),
+        _ => return None,
     };
-    checked.map_or_else(FromWire::Refused, FromWire::Raft)
+    Some(checked)
 }
 
+#[inline(never)]
 fn vote_request(identity: &Identity, request: &vote::VoteRequest) -> Result<Request, ErrorCode> {
     let topics = request.topics.iter();
     let partition = identity.the_log(
@@ -92,6 +115,7 @@ fn vote_request(identity: &Identity, request: &vote::VoteRequest) -> Result<Requ
     }))
 }
 
+#[inline(never)]
 fn begin_request(
     identity: &Identity,
     request: &begin::BeginQuorumEpochRequest,
@@ -111,6 +135,7 @@ fn begin_request(
     }))
 }
 
+#[inline(never)]
 fn end_request(
     identity: &Identity,
     request: &end::EndQuorumEpochRequest,
@@ -167,6 +192,7 @@ pub fn repair_request(identity: &Identity, from: Offset) -> ApiRequest {
     .into()
 }
 
+#[inline]
 fn fetch_request(identity: &Identity, request: &fetch::FetchRequest) -> Result<Request, ErrorCode> {
     if identity.refuses_cluster(request.cluster_id.as_deref()) {
         return Err(ErrorCode::INCONSISTENT_CLUSTER_ID);
@@ -208,6 +234,7 @@ fn fetch_request(identity: &Identity, request: &fetch::FetchRequest) -> Result<R
     }))
 }
 
+#[inline(never)]
 fn snapshot_request(
     identity: &Identity,
     request: &snapshot::FetchSnapshotRequest,

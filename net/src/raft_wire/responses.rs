@@ -14,9 +14,19 @@ use quorate_wire::{
 /// The raft response in a response of the wire, with the records behind a Fetch; `None` if it is no
 /// response to a raft request, or does not speak of exactly one partition.
 #[must_use]
-pub fn response_from_wire(response: ApiResponse) -> Option<(Response, Bytes)> {
+pub fn response_from_wire(mut response: ApiResponse) -> Option<(Response, Bytes)> {
+    raft_response(&mut response, &mut None)
+}
+
+/// As [`response_from_wire`]. It takes only the records out of `response`. `named` keeps the
+/// leader's address from one call to the next.
+#[inline]
+pub fn raft_response(
+    response: &mut ApiResponse,
+    named: &mut Option<Endpoint>,
+) -> Option<(Response, Bytes)> {
     match response {
-        ApiResponse::Vote(response) => vote_response(&response).map(without_records),
+        ApiResponse::Vote(response) => vote_response(response).map(without_records),
         ApiResponse::BeginQuorumEpoch(response) => {
             let one = one(response.topics.iter().flat_map(|topic| &topic.partitions));
             let one = one.map(|one| (one.error_code, one.leader_id, one.leader_epoch));
@@ -31,7 +41,7 @@ pub fn response_from_wire(response: ApiResponse) -> Option<(Response, Bytes)> {
                 .map(Response::EndQuorumEpoch)
                 .map(without_records)
         }
-        ApiResponse::Fetch(response) => fetch_response(response),
+        ApiResponse::Fetch(response) => fetch_response(response, named),
         ApiResponse::FetchSnapshot(response) => snapshot_response(response),
         _ => None,
     }
@@ -91,7 +101,11 @@ fn leader_info(leader_id: NodeId, epoch: Epoch, endpoints: &[NodeEndpoint]) -> L
     }
 }
 
-fn fetch_response(mut response: fetch::FetchResponse) -> Option<(Response, Bytes)> {
+#[inline]
+fn fetch_response(
+    response: &mut fetch::FetchResponse,
+    named: &mut Option<Endpoint>,
+) -> Option<(Response, Bytes)> {
     if !response.error_code.is_none() {
         return Some(without_records(Response::Fetch(FetchResponse {
             error: response.error_code,
@@ -117,7 +131,12 @@ fn fetch_response(mut response: fetch::FetchResponse) -> Option<(Response, Bytes
         .find(|endpoint| endpoint.node_id == leader.leader_id)
         .and_then(|endpoint| {
             let port = u16::try_from(endpoint.port).ok()?;
-            Some(Endpoint::new(&endpoint.host, port))
+            named.take_if(|named| *named.host != endpoint.host || named.port != port);
+            Some(
+                named
+                    .get_or_insert_with(|| Endpoint::new(&endpoint.host, port))
+                    .clone(),
+            )
         });
     let diverging = &partition.diverging_epoch;
     let named = &partition.snapshot_id;
@@ -149,18 +168,18 @@ fn fetch_response(mut response: fetch::FetchResponse) -> Option<(Response, Bytes
         snapshot: (named.end_offset.0 >= 0 || named.epoch.0 >= 0)
             .then_some(OffsetAndEpoch::new(named.end_offset, named.epoch)),
     };
-    let records = whole(std::mem::take(&mut partition.records));
+    let records = whole(&mut partition.records);
     Some((Response::Fetch(message), records))
 }
 
-fn whole(parts: Vec<Bytes>) -> Bytes {
-    match <[Bytes; 1]>::try_from(parts) {
-        Ok([bytes]) => bytes,
-        Err(parts) => parts.concat().into(),
+fn whole(parts: &mut Vec<Bytes>) -> Bytes {
+    match parts.len() {
+        ..2 => parts.pop().unwrap_or_default(),
+        _ => parts.concat().into(),
     }
 }
 
-fn snapshot_response(mut response: snapshot::FetchSnapshotResponse) -> Option<(Response, Bytes)> {
+fn snapshot_response(response: &mut snapshot::FetchSnapshotResponse) -> Option<(Response, Bytes)> {
     if !response.error_code.is_none() {
         return Some(without_records(Response::FetchSnapshot(
             FetchSnapshotResponse {
@@ -178,7 +197,7 @@ fn snapshot_response(mut response: snapshot::FetchSnapshotResponse) -> Option<(R
         .iter_mut()
         .flat_map(|topic| &mut topic.partitions))?;
     let leader = &partition.current_leader;
-    let bytes = whole(std::mem::take(&mut partition.unaligned_records));
+    let bytes = whole(&mut partition.unaligned_records);
     let message = FetchSnapshotResponse {
         error: partition.error_code,
         leader: leader_info(

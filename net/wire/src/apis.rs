@@ -8,7 +8,7 @@ pub mod refusals;
 mod senders;
 
 use crate::api_versions::{ApiVersion, SupportedFeature};
-use crate::codec::message::whole_message;
+use crate::codec::message::{decode_message, whole_message};
 use crate::codec::refusal::Refusal;
 use crate::messages::{self, api_table};
 use crate::{ApiKey, DecodeError, EncodeError, ListenerKind, Reader, RequestHeader, Writer};
@@ -129,9 +129,23 @@ macro_rules! api_enums {
                 version: i16,
                 reader: &mut Reader<'_>,
             ) -> Result<Self, DecodeError> {
-                match api {
-                    $(ApiKey::$api => $request::decode(version, reader).map(Self::$api),)*
+                let mut request = Self::empty(api);
+                request.decode_into(api, version, reader)?;
+                Ok(request)
+            }
+
+            /// As [`Self::decode`], into the memory of this request.
+            #[doc(hidden)]
+            pub fn decode_into(
+                &mut self,
+                api: ApiKey,
+                version: i16,
+                reader: &mut Reader<'_>,
+            ) -> Result<(), DecodeError> {
+                if self.api() != api {
+                    *self = Self::empty(api);
                 }
+                match self { $(Self::$api(body) => decode_message(body, version, reader),)* }
             }
 
             /// Appends the body.
@@ -150,6 +164,13 @@ macro_rules! api_enums {
                 match self { $(Self::$api(_) => ApiKey::$api,)* }
             }
 
+            /// A response of this API in which every field has its default.
+            #[doc(hidden)]
+            #[must_use]
+            pub fn empty(api: ApiKey) -> Self {
+                match api { $(ApiKey::$api => Self::$api($response::default()),)* }
+            }
+
             /// Reads the body of a response.
             ///
             /// # Errors
@@ -159,9 +180,23 @@ macro_rules! api_enums {
                 version: i16,
                 reader: &mut Reader<'_>,
             ) -> Result<Self, DecodeError> {
-                match api {
-                    $(ApiKey::$api => $response::decode(version, reader).map(Self::$api),)*
+                let mut response = Self::empty(api);
+                response.decode_into(api, version, reader)?;
+                Ok(response)
+            }
+
+            /// As [`Self::decode`], into the memory of this response.
+            #[doc(hidden)]
+            pub fn decode_into(
+                &mut self,
+                api: ApiKey,
+                version: i16,
+                reader: &mut Reader<'_>,
+            ) -> Result<(), DecodeError> {
+                if self.api() != api {
+                    *self = Self::empty(api);
                 }
+                match self { $(Self::$api(body) => decode_message(body, version, reader),)* }
             }
 
             /// Appends the body.
@@ -344,7 +379,23 @@ fn supported_feature(name: &str, levels: RangeInclusive<i16>) -> SupportedFeatur
     }
 }
 
+impl ApiRequest {
+    /// Takes the request out of a place that is used again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::empty(ApiKey::Heartbeat))
+    }
+}
+
 impl ApiResponse {
+    /// Takes the response out of a place that is used again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::empty(ApiKey::Heartbeat))
+    }
+
     /// The bytes of records in a response to a Fetch; 0 for other responses.
     #[doc(hidden)]
     #[must_use]

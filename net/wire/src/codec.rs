@@ -4,6 +4,7 @@ pub(crate) mod error;
 pub(crate) mod field;
 pub(crate) mod header;
 pub(crate) mod message;
+pub(crate) mod places;
 pub(crate) mod reader;
 pub(crate) mod refusal;
 pub(crate) mod uuid;

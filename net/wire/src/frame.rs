@@ -1,7 +1,7 @@
 //! Splits a stream of bytes into frames.
 //!
 //! A frame is an int32 length and that many bytes. Both sides of a connection use this. Memory for
-//! a large frame is reserved as its bytes arrive, never because its length was announced.
+//! a large frame is reserved as its bytes arrive, unless the caller has a budget for all of it.
 //! `connection.rs` makes requests of them.
 
 use crate::Writer;
@@ -15,6 +15,10 @@ pub const FRAME_BYTES_MAX: usize = 9 << 20;
 
 /// Size of the first reservation for received bytes. Small requests share it.
 const INPUT_BYTES_MIN: usize = 16 << 10;
+
+/// A frame of this length has memory of its own. Its records may stay there.
+#[doc(hidden)]
+pub const LARGE_FRAME_BYTES: usize = 64 << 10;
 
 /// A stream that cannot be cut into frames. There is no way to go on with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -59,10 +63,40 @@ pub struct FrameStart {
 /// Received bytes that are not a whole frame yet.
 #[derive(Debug)]
 pub struct FrameReader {
+    /// The next frame, if it is a large one.
+    large: Option<Large>,
+    /// The bytes after that.
     input: BytesMut,
+    input_bytes_min: usize,
     /// Bytes of a discarded frame that are still to come.
     discarding: usize,
     frame_bytes_max: usize,
+}
+
+#[derive(Debug)]
+struct Large {
+    length: usize,
+    first_int16: i16,
+    /// Empty while it is lent.
+    bytes: Vec<u8>,
+    /// It has room for its whole length.
+    is_reserved: bool,
+    /// The bytes that had arrived when it was last lent.
+    lent: usize,
+}
+
+impl Large {
+    /// Takes its part of `bytes`, and returns the rest. It grows to twice of what was received.
+    fn fill<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
+        let (own, rest) = bytes.split_at(bytes.len().min(self.length - self.bytes.len()));
+        let needed = self.bytes.len() + own.len();
+        if needed > self.bytes.capacity() {
+            self.bytes
+                .reserve_exact(self.length.min(2 * needed) - self.bytes.len());
+        }
+        self.bytes.extend_from_slice(own);
+        rest
+    }
 }
 
 impl FrameReader {
@@ -70,7 +104,9 @@ impl FrameReader {
     #[must_use]
     pub fn new(frame_bytes_max: usize) -> Self {
         Self {
+            large: None,
             input: BytesMut::new(),
+            input_bytes_min: INPUT_BYTES_MIN,
             discarding: 0,
             frame_bytes_max,
         }
@@ -80,8 +116,74 @@ impl FrameReader {
     pub fn received(&mut self, bytes: &[u8]) {
         let (discarded, bytes) = bytes.split_at(self.discarding.min(bytes.len()));
         self.discarding -= discarded.len();
-        self.make_room(bytes.len());
+        let bytes = self.large.as_mut().map_or(bytes, |large| large.fill(bytes));
+        if bytes.len() > self.input.capacity() - self.input.len() {
+            self.input.reserve(
+                bytes
+                    .len()
+                    .max(self.input_bytes_min.saturating_sub(self.input.len())),
+            );
+        }
         self.input.extend_from_slice(bytes);
+        self.find_large();
+    }
+
+    /// Small frames share buffers of this size. A large one pays if the frames are kept.
+    #[doc(hidden)]
+    pub fn share_buffers_of(&mut self, bytes: usize) {
+        self.input_bytes_min = bytes;
+    }
+
+    /// Moves the next frame to memory of its own, if it is large.
+    #[inline]
+    fn find_large(&mut self) {
+        if self.large.is_none()
+            && let Ok(Some(start)) = self.peek()
+            && start.length >= LARGE_FRAME_BYTES
+        {
+            let end = self.input.len().min(LENGTH_SIZE + start.length);
+            self.large = Some(Large {
+                length: start.length,
+                first_int16: start.first_int16,
+                bytes: self.input[LENGTH_SIZE..end].to_vec(),
+                is_reserved: false,
+                lent: 0,
+            });
+            self.input.advance(end);
+        }
+    }
+
+    /// The buffer of a large frame that is arriving, with room up to its end. Receive into it, and
+    /// pass it to [`Self::give_back`]. `may_reserve` gets the bytes that have arrived, and the
+    /// length.
+    #[doc(hidden)]
+    #[inline]
+    pub fn lend(&mut self, may_reserve: impl FnOnce(usize, usize) -> bool) -> Option<Vec<u8>> {
+        let large = self.large.as_mut()?;
+        let (arrived, length) = (large.bytes.len(), large.length);
+        (arrived < length && (large.is_reserved || may_reserve(arrived, length))).then(|| {
+            (large.is_reserved, large.lent) = (true, arrived);
+            large.bytes.reserve_exact(length - arrived);
+            std::mem::take(&mut large.bytes)
+        })
+    }
+
+    /// Takes back the buffer of [`Self::lend`].
+    ///
+    /// # Panics
+    /// If nothing was lent.
+    #[doc(hidden)]
+    pub fn give_back(&mut self, mut bytes: Vec<u8>) {
+        let large = self
+            .large
+            .as_mut()
+            .filter(|large| large.bytes.is_empty())
+            .expect("a frame is lent");
+        // An allocator may give more room than it was asked for.
+        self.input
+            .extend_from_slice(bytes.get(large.length..).unwrap_or_default());
+        bytes.truncate(large.length);
+        large.bytes = bytes;
     }
 
     /// The next whole frame, without its length.
@@ -89,21 +191,35 @@ impl FrameReader {
     /// # Errors
     /// As soon as a wrong length is there; the stream is lost then.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
-        let Some(length) = self.announced()? else {
-            return Ok(None);
+        let frame = if self.large.is_some() {
+            self.large
+                .take_if(|large| large.bytes.len() == large.length)
+                .map(|large| large.bytes.into())
+        } else {
+            self.announced()?
+                .filter(|length| self.input.len() >= LENGTH_SIZE + length)
+                .map(|length| {
+                    self.input.advance(LENGTH_SIZE);
+                    self.input.split_to(length).freeze()
+                })
         };
-        if self.input.len() < LENGTH_SIZE + length {
-            return Ok(None);
-        }
-        self.input.advance(LENGTH_SIZE);
-        Ok(Some(self.input.split_to(length).freeze()))
+        self.find_large();
+        Ok(frame)
     }
 
     /// The frame that has begun, once its length and the first two bytes in it are there.
     ///
     /// # Errors
     /// As [`FrameReader::next_frame`].
+    #[inline]
     pub fn peek(&self) -> Result<Option<FrameStart>, FrameError> {
+        if let Some(large) = &self.large {
+            return Ok(Some(FrameStart {
+                length: large.length,
+                first_int16: large.first_int16,
+                is_whole: large.bytes.len() == large.length,
+            }));
+        }
         let Some(length) = self.announced()? else {
             return Ok(None);
         };
@@ -119,16 +235,27 @@ impl FrameReader {
     /// Bytes received and not handed out.
     #[must_use]
     pub fn buffered(&self) -> usize {
-        self.input.len()
+        let arrived = |large: &Large| LENGTH_SIZE + large.bytes.len().max(large.lent);
+        self.large.as_ref().map_or(0, arrived) + self.input.len()
+    }
+
+    /// As [`Self::buffered`], but a frame that has all its room counts as a whole.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn held(&self) -> usize {
+        match &self.large {
+            Some(large) if large.is_reserved => LENGTH_SIZE + large.length + self.input.len(),
+            _ => self.buffered(),
+        }
     }
 
     /// Whether the stream stands between two frames.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.input.is_empty() && !self.is_discarding()
+        self.large.is_none() && self.input.is_empty() && !self.is_discarding()
     }
 
-    /// The bytes that have arrived after the length of the next frame.
+    /// The bytes that have arrived after the length of a frame that is too large.
     #[doc(hidden)]
     pub fn arrived(&self) -> &[u8] {
         self.input.get(LENGTH_SIZE..).unwrap_or_default()
@@ -140,6 +267,7 @@ impl FrameReader {
         let there = self.input.len().min(LENGTH_SIZE + length);
         self.input.advance(there);
         self.discarding = LENGTH_SIZE + length - there;
+        self.find_large();
     }
 
     #[doc(hidden)]
@@ -164,22 +292,6 @@ impl FrameReader {
             });
         }
         Ok(Some(length_bytes))
-    }
-
-    /// Reserves for `arriving` bytes. While a frame grows its room is doubled, but not beyond its
-    /// end: what is reserved stays within twice of what was received.
-    fn make_room(&mut self, arriving: usize) {
-        let free = self.input.capacity() - self.input.len();
-        if arriving <= free {
-            return;
-        }
-        let needed = self.input.len() + arriving;
-        let frame_end = match self.announced() {
-            Ok(Some(length)) => LENGTH_SIZE + length,
-            _ => 0,
-        };
-        let target = frame_end.min(2 * needed).max(needed).max(INPUT_BYTES_MIN);
-        self.input.reserve(target - self.input.len());
     }
 }
 
@@ -219,9 +331,16 @@ mod tests {
             let bound = INPUT_BYTES_MIN.max(2 * (reader.buffered() + chunk.len()));
             reader.received(chunk);
             assert!(
-                reader.input.capacity() <= bound,
+                reader
+                    .large
+                    .as_ref()
+                    .map_or(0, |large| large.bytes.capacity())
+                    <= bound,
                 "{} bytes",
-                reader.input.capacity()
+                reader
+                    .large
+                    .as_ref()
+                    .map_or(0, |large| large.bytes.capacity())
             );
         }
         assert_eq!(reader.next_frame(), Ok(Some(Bytes::from(frame))));
@@ -284,5 +403,33 @@ mod tests {
         });
         assert_eq!(failed, Err("broken"));
         assert_eq!(out.as_bytes(), b"\0\0\0\x04good");
+    }
+
+    #[test]
+    fn large_frame_arrives_in_place_and_shares_no_memory() {
+        let body: Vec<u8> = (0..300_000_u32).map(|at| at as u8).collect();
+        let mut reader = FrameReader::new(FRAME_BYTES_MAX);
+        reader.received(
+            &[
+                &[0, 0, 0, 1, 7][..],
+                &300_000_i32.to_be_bytes(),
+                &body[..100],
+            ]
+            .concat(),
+        );
+        assert_eq!(reader.next_frame(), Ok(Some(vec![7].into())));
+        assert_eq!((reader.lend(|_, _| false), reader.buffered()), (None, 104));
+        let mut buffer = reader.lend(|_, _| true).unwrap();
+        assert_eq!(
+            (reader.next_frame(), reader.buffered(), reader.held()),
+            (Ok(None), 104, 300_004)
+        );
+        let address = buffer.as_ptr();
+        buffer.extend_from_slice(&body[100..]);
+        reader.give_back(buffer);
+        let frame = reader.next_frame().unwrap().unwrap();
+        assert!(
+            frame == body && frame.as_ptr() == address && frame.is_unique() && reader.is_empty()
+        );
     }
 }

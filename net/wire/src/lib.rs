@@ -11,6 +11,8 @@ mod codec;
 pub mod frame;
 mod messages;
 pub mod right;
+#[doc(hidden)]
+pub mod template;
 
 #[cfg(test)]
 mod tests;

@@ -6,3 +6,4 @@ mod hostile;
 #[cfg(feature = "interop")]
 mod oracle;
 pub(crate) mod sample;
+mod templates;

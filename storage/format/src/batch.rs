@@ -395,8 +395,7 @@ pub(crate) fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 /// CRC-32C (Castagnoli), as in every batch.
 #[must_use]
 pub fn crc32c(bytes: &[u8]) -> u32 {
-    // The library counts every checksum in 64 bits; this one has 32.
-    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32
+    crc_fast::crc32_iscsi(bytes)
 }
 
 /// Gives a batch its place in the log. Both fields lie outside the CRC, so nothing else changes.

@@ -36,9 +36,12 @@
 //! position, which was the durable one, so that all behind it stands 8 bytes earlier, and with the
 //! sums of whole blocks. They are read, for a log that 0.1 had no time to close, and never written.
 
+mod seal;
+
 use crate::batch::{BATCH_BYTES_LIMIT, array, crc32c};
 use crate::log_identity::LogIdentity;
 use quorate_raft::{Epoch, Offset};
+use seal::seal;
 
 /// The unit in which segments are written, in bytes. Covers the direct-I/O alignment of all common
 /// disks; `check_data_dir` refuses others.
@@ -174,13 +177,15 @@ impl Mark {
     /// # Panics
     /// If `block` is not [`MARK_BYTES`] long.
     pub fn encode(&self, identity: LogIdentity, block: &mut [u8]) {
+        block.fill(0);
         self.encode_fields(identity, block);
         self.sums.encode(block);
-        seal(block);
+        seal(block, CRC_AT);
     }
 
     /// Writes the mark into `block` with the sums of `data` in place of its own: what
     /// [`GroupSums::of`] gives, without memory for them, and `sums` has most of them already.
+    /// `block` must hold zeros or an earlier mark.
     ///
     /// # Panics
     /// As [`Self::encode`] and [`GroupSums::of`].
@@ -193,14 +198,15 @@ impl Mark {
         sums: &mut RunningSums,
         block: &mut [u8],
     ) {
+        let before = used_bytes(block);
+        block[..before].fill(0);
         self.encode_fields(identity, block);
         sums.encode(data, prefix, block);
-        seal(block);
+        seal(block, used_bytes(block));
     }
 
     fn encode_fields(&self, identity: LogIdentity, block: &mut [u8]) {
         assert_eq!(block.len(), MARK_BYTES, "a mark is one block");
-        block.fill(0);
         block[..8].copy_from_slice(&MAGIC);
         block[8..12].copy_from_slice(&VERSION);
         block[16..32].copy_from_slice(&identity.0);
@@ -487,9 +493,10 @@ fn put_counts(block: &mut [u8], blocks: usize, per_chunk: usize) {
     counts[4..].copy_from_slice(&(per_chunk as u32).to_be_bytes());
 }
 
-fn seal(block: &mut [u8]) {
-    let crc = crc32c(&block[..CRC_AT]);
-    block[CRC_AT..].copy_from_slice(&crc.to_be_bytes());
+/// A mark has only zeros from here to its checksum.
+fn used_bytes(block: &[u8]) -> usize {
+    let blocks = u32::from_be_bytes(array(block, COUNTS_AT)) as usize;
+    CRC_AT.min(SUMS_AT + blocks * (SUM_BYTES + 1))
 }
 
 /// The smallest power of two with which the sums of `blocks` blocks fit into a mark.
@@ -504,11 +511,16 @@ fn blocks_per_chunk(blocks: usize) -> usize {
 /// Per block, a bit for each sector that has a byte other than zero behind the first `prefix`
 /// bytes.
 fn put_sector_bits(data: &[u8], prefix: usize, bits: &mut [u8]) {
-    for (index, sector) in data.chunks(SECTOR_BYTES).enumerate() {
+    for (index, sector) in data
+        .chunks(SECTOR_BYTES)
+        .enumerate()
+        .skip(prefix / SECTOR_BYTES)
+    {
         let skip = prefix
             .saturating_sub(index * SECTOR_BYTES)
             .min(sector.len());
-        if content_end(&sector[skip..]) > 0 {
+        let own = &sector[skip..];
+        if own.first_chunk().is_some_and(|first| *first != [0; 8]) || content_end(own) > 0 {
             bits[index / 8] |= 1 << (index % 8);
         }
     }

@@ -2,7 +2,8 @@
 //! descriptors through the ring; everything else comes through here, on a background thread.
 
 use crate::disk::{Disk, DiskFile, OpenMode};
-use rustix::fs::FallocateFlags;
+use quorate_ring::Mapped;
+use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fcntl_getfl};
 use rustix::io::{Errno, retry_on_intr};
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -109,6 +110,14 @@ impl Disk for FileDisk {
     }
 }
 
+/// Returns whether the file system can do it.
+fn fallocate(fd: &OwnedFd, flags: FallocateFlags, bytes: u64) -> io::Result<bool> {
+    match retry_on_intr(|| rustix::fs::fallocate(fd, flags, 0, bytes)) {
+        Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(false),
+        outcome => Ok(outcome.map(|()| true)?),
+    }
+}
+
 impl DiskFile for LogFile {
     fn len(&self) -> io::Result<u64> {
         let stat = rustix::fs::fstat(&*self.fd)?;
@@ -128,12 +137,19 @@ impl DiskFile for LogFile {
     }
 
     fn reserve_room(&self, bytes: u64) -> io::Result<()> {
-        let keep_size = FallocateFlags::KEEP_SIZE;
-        match retry_on_intr(|| rustix::fs::fallocate(&*self.fd, keep_size, 0, bytes)) {
-            // The room is then found when the bytes are written.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
-            outcome => Ok(outcome?),
+        fallocate(&self.fd, FallocateFlags::KEEP_SIZE, bytes).map(drop)
+    }
+
+    fn map(&self, start: u64, bytes: usize) -> Option<Mapped> {
+        // Whoever opened it for direct reads wants to know what the disk has.
+        if fcntl_getfl(&*self.fd).ok()?.contains(OFlags::DIRECT) {
+            fadvise(&*self.fd, start, None, Advice::DontNeed).ok()?;
         }
+        Mapped::of_finished(&self.fd, start, bytes).ok()
+    }
+
+    fn allocate(&self, bytes: u64) -> io::Result<bool> {
+        fallocate(&self.fd, FallocateFlags::empty(), bytes)
     }
 
     fn sync_data(&self) -> io::Result<()> {

@@ -504,6 +504,11 @@ impl DiskFile for SimFile {
         state.check_alive()
     }
 
+    fn allocate(&self, bytes: u64) -> io::Result<bool> {
+        self.reserve_room(bytes)?;
+        self.set_len(bytes).map(|()| true)
+    }
+
     fn reserve_room(&self, bytes: u64) -> io::Result<()> {
         let state = self.state()?;
         state.check_alive()?;

@@ -15,6 +15,9 @@ use std::{fmt, io};
 /// How often a group may be written again before the disk counts as failed.
 const REWRITES_MAX: u32 = 16;
 
+/// A group of this size has a flush of its own, so that the next one can be written meanwhile.
+const OVERLAPPED_BYTES: usize = 512 * 1024;
+
 /// By which operations a group becomes durable. None is best everywhere: what a drive makes of a
 /// flush and of a forced write differs by a factor of thirty either way, and so does what a busy
 /// processor does to each.
@@ -99,6 +102,7 @@ pub struct GroupExecutor {
 struct InFlight {
     io: GroupIo<FileDisk>,
     file: Arc<OwnedFd>,
+    method: FlushMethod,
     /// Operations that have not ended.
     pending: u8,
     /// Both writes were complete and the flush is on its way, or over.
@@ -137,7 +141,14 @@ impl GroupExecutor {
         assert!(self.group.is_none(), "one group is written at a time");
         let file = Arc::clone(io.file.fd());
         self.register(ring, &file);
-        let mut group = InFlight {
+        // Groups must end in their order, so one behind such a flush has its own too.
+        let overlaps = io.data.len() >= OVERLAPPED_BYTES || self.flushing.is_some();
+        let group = self.group.insert(InFlight {
+            method: if overlaps {
+                FlushMethod::Parallel
+            } else {
+                self.method
+            },
             io,
             file,
             pending: 0,
@@ -152,9 +163,8 @@ impl GroupExecutor {
                 written: now,
                 flushed: now,
             },
-        };
-        group.submit(ring, self.ops, self.method, &mut self.stand_ins);
-        self.group = Some(group);
+        });
+        group.submit(ring, self.ops, &mut self.stand_ins);
     }
 
     /// Costs nothing unless the segment is a new one.
@@ -200,19 +210,22 @@ impl GroupExecutor {
         if group.pending > 0 || self.has_failed {
             return None;
         }
-        let done = match group.next_step(self.method, ring.counters().severed) {
+        match group.next_step(ring.counters().severed) {
             Step::Write => {
-                group.submit(ring, self.ops, self.method, &mut self.stand_ins);
-                None
+                group.submit(ring, self.ops, &mut self.stand_ins);
+                return None;
             }
-            Step::Flush => None,
-            Step::Over => place.take(),
-        };
-        self.has_failed = done.as_ref().is_some_and(|group| group.failed.is_some());
+            Step::Flush => {
+                self.flush_next(ring);
+                return None;
+            }
+            Step::Over => {}
+        }
+        let mut group = place.take()?;
+        self.has_failed = group.failed.is_some();
         if !self.has_failed {
             self.flush_next(ring);
         }
-        let mut group = done?;
         group.times.end(now);
         let result = group.failed.map_or(Ok(()), Err);
         Some((group.io, result, group.times))
@@ -221,12 +234,12 @@ impl GroupExecutor {
     /// Flushes the group that is written, unless the one before it is being flushed: a flush counts
     /// for what was written before it was submitted.
     fn flush_next(&mut self, ring: &mut Ring) {
-        let is_next = |group: &mut InFlight| group.pending == 0;
         if self.flushing.is_none()
-            && let Some(mut group) = self.group.take_if(is_next)
+            && let Some(group) = &mut self.group
+            && group.pending == 0
         {
             group.flush(ring, self.ops);
-            self.flushing = Some(group);
+            std::mem::swap(&mut self.group, &mut self.flushing);
         }
     }
 }
@@ -241,13 +254,8 @@ enum Step {
 }
 
 impl InFlight {
-    fn submit(
-        &mut self,
-        ring: &mut Ring,
-        ops: DiskOps,
-        method: FlushMethod,
-        stand_ins: &mut Vec<AlignedBuf>,
-    ) {
+    fn submit(&mut self, ring: &mut Ring, ops: DiskOps, stand_ins: &mut Vec<AlignedBuf>) {
+        let method = self.method;
         self.pending = 2;
         self.rewrite = false;
         self.cancelled = false;
@@ -280,7 +288,7 @@ impl InFlight {
     }
 
     /// All that was submitted has ended.
-    fn next_step(&mut self, method: FlushMethod, severed: u64) -> Step {
+    fn next_step(&mut self, severed: u64) -> Step {
         if self.failed.is_some() {
             return Step::Over;
         }
@@ -295,7 +303,7 @@ impl InFlight {
         }
         // In a chain that was cut in two the flush may have come before the writes.
         let is_in_order = self.chained.is_none_or(|before| before == severed);
-        if (self.flushing && is_in_order) || method == FlushMethod::Dsync {
+        if (self.flushing && is_in_order) || self.method == FlushMethod::Dsync {
             return Step::Over;
         }
         Step::Flush

@@ -144,6 +144,8 @@ pub struct LogWriter<D: Disk> {
     generation: Generation,
     state: State,
     filling: Filling,
+    /// A moving average.
+    usual_group_bytes: usize,
     buffers: GroupBuffers,
     /// To be stored when the log is closed.
     producers: Option<StateAt>,
@@ -181,6 +183,7 @@ impl<D: Disk> LogWriter<D> {
             generation: Generation(0),
             state: State::Open,
             filling: Filling::default(),
+            usual_group_bytes: 0,
             buffers,
             producers: None,
             stats: WriterStats::default(),
@@ -409,6 +412,20 @@ impl<D: Disk> LogWriter<D> {
     #[must_use]
     pub fn waiting_bytes(&self) -> usize {
         self.queue.bytes() - self.filling.bytes()
+    }
+
+    /// Whether it is certain that [`Self::poll`] has nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        let upkeep = &self.upkeep;
+        self.queue.len() == 0
+            && self.state == State::Open
+            && self.has_spare()
+            && self.unfinished.is_none()
+            && !upkeep.wants_note
+            && upkeep.recovery_point.is_none()
+            && upkeep.start.is_none()
     }
 
     /// The next I/O to start, if any. To be called until `None` after every input.

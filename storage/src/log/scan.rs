@@ -4,7 +4,7 @@
 use crate::disk::{DiskFile, is_retriable};
 use crate::segment::{BLOCK_BYTES, block_floor};
 use quorate_format::{BATCH_HEADER_BYTES, BatchError, BatchHeader};
-use quorate_ring::AlignedBuf;
+use quorate_ring::{AlignedBuf, Mapped};
 use std::io;
 use std::ops::Deref;
 
@@ -13,6 +13,9 @@ pub(crate) const WINDOW_BYTES: usize = 256 * 1024;
 
 /// How often a read that was interrupted or cut short is done again.
 const ATTEMPTS_MAX: usize = 64;
+
+/// Bytes of a finished file that are mapped at once.
+const MAP_BYTES: u64 = 64 << 20;
 
 /// Why a scan stopped.
 #[derive(Debug)]
@@ -43,6 +46,9 @@ pub(crate) struct Scanner<R> {
     window_filled: usize,
     /// Bytes of one read from the file, at most.
     step: usize,
+    /// Stands in for the window.
+    map: Option<Mapped>,
+    maps: bool,
 }
 
 impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
@@ -79,6 +85,8 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
             window_start: 0,
             window_filled: 0,
             step: usize::MAX,
+            map: None,
+            maps: false,
         })
     }
 
@@ -124,8 +132,10 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         }
         let left = usize::try_from(left).unwrap_or(usize::MAX);
         let at = self.load(left.min(BATCH_HEADER_BYTES))?;
-        let header = BatchHeader::parse(&self.window[at..at + left.min(BATCH_HEADER_BYTES)])
-            .map_err(ScanError::Fault)?;
+        let header = BatchHeader::parse(
+            &self.map.as_deref().unwrap_or(&self.window)[at..at + left.min(BATCH_HEADER_BYTES)],
+        )
+        .map_err(ScanError::Fault)?;
         let size = header.size;
         if size > left {
             return Err(ScanError::Fault(BatchError::Cut {
@@ -146,7 +156,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         };
         let size = header.size;
         let at = self.load(size)?;
-        let bytes = &self.window[at..at + size];
+        let bytes = &self.map.as_deref().unwrap_or(&self.window)[at..at + size];
         header.check_whole(bytes).map_err(ScanError::Fault)?;
         let position = self.position;
         self.position += size as u64;
@@ -166,9 +176,26 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         Ok((self.position - self.window_start) as usize)
     }
 
+    /// Reads through a memory map if `maps`. That is only for finished files, and never for a node.
+    pub(crate) fn mapping(self, maps: bool) -> Self {
+        Self { maps, ..self }
+    }
+
     /// Keeps the blocks from the position on, so that none is read twice.
     fn refill(&mut self, count: usize) -> io::Result<()> {
         let start = block_floor(self.position);
+        if self.maps {
+            self.map = self.file.map(
+                start,
+                (self.limit - start).min(MAP_BYTES + count as u64) as usize,
+            );
+            (self.window_start, self.window_filled) =
+                (start, self.map.as_ref().map_or(0, |map| map.len()));
+            self.maps = self.map.is_some();
+            if self.maps {
+                return Ok(());
+            }
+        }
         let loaded = self.window_start..self.window_start + self.window_filled as u64;
         let kept = match loaded.contains(&start) {
             true => (start - loaded.start) as usize..self.window_filled,

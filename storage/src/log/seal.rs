@@ -202,6 +202,8 @@ pub(crate) struct SpareInProgress<F> {
     /// What is written, from the first step to the last.
     zeros: Option<AlignedBuf>,
     done: u64,
+    /// The next step only allocates the rest, which then reads as zeros too.
+    pub skips_zeros: bool,
     /// How far the active segment was filled at the step before.
     filled_before: Option<u64>,
     layout: Layout,
@@ -221,10 +223,16 @@ impl<F> SpareInProgress<F> {
             file: None,
             zeros: None,
             done: 0,
+            skips_zeros: false,
             filled_before: None,
             layout,
             identity,
         }
+    }
+
+    /// Whether the disk has given it its space.
+    pub(crate) fn has_room(&self) -> bool {
+        self.file.is_some()
     }
 
     pub(crate) fn layout(&self) -> Layout {
@@ -285,10 +293,23 @@ impl<F: DiskFile> SpareInProgress<F> {
     ) -> Result<Option<Spare<F>>, StorageError> {
         let path = dir.join(SPARE_UNFINISHED_NAME);
         let file = self.open(disk, dir, &path)?;
+        if self.skips_zeros
+            && file
+                .allocate(self.layout.file_bytes())
+                .during(Operation::Allocate, &path)?
+        {
+            self.done = self.done.max(self.layout.data_bytes());
+        }
         let count = bytes.min(self.layout.file_bytes() - self.done);
-        let largest = STEP_BYTES_MAX.min(self.layout.file_bytes());
-        let largest = || AlignedBuf::contiguous(largest as usize);
-        let zeros = self.zeros.get_or_insert_with(largest);
+        self.zeros.take_if(|zeros| zeros.len() < count as usize);
+        let size = if count > STEP_BYTES_MIN {
+            STEP_BYTES_MAX
+        } else {
+            STEP_BYTES_MIN
+        };
+        let zeros = (self.zeros).get_or_insert_with(|| {
+            AlignedBuf::contiguous(size.min(self.layout.file_bytes()) as usize)
+        });
         write_blocks(&*file, &zeros[..count as usize], self.done)
             .map_err(|source| StorageError::new(Operation::Write, &path, self.done, source))?;
         self.done += count;

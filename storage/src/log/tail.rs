@@ -12,6 +12,49 @@ use std::collections::VecDeque;
 /// memory and a batch does not keep the whole frame alive in which it came.
 const CHUNK_BYTES: usize = 256 * 1024;
 
+/// From this size on, a batch stays in the frame in which it came. Such a frame shares no memory.
+const IN_PLACE_BYTES: usize = 64 * 1024;
+
+/// The spare lists have room for so many batches together, at most.
+const SPARE_PARTS_MAX: usize = 32 * 1024;
+
+/// A batch that has no offset yet.
+#[doc(hidden)]
+pub enum NewBatch<'a> {
+    /// The tail copies it.
+    Borrowed(&'a [u8]),
+    /// The tail copies it, because it would keep much other memory alive.
+    Shared(Bytes),
+    /// The tail keeps it.
+    Own(BytesMut),
+}
+
+impl NewBatch<'_> {
+    /// A batch in a received frame of `frame_bytes`.
+    #[must_use]
+    pub fn of_frame(batch: Bytes, frame_bytes: usize) -> Self {
+        match batch.len() >= IN_PLACE_BYTES.max(frame_bytes - frame_bytes / 16) {
+            true => batch.try_into_mut().map_or_else(Self::Shared, Self::Own),
+            false => Self::Shared(batch),
+        }
+    }
+
+    #[must_use]
+    pub fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Borrowed(bytes) => bytes,
+            Self::Shared(bytes) => bytes,
+            Self::Own(bytes) => bytes,
+        }
+    }
+}
+
+impl<'a, T: AsRef<[u8]> + ?Sized> From<&'a T> for NewBatch<'a> {
+    fn from(bytes: &'a T) -> Self {
+        Self::Borrowed(bytes.as_ref())
+    }
+}
+
 /// The newest part of the log, in memory.
 pub struct Tail {
     batches: VecDeque<StampedBatch>,
@@ -21,6 +64,9 @@ pub struct Tail {
     flushed: Offset,
     end: Offset,
     chunk: BytesMut,
+    /// Empty lists for [`Self::lend`], and the sum of their capacities.
+    spare: Vec<Vec<Bytes>>,
+    spare_parts: usize,
 }
 
 impl Tail {
@@ -36,6 +82,8 @@ impl Tail {
             flushed: end,
             end,
             chunk: BytesMut::new(),
+            spare: Vec::new(),
+            spare_parts: 0,
         }
     }
 
@@ -48,6 +96,25 @@ impl Tail {
         let mut stamped = self.chunk.split();
         quorate_format::stamp(&mut stamped, base_offset, epoch);
         stamped.freeze()
+    }
+
+    /// As [`Self::stamp`], without a copy if the batch has its own memory.
+    #[doc(hidden)]
+    pub fn place(&mut self, batch: NewBatch, base_offset: Offset, epoch: Epoch) -> Bytes {
+        let NewBatch::Own(mut own) = batch else {
+            return self.stamp(batch.bytes(), base_offset, epoch);
+        };
+        quorate_format::stamp(&mut own, base_offset, epoch);
+        own.freeze()
+    }
+
+    /// The number of batches that end at or before `offset`. Most offsets are near the end.
+    fn count_before(&self, offset: Offset) -> usize {
+        let is_before = |batch: &StampedBatch| batch.end_offset <= offset;
+        match self.batches.iter().rev().take(4).position(is_before) {
+            Some(later) => self.batches.len() - later,
+            None => self.batches.partition_point(is_before),
+        }
     }
 
     /// Adds the next batch.
@@ -75,9 +142,7 @@ impl Tail {
         if flushed <= self.flushed {
             return;
         }
-        let first = self
-            .batches
-            .partition_point(|batch| batch.end_offset <= self.flushed);
+        let first = self.count_before(self.flushed);
         for batch in self.batches.range(first..) {
             if batch.end_offset > flushed {
                 break;
@@ -137,13 +202,37 @@ impl Tail {
     /// least one; `None` if `from` is no longer (or not yet) in memory.
     #[must_use]
     pub fn read(&self, from: Offset, bytes_max: usize, below: Offset) -> Option<Vec<Bytes>> {
-        let first = self
-            .batches
-            .partition_point(|batch| batch.end_offset <= from);
+        self.read_into(Vec::new(), from, bytes_max, below)
+    }
+
+    /// As [`Self::read`], for a caller that passes the list to [`Self::recycle`].
+    #[doc(hidden)]
+    pub fn lend(&mut self, from: Offset, bytes_max: usize, below: Offset) -> Option<Vec<Bytes>> {
+        let parts = self.spare.pop().unwrap_or_default();
+        self.spare_parts -= parts.capacity();
+        self.read_into(parts, from, bytes_max, below)
+    }
+
+    #[doc(hidden)]
+    pub fn recycle(&mut self, mut parts: Vec<Bytes>) {
+        if (1..=SPARE_PARTS_MAX - self.spare_parts).contains(&parts.capacity()) {
+            parts.clear();
+            self.spare_parts += parts.capacity();
+            self.spare.push(parts);
+        }
+    }
+
+    fn read_into(
+        &self,
+        mut parts: Vec<Bytes>,
+        from: Offset,
+        bytes_max: usize,
+        below: Offset,
+    ) -> Option<Vec<Bytes>> {
+        let first = self.count_before(from);
         if self.batches.get(first)?.base_offset > from {
             return None;
         }
-        let mut parts = Vec::new();
         let mut bytes = 0;
         for batch in self.batches.range(first..) {
             let fits = bytes + batch.bytes.len() <= bytes_max || parts.is_empty();
@@ -221,5 +310,19 @@ mod tests {
         let a = tail.stamp(&[0; 80], Offset(0), Epoch(1));
         let b = tail.stamp(&[0; 80], Offset(1), Epoch(1));
         assert_eq!(a.as_ptr().wrapping_add(80), b.as_ptr());
+    }
+
+    #[test]
+    fn batch_stays_in_its_frame_only_if_it_fills_that() {
+        for (frame_bytes, stays) in [(100_100, true), (200_000, false)] {
+            let batch = Bytes::from(vec![1; frame_bytes]).slice(..100_000);
+            let address = batch.as_ptr();
+            let placed = Tail::new(Offset(0), 0).place(
+                NewBatch::of_frame(batch, frame_bytes),
+                Offset(5),
+                Epoch(1),
+            );
+            assert_eq!((placed.as_ptr() == address, placed[7]), (stays, 5));
+        }
     }
 }

@@ -23,6 +23,8 @@ pub(crate) struct Inspection<'a> {
     pub quorum_epoch: Epoch,
     /// How much is remembered of idempotent producers.
     pub producers: ProducerLimits,
+    /// Segments before this one are read through memory maps.
+    pub mapped_below: Option<Offset>,
 }
 
 /// Called with the segment that is read and the bytes of the log that were read so far, every few

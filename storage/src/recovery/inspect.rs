@@ -155,7 +155,10 @@ pub(crate) fn inspect<D: Disk>(
     // Who waits for the reading threads must not keep what they wait for.
     std::thread::scope(|scope| {
         let path = |base: &Offset| segment_path(what.dir, *base, SegmentFile::Log);
-        let paths = directory.segments[passed..].iter().map(path);
+        let paths = directory.segments[passed..]
+            .iter()
+            .filter(|base| Some(**base) >= what.mapped_below)
+            .map(path);
         let ahead = ReadAhead::start(scope, disk, paths, CHUNK_BYTES);
         let ahead = ahead.during(Operation::Read, what.dir)?;
         inspect_with(ahead, disk, what, (directory, recovery_point), progress)

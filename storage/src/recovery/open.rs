@@ -34,6 +34,7 @@ pub fn open_log<D: Disk>(
     config.segment_bytes = config.segment_bytes.min(SEGMENT_BYTES_MAX);
     let inspection = Inspection {
         dir: &config.dir,
+        mapped_below: None,
         topic_id: Some(config.topic_id),
         index_interval_bytes: config.index_interval_bytes,
         quorum_epoch,

@@ -323,7 +323,8 @@ impl<'a> Walk<'a> {
         let limit = limit.min(file.len().during(Operation::Read, path)?);
         // They are not in the way while batches are checked.
         let mut ahead = self.ahead.take();
-        let is_ahead = (ahead.as_mut()).is_some_and(|ahead| ahead.open(path, limit));
+        let maps = Some(base) < self.what.mapped_below;
+        let is_ahead = !maps && (ahead.as_mut()).is_some_and(|ahead| ahead.open(path, limit));
         let see = |header: &BatchHeader, batch: &[u8], control: &mut Vec<u8>| {
             if header.is_control() {
                 batch.clone_into(control);
@@ -338,7 +339,7 @@ impl<'a> Walk<'a> {
             _ => {
                 let window = mem::replace(&mut self.window, AlignedBuf::zeroed(0));
                 let scanner = Scanner::reusing(window, file, 0, limit, WINDOW_BYTES);
-                let mut scanner = scanner.during(Operation::Read, path)?;
+                let mut scanner = scanner.during(Operation::Read, path)?.mapping(maps);
                 let next = |control: &mut _| {
                     Ok(scanner.next()?.map(|batch| {
                         see(&batch.header, batch.bytes, control);

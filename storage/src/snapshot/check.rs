@@ -109,11 +109,31 @@ pub(crate) fn check_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<(), Recov
 pub(crate) fn check_batches<D: Disk>(
     disk: &D,
     path: &Path,
+    see: impl FnMut(&BatchHeader, &[u8]) -> Result<(), StorageError>,
+) -> Result<(), RecoveryError> {
+    scan_batches(disk, path, false, see)
+}
+
+/// The same through a memory map, for a command that runs offline.
+pub(crate) fn check_mapped<D: Disk>(
+    disk: &D,
+    path: &Path,
+    see: impl FnMut(&BatchHeader, &[u8]) -> Result<(), StorageError>,
+) -> Result<(), RecoveryError> {
+    scan_batches(disk, path, true, see)
+}
+
+fn scan_batches<D: Disk>(
+    disk: &D,
+    path: &Path,
+    maps: bool,
     mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<(), StorageError>,
 ) -> Result<(), RecoveryError> {
     let file = disk.open(path, OpenMode::Read);
     let file = file.during(Operation::Open, path)?;
-    let mut scanner = Scanner::new(&file, 0, u64::MAX).during(Operation::Read, path)?;
+    let mut scanner = Scanner::new(&file, 0, u64::MAX)
+        .during(Operation::Read, path)?
+        .mapping(maps);
     let mut order = BatchOrder::default();
     let corrupt = |fault: Fault| fault.corrupt(path);
     loop {

@@ -12,7 +12,7 @@ use crate::log::derived::DerivedState;
 use crate::log::history_file::HISTORY_NAME;
 use crate::log::log_start::LOG_START_NAME;
 use crate::log::producers::ProducerLimits;
-use crate::snapshot::check::{check_batches, data_end_in};
+use crate::snapshot::check::{check_mapped, data_end_in};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
 use crate::tools::fresh_start::{after_gap, begin_log};
@@ -214,7 +214,7 @@ pub fn inspect_snapshot(
         }
         Ok(())
     };
-    check_batches(&FileDisk, path, see).map_err(explain(path))?;
+    check_mapped(&FileDisk, path, see).map_err(explain(path))?;
     Ok(SnapshotContents {
         info,
         batches,
@@ -308,7 +308,7 @@ pub fn restore_backup_with_gap(
             false => writer.add(batch),
         }
     };
-    if let Err(error) = check_batches(&FileDisk, path, copy) {
+    if let Err(error) = check_mapped(&FileDisk, path, copy) {
         writer.give_up();
         return Err(explain(path)(error));
     }

@@ -4,6 +4,7 @@
 use crate::disk::file_disk::{FileDisk, LogFile};
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::log::scan::{ScanError, Scanner};
+use crate::segment::UNFINISHED_SEGMENTS;
 use crate::segment::{SegmentFile, parse_segment_name};
 use quorate_format::{
     BatchError, BatchHeader, Codec, ControlRecord, Decompressor, MetadataRecord, Record,
@@ -174,7 +175,10 @@ impl Iterator for Dump {
                 let path = self.files.pop()?;
                 let opened = FileDisk.open(&path, OpenMode::Read);
                 match opened.and_then(|file| Scanner::new(Box::new(file), 0, u64::MAX)) {
-                    Ok(scanner) => self.current = Some(Current { path, scanner }),
+                    Ok(scanner) => {
+                        let scanner = scanner.mapping(self.files.len() >= UNFINISHED_SEGMENTS);
+                        self.current = Some(Current { path, scanner });
+                    }
                     Err(source) => return self.end(DumpError::Io { path, source }),
                 }
             }

@@ -35,6 +35,7 @@ pub(crate) fn read_survivor(dir: &Path) -> Result<(Survivor, Found), RecoveryErr
     let election = read_quorum_state(&FileDisk, dir)?.unwrap_or_default();
     let inspection = Inspection {
         dir,
+        mapped_below: None,
         topic_id: None,
         index_interval_bytes: 4096,
         quorum_epoch: election.epoch,

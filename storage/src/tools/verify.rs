@@ -19,6 +19,7 @@ use crate::log::voter_sets::{VOTER_SETS_NAME, read_voter_sets};
 use crate::recovery::found::{Found, Inspection, Tail, Torn};
 use crate::recovery::inspect::{inspect, read_directory};
 use crate::recovery::open::check_epoch_leap;
+use crate::segment::UNFINISHED_SEGMENTS;
 use crate::segment::{SegmentFile, parse_snapshot_name, segment_path};
 use crate::snapshot::check::check_snapshot;
 use quorate_raft::{Epoch, EpochStart, Offset};
@@ -73,8 +74,9 @@ fn verify(dir: &Path, progress: &mut dyn FnMut(&Path, u64)) -> Result<VerifyRepo
     std::fs::read_dir(dir).during(Operation::List, dir)?;
     let election = read_quorum_state(&FileDisk, dir)?;
     read_history(&FileDisk, dir)?;
-    let inspection = Inspection {
+    let mut inspection = Inspection {
         dir,
+        mapped_below: None,
         topic_id: None,
         index_interval_bytes: 4096,
         // A copy of a log without quorum-state is checked for all but that.
@@ -83,6 +85,8 @@ fn verify(dir: &Path, progress: &mut dyn FnMut(&Path, u64)) -> Result<VerifyRepo
     };
     let directory = read_directory(&FileDisk, &inspection)?;
     let names = directory.names.clone();
+    let unfinished = directory.segments.iter().rev().nth(UNFINISHED_SEGMENTS - 1);
+    inspection.mapped_below = unfinished.copied();
     let found = inspect(&FileDisk, &inspection, directory, None, progress)?;
     if let Some(election) = election {
         check_epoch_leap(dir, election.epoch, found.end_epoch)?;

@@ -214,6 +214,11 @@ impl DiskFile for TestFile {
         self.file.set_len(len)
     }
 
+    fn allocate(&self, bytes: u64) -> io::Result<bool> {
+        self.reserve_room(bytes)?;
+        self.set_len(bytes).map(|()| true)
+    }
+
     fn reserve_room(&self, bytes: u64) -> io::Result<()> {
         self.file.reserve_room(bytes)
     }

@@ -514,3 +514,59 @@ fn opening_needs_no_more_than_the_disk() {
         "/log/topic-0: created an empty log"
     );
 }
+
+/// Appends one group, and returns the steps that the spare then takes.
+fn steps_after(driver: &mut common::Driver<SimDisk>, bytes: usize) -> usize {
+    driver.append(1, bytes, bytes as u64);
+    let mut steps = 0;
+    driver.start();
+    while let Some(io) = driver.in_flight.first() {
+        steps += usize::from(is_prepare(io));
+        driver.complete(0).unwrap();
+        driver.start();
+    }
+    steps
+}
+
+#[test]
+fn spare_gets_zeros_only_while_groups_are_small() {
+    let disk = SimDisk::new();
+    let mut driver = open(&disk, config(8 << 20)).unwrap();
+    let steps: Vec<_> = (0..25)
+        .map(|_| steps_after(&mut driver, 1_000_000))
+        .collect();
+    assert!(steps[8..16].iter().sum::<usize>() <= 4, "{steps:?}");
+    assert!(!driver.writer.has_spare());
+    assert!(
+        (0..30)
+            .map(|_| steps_after(&mut driver, 700))
+            .sum::<usize>()
+            > 20
+    );
+    assert!(driver.writer.has_spare());
+    let written = driver.read_all();
+    drop(driver);
+    assert!(open(&disk, config(8 << 20)).unwrap().read_all() == written);
+}
+
+/// Buffers are used again without being cleared as a whole.
+#[test]
+fn each_group_has_only_zeros_after_its_end_and_a_whole_mark() {
+    let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
+    let (mut rng, mut log) = (common::Rng(1), driver.fill(1, 1, 700)[0].bytes.to_vec());
+    for tag in 0..600 {
+        let largest = [300, 300, 300, 5_000, 30_000][rng.below(5)];
+        log.extend_from_slice(&driver.append(1, 200 + rng.below(largest), tag).bytes);
+        driver.start();
+        let Io::Group(group) = &driver.in_flight[0] else {
+            panic!("no group")
+        };
+        let mut expected = log[group.data_position as usize..].to_vec();
+        expected.resize(group.data.len(), 0);
+        assert!(
+            *group.data == *expected && quorate_format::is_mark(&group.mark),
+            "group {tag}"
+        );
+        driver.settle().unwrap();
+    }
+}

@@ -1,7 +1,9 @@
 //! The most used Kafka client, the same for Kafka and for us.
 
 use crate::commit::Plan;
+use crate::failover::Commit;
 use crate::latency::Latencies;
+use crate::quorum::TOPIC;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::{ClientContext, DefaultClientContext};
 use rdkafka::config::ClientConfig;
@@ -17,7 +19,7 @@ use std::time::{Duration, Instant};
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Longest wait for one response.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
 
 /// Passes on when each commit began that was delivered, and how it ended.
 struct Delivered(Sender<(Instant, Option<KafkaError>)>);
@@ -76,20 +78,7 @@ pub(super) fn run(
     topic: &str,
     plan: &Plan,
 ) -> Result<Latencies, Box<dyn Error>> {
-    let mut config = config(servers);
-    // A record leaves at once; all else is as it comes, but for acks, which are all by default.
-    config
-        .set("linger.ms", "0")
-        .set("socket.nagle.disable", "true");
-    let (sender, delivered) = channel();
-    let producer: ThreadedProducer<_> = config.create_with_context(Delivered(sender))?;
-    let mut load = Load {
-        producer,
-        delivered,
-        topic,
-        value: vec![b'v'; plan.record_size],
-        under_way: 0,
-    };
+    let mut load = Load::new(config(servers), topic, plan.record_size)?;
     // Until then it looks for the servers and for the leader.
     load.send()?;
     load.delivered()?;
@@ -110,6 +99,22 @@ pub(super) fn run(
     }
 }
 
+/// A producer for a quorum, with these settings as KEY=VALUE.
+pub(crate) fn producer(servers: &[String], settings: &[String]) -> Result<Commit, Box<dyn Error>> {
+    let mut config = config(servers);
+    for setting in settings {
+        let (key, value) = setting
+            .split_once('=')
+            .ok_or("--client-set needs KEY=VALUE")?;
+        config.set(key, value);
+    }
+    let mut load = Load::new(config, TOPIC, 256)?;
+    Ok(Box::new(move || {
+        load.send()?;
+        load.delivered().map(drop)
+    }))
+}
+
 struct Load<'a> {
     producer: ThreadedProducer<Delivered>,
     delivered: Receiver<(Instant, Option<KafkaError>)>,
@@ -118,7 +123,27 @@ struct Load<'a> {
     under_way: usize,
 }
 
-impl Load<'_> {
+impl<'a> Load<'a> {
+    fn new(
+        mut config: ClientConfig,
+        topic: &'a str,
+        record_size: usize,
+    ) -> Result<Self, KafkaError> {
+        // A record leaves at once; all else is as it comes, but for acks, which are all by default.
+        config
+            .set("linger.ms", "0")
+            .set("socket.nagle.disable", "true");
+        let (sender, delivered) = channel();
+        let producer: ThreadedProducer<_> = config.create_with_context(Delivered(sender))?;
+        Ok(Self {
+            producer,
+            delivered,
+            topic,
+            value: vec![b'v'; record_size],
+            under_way: 0,
+        })
+    }
+
     fn send(&mut self) -> Result<(), KafkaError> {
         let start = Box::new(Instant::now());
         let record = BaseRecord::<(), _, _>::with_opaque_to(self.topic, start);

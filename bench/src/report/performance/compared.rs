@@ -1,5 +1,6 @@
 //! The sections about other systems: tables, plots, and the cells in which another one is faster.
 
+use super::overview::SYSTEMS;
 use super::{Figures, Part, Written};
 use crate::report::plot::{self, Series, Words, series};
 use crate::report::{Report, number, table, words};
@@ -27,7 +28,7 @@ pub(super) const COLUMNS: &[&str] = &[
 ];
 
 /// The loads and the record size of the table. The CSV file has all.
-const LOADS: [f64; 3] = [1.0, 256.0, 1024.0];
+const LOADS: [f64; 3] = [1.0, 16.0, 256.0];
 const RECORD_SIZE: u64 = 256;
 
 const INTRODUCTION: &str = "\
@@ -36,24 +37,8 @@ const INTRODUCTION: &str = "\
 Every system has three nodes on this machine. Records have 256 bytes. Kafka has three replicas
 and `acks=all`; \"flushed\" means `flush.messages=1`. NATS has a JetStream stream with three
 replicas and `sync_interval: always`. `echo` is a server that only responds, without a disk and
-without other nodes. Rows with librdkafka use that client in place of the load generator.\n\n";
-
-const LIMITS: &str = "
-Limits of this comparison:
-
-- All nodes and the client share the machine, so a system that needs more CPU also gets less of
-  it.
-- Systems take turns in short blocks. Kafka gets faster after a longer warm-up:
-  [bench/README.md](../bench/README.md#other-systems-after-a-longer-warm-up) has such a run.
-- etcd keeps keys and an index, and a Kafka broker keeps many topics. A log alone does less work.
-- etcd and Kafka run with their defaults, except for what their names say and a heap of 700 MB
-  for each Kafka broker. Systems that are not being measured are idle, but they run.
-- A Kafka broker takes one request of a connection at a time. Above 16 in flight, rows of Kafka
-  without librdkafka, which combines records into batches, mostly show queueing.
-- The client of Quorate, echo and Kafka is one thread on io_uring. The client of etcd is one
-  thread on epoll with HTTP/2.
-- Each Quorate voter is pinned to one CPU, as `quorate dev` does on a small machine. The other
-  systems are not pinned.\n";
+without other nodes. The [overview](README.md) has the main rows for one client, and the limits.
+Rows with librdkafka use that client in place of the load generator.\n\n";
 
 const OPEN: &str = "
 ### At a given rate
@@ -91,7 +76,6 @@ pub(super) fn write(out: &mut String, report: &Report<'_>, figures: &Figures) ->
         ]);
     }
     load_plots(out, report, rows)?;
-    out.push_str(LIMITS);
     out.push_str(OPEN);
     *out += &table::header(&["commits/s", "system", "p50 us", "p99 us"]);
     for row in rows.iter().filter(|row| row["loop"] == "open") {
@@ -110,7 +94,9 @@ pub(super) fn write(out: &mut String, report: &Report<'_>, figures: &Figures) ->
 }
 
 fn is_shown(row: &Value) -> bool {
-    let is_of_table = row["loop"] == "closed" && row["record_size"] == RECORD_SIZE;
+    let is_in_overview = row["load"] == 1.0 && SYSTEMS.iter().any(|system| row["name"] == system.1);
+    let is_of_table =
+        !is_in_overview && row["loop"] == "closed" && row["record_size"] == RECORD_SIZE;
     is_of_table && LOADS.iter().any(|load| row["load"] == *load)
 }
 
@@ -165,10 +151,10 @@ fn draw(
     Ok(())
 }
 
-/// Whether it is no other system: our voters, with any client, and echo.
+/// Whether it is no other system: our voters, with any client, echo and the floor.
 fn is_ours(row: &Value) -> bool {
     let name = words(row, "name");
-    name.starts_with("quorate") || name == "echo"
+    name.starts_with("quorate") || name == "echo" || name == "floor"
 }
 
 /// All cells in which another system has a better figure.
@@ -180,7 +166,13 @@ fn faster(out: &mut String, rows: &[Value]) -> Written {
     };
     let percentiles = [("p50", "p50_us"), ("p99", "p99_us"), ("p99.9", "p999_us")];
     let mut is_empty = true;
-    for ours in rows.iter().filter(|row| row["name"] == "quorate") {
+    // Kafka's raft server has further rows of Quorate beside it.
+    let is_first = |row: &&Value| {
+        rows.iter()
+            .find(|one| one["name"] == "quorate" && is_same(one, row))
+            == Some(row)
+    };
+    for ours in rows.iter().filter(is_first) {
         let others = rows.iter().filter(|row| is_same(row, ours));
         for other in others.filter(|row| !is_ours(row)) {
             for (percentile, key) in percentiles {

@@ -1,19 +1,25 @@
-//! The parts about costs: counts, the comparison with release 0.2.0, scale and reading.
+//! The parts about costs: counts, scale and reading.
 
-use super::{Figures, Part};
-use crate::report::{Report, number, table};
+use super::{Figures, Part, with};
+use crate::report::{Report, list, number, table};
 use serde_json::Value;
 use std::error::Error;
 
 const COUNTS: &str = "
 ## Counts for one commit
 
-One client, records of 256 bytes, `log.flush.method=parallel`, raft threads only.
-Calls are those of `io_uring_enter`. Callgrind
-counts allocations and instructions in user space.\n\n";
+One client commits records of 256 bytes, with `log.flush.method=parallel`. strace counts the system
+calls of all threads. The other columns are for the raft thread, whose waits are calls of
+`io_uring_enter` or `epoll_wait`. Callgrind counts allocations and instructions in user space.
+Timers and new buffers add the fractions.\n\n";
 
-const BEFORE: &str =
-    "\nThis program (\"defaults\") and release 0.2.0 take turns. Voter 2 leads in both:\n\n";
+/// The name of each row, and its arguments.
+const SET_UPS: [(&str, &[&str]); 4] = [
+    ("one loop", &[]),
+    ("100 consumers", &["--consumers", "100"]),
+    ("split loops", &["--set", "quorate.cores=split"]),
+    ("threads", &["--set", "io.engine=threads"]),
+];
 
 const SCALE: &str = "
 ## Cost as the work grows
@@ -25,37 +31,21 @@ log. The long log and the snapshot, with 1 KB for each key, have one voter.\n\n"
 const READING: &str = "
 ## Reading a cold log
 
-A consumer reads 5 GB from the beginning with Fetches of 50 MiB, while one client commits. It waits
+A consumer reads 2 GB from the beginning with Fetches of 50 MiB, while one client commits. It waits
 one round trip before each Fetch; TCP's window is not modelled. The consumer has the lowest CPU
 priority, and the voters are not pinned. The last row is the floor: a bare program reads the files
 at half of the disk's speed and sends them through a socket.
 
 A plain reader gives the speed of the disk. \"direct\" is a reader with O_DIRECT and huge pages.
-Ratios compare commits with those before and after the read. All figures are medians of the
-rounds.\n\n";
+The quiet commits are those around the read. All figures are medians of the rounds.\n\n";
 
-fn before(report: &Report<'_>) -> String {
-    report
-        .arguments
-        .peers_dir
-        .join("quorate-before")
-        .to_string_lossy()
-        .into_owned()
-}
-
-pub(super) fn beside_before(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
-    let (before, rounds) = (before(report), report.either("9", "1"));
-    report.measure(&[
-        "settings",
-        "--before",
-        &before,
-        "--clients",
-        "1,256,1024",
-        "--rounds",
-        rounds,
-        "--seconds",
-        "0.7",
-    ])
+pub(super) fn measure(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
+    let mut rows = Vec::new();
+    for (what, arguments) in SET_UPS {
+        let measured = report.measure(&[&["costs", "--seconds", "2"], arguments].concat())?;
+        rows.extend(list(&measured).iter().map(|row| with(row, what)));
+    }
+    Ok(rows)
 }
 
 pub(super) fn write(out: &mut String, figures: &Figures) {
@@ -66,22 +56,16 @@ pub(super) fn write(out: &mut String, figures: &Figures) {
     );
     let plain = |key, digits| (key, key, digits);
     let counts = [
+        ("set-up", "what", 0),
         plain("role", 0),
-        plain("calls", 2),
+        ("system calls", "all_calls", 1),
+        ("waits", "calls", 2),
         plain("switches", 2),
         cpu,
         plain("allocations", 1),
         plain("instructions", 0),
     ];
     section(out, COUNTS, figures.of(Part::Costs), &counts);
-    let before = [
-        ("in flight", "clients", 0),
-        ("program", "setting", 0),
-        p50,
-        p99,
-        ("commits/s", "commits_per_s", 0),
-    ];
-    section(out, BEFORE, figures.of(Part::Before), &before);
     let scale = [
         plain("work", 0),
         plain("size", 0),
@@ -98,9 +82,6 @@ pub(super) fn write(out: &mut String, figures: &Figures) {
         ("direct MB/s", "direct_mb_per_s", 0),
         ("quiet p99 us", "quiet_p99_us", 0),
         p99,
-        ("p50 ratio", "p50_ratio", 2),
-        ("p98 ratio", "p98_ratio", 2),
-        ("p99 ratio", "p99_ratio", 2),
     ];
     section(out, READING, figures.of(Part::Reading), &reading);
 }

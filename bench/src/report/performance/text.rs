@@ -1,10 +1,7 @@
 //! The page of the performance report.
 
-use super::{BASELINE_PULL, Figures, Part, Written, compared, costs, headlines};
-use crate::latency::median;
-use crate::report::origin::{Origin, command};
+use super::{BASELINE_PULL, Figures, Part, Written, compared, costs};
 use crate::report::plot::{self, Words, distinct};
-use crate::report::summary::summary;
 use crate::report::{Report, number, table, words};
 use serde_json::Value;
 use std::error::Error;
@@ -13,17 +10,9 @@ use std::fmt::Write as _;
 const INTRODUCTION: &str = "\
 # Performance
 
-A ratio compares figures of one run on one machine, where all systems take turns. Absolute figures
-depend on the machine. The floor is the disk and network work of a commit without any protocol.
-p50 is the median, and 99 of 100 commits are faster than p99.\n\n";
-
-const FLOOR: &str = "\
-## Commit latency and the floor
-
-The floor is the same work without a protocol: a client, a leader and two followers exchange
-messages over TCP, and each node does one write and one fsync. `quorate-bench floor` tries all
-ways to wait and to place the threads, and takes the fastest of a short trial. The floor that
-sleeps never spins, and can be faster in the rounds. Medians of the rounds, with their range:\n\n";
+This page has the details behind the [overview](README.md), which names machine and commit. A ratio
+compares figures of one run, in which both sides take turns. The files `performance-*.csv` have all
+figures.\n";
 
 const STAGES: &str = "
 ## Stages of a commit
@@ -50,29 +39,21 @@ One client. Turns with and without the other work alternate.\n\n";
 const PIPELINE: &str = "
 ## Pipelined Fetch
 
-A relay delays all messages between the voters. The rates are a tenth, a quarter and half of the
-highest one. Ratios compare p50 and p99 with the baseline pull (`fetch.pipeline.depth=1`). By
-default, the depth follows the round trip. It is 1 without a delay, so those ratios show the
-noise.\n\n";
+A relay delays all messages between the voters. The rate is half of the highest one. By default, the
+depth follows the round trip. Ratios compare p50 and p99 with the defaults. The baseline pull has
+`fetch.pipeline.depth=1`, and the control is a second quorum with the defaults.\n\n";
 
 const SETTINGS: &str = "
 ## Settings
 
-Each row changes one setting. Ratios compare p50 and p99 with the defaults, and are medians of the
-rounds. A row that repeats the default flush method shows the noise, so small differences say
-nothing.\n\n";
+Each row changes one setting. Ratios compare p50 and p99 with the defaults, and are medians of
+15 rounds. The control is a second quorum with the defaults. A row proves nothing unless it is
+clearly further from 1. Split loops and client loops share one CPU here.\n\n";
 
 /// Draws the plots and returns the page.
-pub(super) fn write(
-    report: &Report<'_>,
-    origins: &[Origin],
-    figures: &Figures,
-) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>, figures: &Figures) -> Result<String, Box<dyn Error>> {
     let mut text = INTRODUCTION.to_owned();
     let out = &mut text;
-    *out += &summary(&headlines::all(figures));
-    method(out, report, origins)?;
-    floor(out, figures.of(Part::Floor))?;
     costs::write(out, figures);
     stages(out, figures.of(Part::Stages))?;
     writes(out, figures.of(Part::Writes));
@@ -83,65 +64,6 @@ pub(super) fn write(
     settings(out, figures.of(Part::Settings));
     flames(out, report)?;
     Ok(text)
-}
-
-fn method(out: &mut String, report: &Report<'_>, origins: &[Origin]) -> Written {
-    writeln!(out, "\n## Method\n")?;
-    let mut left: Vec<&Origin> = origins.iter().collect();
-    while let Some(first) = left.first().copied() {
-        let is_same = |one: &&Origin| {
-            let part = first.part.clone();
-            Origin {
-                part,
-                ..(*one).clone()
-            } == *first
-        };
-        let (same, others): (Vec<_>, Vec<_>) = left.into_iter().partition(is_same);
-        if same.len() < origins.len() {
-            let parts: Vec<&str> = same.iter().map(|one| one.part.as_str()).collect();
-            write!(out, "Parts {}: ", parts.join(", "))?;
-        }
-        writeln!(out, "{first}\n")?;
-        left = others;
-    }
-    let arguments = report.arguments;
-    let quick = if arguments.quick { " --quick" } else { "" };
-    let report = format!("report{quick}");
-    writeln!(
-        out,
-        "The command writes this page with its pictures and CSV files (`performance-*.csv`), which \
-         have all figures. `--part` measures one part again, and so do `report scale` and \
-         `report peers`.\n\n{}",
-        command(&format!("--features peers -- {report}")).replace("sh\n", "sh\nbench/peers/get\n")
-    )?;
-    Ok(())
-}
-
-fn floor(out: &mut String, rows: &[Value]) -> Written {
-    if rows.is_empty() {
-        return Ok(());
-    }
-    out.push_str(FLOOR);
-    let of = |what| rows.iter().filter(move |row| row["what"] == what);
-    let range = |values: Vec<f64>, digits: usize| {
-        let low = values.iter().copied().fold(f64::INFINITY, f64::min);
-        let high = values.iter().copied().fold(0.0, f64::max);
-        let middle = median(values).unwrap_or(f64::NAN);
-        format!("{middle:.digits$} ({low:.digits$} to {high:.digits$})")
-    };
-    *out += &table::header(&["", "p50 us", "p99 us"]);
-    for what in ["floor", "floor that sleeps", "commit"] {
-        let figure = |key| of(what).filter_map(|row| row[key].as_f64()).collect();
-        *out += &table::line(&[
-            what.to_owned(),
-            range(figure("p50_us"), 0),
-            range(figure("p99_us"), 0),
-        ]);
-    }
-    if let Some(best) = of("floor").next() {
-        writeln!(out, "\nThe fastest way here: {}.", words(best, "method"))?;
-    }
-    Ok(())
 }
 
 fn stages(out: &mut String, rows: &[Value]) -> Written {
@@ -201,6 +123,7 @@ fn disturbed(out: &mut String, rows: &[Value]) {
     ]);
     for row in rows {
         let what = match words(row, "by") {
+            "nothing" => "control: no other work",
             "roll" => "100 ms after a segment roll, records of 4 KiB",
             "reader" => "a consumer reads the old part of the log at 50 MB/s",
             _ => "a follower gets 512 MB that it missed",
@@ -257,34 +180,30 @@ fn pipeline(out: &mut String, rows: &[Value]) {
         return;
     }
     out.push_str(PIPELINE);
-    let is_deeper =
-        |row: &&Value| row["setting"] != BASELINE_PULL && !words(row, "setting").contains("relay");
-    let depths = distinct(rows.iter().filter(is_deeper), "setting");
-    let columns = ["delay one way", "load", "baseline: p50 us", "p99 us"].map(str::to_owned);
-    let depth = |setting: &Value| {
-        let text = setting.as_str().unwrap_or_default();
-        text.replace("fetch.pipeline.depth=", "depth ")
-    };
-    let columns = columns.into_iter().chain(depths.iter().map(depth));
-    *out += &table::header(&columns.collect::<Vec<_>>());
-    for baseline in rows.iter().filter(|row| row["setting"] == BASELINE_PULL) {
-        let load = match baseline["rate"].as_f64() {
+    *out += &table::header(&[
+        "delay one way",
+        "load",
+        "defaults: p50 us",
+        "p99 us",
+        "baseline pull",
+        "control",
+    ]);
+    for defaults in rows.iter().filter(|row| row["setting"] == "defaults") {
+        let load = match defaults["rate"].as_f64() {
             Some(rate) => format!("{rate} commits/s"),
-            None => format!("{} in flight", baseline["clients"]),
+            None => format!("{} in flight", defaults["clients"]),
         };
         let mut cells = vec![
-            format!("{} ms", baseline["delay_ms"].as_f64().unwrap_or_default()),
+            format!("{} ms", defaults["delay_ms"].as_f64().unwrap_or_default()),
             load,
-            number(baseline, "p50_us", 0),
-            number(baseline, "p99_us", 0),
+            number(defaults, "p50_us", 0),
+            number(defaults, "p99_us", 0),
         ];
-        for depth in &depths {
-            let mut rows = rows.iter().filter(|row| row["setting"] == *depth);
+        for setting in [BASELINE_PULL, "control"] {
+            let mut rows = rows.iter().filter(|row| row["setting"] == setting);
             let keys = ["delay_ms", "rate", "clients"];
-            let row = rows.find(|row| keys.iter().all(|key| row[key] == baseline[key]));
-            let ratio = |key: &str| Some(row?[key].as_f64()? / baseline[key].as_f64()?);
-            let [p50, p99] = ["p50_ratio", "p99_ratio"].map(|key| ratio(key).unwrap_or(f64::NAN));
-            cells.push(format!("{p50:.2}, {p99:.2}"));
+            let row = rows.find(|row| keys.iter().all(|key| row[key] == defaults[key]));
+            cells.push(ratios(row));
         }
         *out += &table::line(&cells);
     }

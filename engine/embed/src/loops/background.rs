@@ -306,6 +306,10 @@ impl Background {
     pub fn next_result(&self) -> Option<Done> {
         self.results.receive()
     }
+
+    pub(crate) fn has_results(&self) -> bool {
+        !self.results.is_empty()
+    }
 }
 
 /// Checks now and then whether the log's directory is still there, and tells it once. `also`: what

@@ -97,10 +97,9 @@ impl ClientLoop {
         let mut completions: Vec<Completion> = Vec::new();
         while !self.stop.load(Ordering::Acquire) {
             let now = self.clock.read().instant;
-            while let Some(responses) = self.lane.answers.receive() {
-                responses
-                    .into_iter()
-                    .for_each(|response| self.give(response));
+            while let Some(mut responses) = self.lane.answers.receive() {
+                responses.drain(..).for_each(|response| self.give(response));
+                self.lane.answers.recycle(responses);
             }
             self.send_requests();
             self.connections.on_tick(&mut self.ring, now);
@@ -128,10 +127,10 @@ impl ClientLoop {
             if self.pending.is_empty() {
                 return;
             }
-            if let Err(unsent) = self.lane.requests.send(std::mem::take(&mut self.pending)) {
-                self.pending = unsent;
+            if !self.lane.requests.send_from(&mut self.pending) {
                 return;
             }
+            self.pending.weight = 0;
         }
     }
 

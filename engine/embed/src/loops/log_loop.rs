@@ -97,6 +97,9 @@ impl LogDriver {
     pub fn start_io(&mut self, ring: &mut Ring, now: Instant) {
         self.wait_for_room(now);
         self.note_end(now);
+        if self.writer.is_idle() {
+            return;
+        }
         while let Some(io) = self.writer.poll() {
             match io {
                 Io::Group(group) => self.executor.start(ring, now, group),
@@ -289,10 +292,11 @@ impl LogLoop {
         let mut completions: Vec<Completion> = Vec::new();
         let mut now = self.clock.instant();
         loop {
-            while let Some(commands) = self.commands.receive() {
+            while let Some(mut commands) = self.commands.receive() {
                 commands
-                    .into_iter()
+                    .drain(..)
                     .for_each(|command| self.driver.on_command(command));
+                self.commands.recycle(commands);
             }
             while let Some(Done::Storage(done)) = self.background.next_result() {
                 let outcome = self.driver.on_job_done(done);

@@ -7,6 +7,8 @@ use std::sync::Arc;
 /// Where results of one kind go, and how to wake who reads them.
 pub struct Mailbox<T> {
     queue: ArrayQueue<T>,
+    /// Emptied messages on their way back to the sender.
+    spare: ArrayQueue<T>,
     waker: Waker,
 }
 
@@ -16,6 +18,7 @@ impl<T> Mailbox<T> {
     pub fn new(capacity: usize, waker: Waker) -> Arc<Self> {
         Arc::new(Self {
             queue: ArrayQueue::new(capacity),
+            spare: ArrayQueue::new(4),
             waker,
         })
     }
@@ -30,6 +33,20 @@ impl<T> Mailbox<T> {
         sent
     }
 
+    /// Sends what has gathered in `place`, unless the box is full. Returns whether it did.
+    pub(crate) fn send_from(&self, place: &mut T) -> bool
+    where
+        T: Default,
+    {
+        let message = std::mem::replace(place, self.spare.pop().unwrap_or_default());
+        self.send(message).map_err(|unsent| *place = unsent).is_ok()
+    }
+
+    /// Gives an emptied message back, so that [`Self::send_from`] allocates nothing.
+    pub(crate) fn recycle(&self, empty: T) {
+        let _ = self.spare.push(empty);
+    }
+
     /// Has the reader look, though there is no message.
     pub fn wake(&self) {
         self.waker.wake();
@@ -37,8 +54,18 @@ impl<T> Mailbox<T> {
 
     /// The next message, if any.
     #[must_use]
+    #[inline]
     pub fn receive(&self) -> Option<T> {
-        self.queue.pop()
+        // A failed `pop` costs a fence.
+        if self.queue.is_empty() {
+            None
+        } else {
+            self.queue.pop()
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.queue.is_empty()
     }
 
     /// Messages that wait to be received.

@@ -14,6 +14,8 @@ mod history;
 mod lockout;
 mod open_cluster;
 mod processes;
+mod requests;
+mod work;
 
 pub use crate::loops::wait::WaitKind;
 use cluster_refusals::ClusterRefusals;
@@ -21,27 +23,27 @@ pub use error::LoopError;
 pub use open_cluster::OpenCluster;
 use processes::Processes;
 pub use quorate_observe::observer::Observer;
-use quorate_replica::{Now, Work};
+use quorate_replica::Now;
 use quorate_security::Guard;
+use requests::LastRequests;
+use work::Taken;
 
 use crate::loops::background::{Background, Done, Mailbox};
 use crate::loops::client_loop::ClientLane;
 use crate::loops::history_writer::HistoryWriter;
 use crate::loops::log_loop::{LogCommand, LogDone, LogDriver, LogReport};
-use crate::loops::raft_service::{RaftService, Routed};
-use crate::loops::repair::RepairTask;
+use crate::loops::raft_service::RaftService;
 use crate::process::StopRequest;
-use quorate_net::connection_set::{AnswerBudget, ConnectionSet, Origin};
+use quorate_net::connection_set::{AnswerBudget, ConnectionSet};
 use quorate_net::peers::{PeerEvent, Peers};
 use quorate_observe::clock::Clock;
 use quorate_problems::Problems;
 use quorate_raft::{Instant, NodeId, Response};
-use quorate_replica::client_service::{Answer, ClientService, Lane, Reply};
+use quorate_replica::client_service::{Answer, ClientService};
 use quorate_replica::member::{Member, Stage};
 use quorate_replica::replica::Replica;
 use quorate_ring::{Completion, Ring};
 use quorate_storage::StorageError;
-use quorate_wire::ApiRequest;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -57,13 +59,6 @@ pub mod tags {
     /// Writes and flushes of the log, in the `fused` placement.
     pub const LOG: u8 = 4;
 }
-
-/// What one turn takes in of clients' requests, in bytes of Produce: bounds the time until its
-/// sends and writes are submitted.
-const TURN_BYTES: usize = 1024 * 1024;
-
-/// Requests of peers in one turn.
-const PEER_REQUESTS_PER_TURN: usize = 256;
 
 /// Where the log writer runs.
 pub enum Log {
@@ -199,37 +194,47 @@ impl RaftLoop {
     /// If the disk or the ring failed.
     pub fn run(mut self) -> Result<(), LoopError> {
         let mut now = self.clock.read();
+        let (mut last, mut taken) = (LastRequests::default(), Taken::default());
         while self.member.stage() != Stage::Done {
-            self.work(now);
+            let is_full = self.work(now, &mut last, &mut taken);
             let worked = self.clock.instant();
-            self.publish(now, worked);
+            self.publish(now, worked, is_full);
             now = self.wait_for_news(now, worked)?;
         }
         self.close_history();
         self.failure.map_or(Ok(()), Err)
     }
 
-    /// Everything between two submissions.
-    fn work(&mut self, now: Now) {
-        self.take_background_results(now);
+    /// Everything between two submissions. Returns whether it was a full turn.
+    #[inline(always)]
+    fn work(&mut self, now: Now, last: &mut LastRequests, taken: &mut Taken) -> bool {
+        if self.background.has_results() {
+            self.take_background_results(now);
+        }
         self.take_history_result(now);
         self.take_log_reports(now);
         self.take_peer_events(now);
         self.forget_gone(now);
         self.member.service.set_room(self.unread.room());
-        if self.controllers.has_ready() {
-            self.serve_peers(now);
-        }
+        self.serve_peers(now, &mut last.peers);
         self.obey_guard(now);
-        let now = self.serve_clients(now);
+        let now = self.serve_clients(now, &mut last.clients, taken);
         self.tick_connections(now);
         if self.stop.second_signal().is_some() {
             self.member.stop_at_once(now);
         } else if self.stop.graceful.load(Ordering::Acquire) {
             self.member.stop(now);
         }
-        self.member.finish_turn(now);
-        self.carry_out(now);
+        let is_full = self.member.end_turn(now);
+        self.carry_out(now, taken);
+        if is_full {
+            self.finish_full_turn(now);
+        }
+        is_full
+    }
+
+    #[inline(never)]
+    fn finish_full_turn(&mut self, now: Now) {
         self.store_history(now);
         self.report_processes(now);
         self.report_addresses(now);
@@ -285,7 +290,9 @@ impl RaftLoop {
         self.completions = completions;
     }
 
+    #[inline(never)]
     fn take_background_results(&mut self, now: Now) {
+        self.member.replica.needs_full_turn();
         while let Some(done) = self.background.next_result() {
             match done {
                 Done::Storage(job) => {
@@ -322,6 +329,7 @@ impl RaftLoop {
     }
 
     fn check_stored(&mut self, now: Now, stored: io::Result<()>) {
+        self.member.replica.needs_full_turn();
         if let Err(error) = stored {
             let dir = self.member.replica.log_dir().display();
             let error = io::Error::new(error.kind(), format!("{dir}: {error}"));
@@ -352,16 +360,11 @@ impl RaftLoop {
     }
 
     fn take_peer_events(&mut self, now: Now) {
-        // The core must know who responds for its peers before it gets their responses.
-        for (peer, process) in self.peers.take_introductions() {
-            self.member.replica.on_introduced(now, peer, &process);
-        }
         if !self.peers.has_events() {
             return;
         }
-        self.take_forwarded(now);
-        for (id, endpoint) in self.peers.take_hints() {
-            self.member.replica.on_address_hint(now, id, endpoint);
+        if self.peers.has_other_news() {
+            self.take_other_news(now);
         }
         if let Some(round_trip_us) = self.peers.take_round_trip_us() {
             self.member.replica.on_round_trip(round_trip_us);
@@ -372,16 +375,22 @@ impl RaftLoop {
             let Member {
                 replica, service, ..
             } = &mut self.member;
+            if !matches!(
+                event,
+                PeerEvent::Response { .. } | PeerEvent::Arriving { .. }
+            ) {
+                replica.needs_full_turn();
+            }
             match event {
                 PeerEvent::Response {
                     from,
                     id,
-                    response,
-                    records,
+                    ref response,
+                    ref records,
                 } => {
-                    self.check_cluster(now, from, &response);
+                    self.check_cluster(now, from, response);
                     let (replica, stamp) = (&mut self.member.replica, self.peers.stamp_of(from));
-                    replica.on_stamped_response(now, (from, id), stamp, &response, &records);
+                    replica.on_stamped_response(now, (from, id), stamp, response, records);
                 }
                 PeerEvent::Failed { from, id, failure } => {
                     replica.on_request_failed(now, from, id, failure);
@@ -409,6 +418,19 @@ impl RaftLoop {
         self.peer_events = events;
     }
 
+    #[inline(never)]
+    fn take_other_news(&mut self, now: Now) {
+        self.member.replica.needs_full_turn();
+        // The core must know who responds for its peers before it gets their responses.
+        for (peer, process) in self.peers.take_introductions() {
+            self.member.replica.on_introduced(now, peer, &process);
+        }
+        self.take_forwarded(now);
+        for (id, endpoint) in self.peers.take_hints() {
+            self.member.replica.on_address_hint(now, id, endpoint);
+        }
+    }
+
     fn check_cluster(&mut self, now: Now, from: NodeId, response: &Response) {
         self.report_other_cluster(now, from, response);
         let voters = self.member.replica.raft().voters();
@@ -416,97 +438,6 @@ impl RaftLoop {
             let cluster_id = self.raft_service.cluster_id().to_owned();
             self.fail(now, LoopError::WrongCluster { cluster_id, voters });
         }
-    }
-
-    fn serve_peers(&mut self, now: Now) {
-        let stamp = self.member.replica.raft().stamp();
-        self.raft_service.set_stamp(stamp);
-        for _ in 0..PEER_REQUESTS_PER_TURN {
-            let Some((origin, request)) = self.controllers.next_request() else {
-                return;
-            };
-            let voter = processes::called_voter(&request);
-            match self.raft_service.on_request(origin, request) {
-                Routed::Raft(token, request) => {
-                    let sender = self.raft_service.sender(origin.connection);
-                    let stamp = self.raft_service.stamp_of(origin.connection);
-                    let replica = &mut self.member.replica;
-                    replica.on_stamped_request(now, token, sender, stamp, &request);
-                    self.learn_listeners(now, origin.connection);
-                }
-                Routed::Refused(response) => {
-                    self.on_refused_request(now, origin.connection, voter, &response);
-                    self.observer.on_answer(&response);
-                    self.controllers.respond(origin, &response);
-                }
-                Routed::Other(request) => {
-                    self.serve_client(now, Lane::Controllers, origin, request);
-                }
-            }
-        }
-    }
-
-    /// Returns the time of the newest request: it may have come after this turn began.
-    fn serve_clients(&mut self, mut now: Now) -> Now {
-        let mut left = TURN_BYTES;
-        while left > 0
-            && !self.is_held_back()
-            && let Some(clients) = &mut self.clients
-            && clients.has_ready()
-            && let Some((origin, request)) = clients.next_request()
-        {
-            left = left.saturating_sub(origin.weight(&request));
-            self.serve_client(now, Lane::Clients, origin, request);
-            // At once, so that a connection's unread responses hold its next request back.
-            self.carry_out(now);
-        }
-        // Another lane first each turn: one that is never empty must not keep the others waiting.
-        self.lanes_served = self.lanes_served.wrapping_add(1);
-        let lanes = self.lanes.len();
-        let first = self.lanes_served;
-        for index in (0..lanes).map(|number| first.wrapping_add(number) % lanes) {
-            let requests = Arc::clone(&self.lanes[index].requests);
-            while left > 0
-                && !self.is_held_back()
-                && let Some(batch) = requests.receive()
-            {
-                now = self.clock.read();
-                for (origin, request) in batch.requests {
-                    left = left.saturating_sub(origin.weight(&request));
-                    self.serve_client(now, Lane::Loop(index), origin, request);
-                }
-                let service = &mut self.member.service;
-                service.forget(Lane::Loop(index), &batch.gone);
-            }
-        }
-        self.has_more_requests = left == 0;
-        now
-    }
-
-    /// Clients that left are not read for any more.
-    fn forget_gone(&mut self, now: Now) {
-        let Member {
-            replica, service, ..
-        } = &mut self.member;
-        if let Some(clients) = &mut self.clients {
-            service.forget(Lane::Clients, &clients.take_abandoned());
-        }
-        let gone = self.controllers.take_abandoned();
-        if gone.is_empty() {
-            return;
-        }
-        service.forget(Lane::Controllers, &gone);
-        for token in self.raft_service.forget(&gone) {
-            replica.forget_request(token);
-        }
-        for process in self.raft_service.take_senders(&gone) {
-            replica.on_sender_left(now, &process);
-        }
-    }
-
-    fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: ApiRequest) {
-        self.observer.on_request(now.instant, origin, &request);
-        self.member.on_client_request(now, lane, origin, request);
     }
 
     fn tick_connections(&mut self, now: Now) {
@@ -520,125 +451,14 @@ impl RaftLoop {
         }
     }
 
-    /// Carries the member's actions out.
-    fn carry_out(&mut self, now: Now) {
-        while let Some(work) = self.member.next_work(now) {
-            self.carry_out_one(now, work);
-        }
-        for (lane, responses) in self.lanes.iter().zip(&mut self.lane_responses) {
-            if !responses.is_empty()
-                && let Err(unsent) = lane.answers.send(std::mem::take(responses))
-            {
-                *responses = unsent;
-            }
-        }
-    }
-
-    fn carry_out_one(&mut self, now: Now, work: Work) {
-        let at = now.instant;
-        match work {
-            Work::Send(to, id, request) => {
-                self.peers.send(&mut self.ring, at, to, id, request);
-            }
-            Work::Respond(token, response, records) => {
-                self.observer.on_refusal(response.error());
-                let connections = &mut self.controllers;
-                let service = &mut self.raft_service;
-                service.set_stamp(self.member.replica.raft().stamp());
-                service.respond(at, connections, token, response, records);
-            }
-            Work::Answer(answer) => self.hand_out(answer),
-            Work::Log(command) => self.pass_on(command),
-            Work::Committed(end) => {
-                self.observer.on_committed(at, end);
-            }
-            Work::Became(role, epoch, leader_id, reason) => {
-                self.observer.on_became(now, role, leader_id, reason);
-                let leader = leader_id.map_or_else(|| "none".to_owned(), |id| id.to_string());
-                tracing::info!(?role, %epoch, leader, reason, "state changed");
-                let is_unknown = self.member.replica.raft().is_unknown_to_leader();
-                self.peers.announce_voter(is_unknown.then_some(epoch));
-            }
-            Work::Conflict(what, from) => self.observer.on_conflict(at, what, from),
-            Work::ReadFault(error) => self.observer.on_read_fault(at, &error),
-            Work::PersistElection(seq, election) => {
-                let are_voters_logged = self.member.replica.raft().has_voters_in_log();
-                self.background
-                    .persist_election(seq, election, are_voters_logged);
-            }
-            Work::StoreHolders(version, own, holders) => {
-                self.background.store_holders(version, own, holders)
-            }
-            Work::Read(id, plan) => self.background.read(id, plan),
-            Work::ReadSnapshot(id, read) => self.background.read_snapshot(id, read),
-            Work::Snapshot(task) => self.background.work_on_snapshot(task),
-            Work::Repair(repair, others) => self.background.repair(RepairTask {
-                repair,
-                others,
-                identity: self.raft_service.identity(),
-            }),
-            Work::Check(check) => self.background.check(check),
-            Work::Forward(forward) => self.forward(now, forward),
-        }
-    }
-
-    fn pass_on(&mut self, command: LogCommand) {
-        match &command {
-            LogCommand::Append(batch) => {
-                let role = self.member.replica.raft().role();
-                self.observer.on_append(role, batch);
-                self.background.on_append(batch.bytes.len());
-            }
-            LogCommand::Truncate { end_offset, .. } => {
-                self.observer.on_truncate();
-                tracing::warn!(
-                    %end_offset,
-                    "truncating the log: it diverged from the leader's log"
-                );
-            }
-            LogCommand::Trim { start } => {
-                tracing::info!(log_start = %start.offset, "removing old segments of the log");
-            }
-            LogCommand::Replace { at, .. } => {
-                tracing::warn!(
-                    log_start = %at.offset,
-                    "replacing the log by the snapshot of the leader, which has removed records \
-                     that this node lacks"
-                );
-            }
-            LogCommand::Prove(_) | LogCommand::Close(_) => {}
-        }
-        self.log.on_command(command);
-    }
-
-    /// Gives a response to the connection it belongs to.
-    fn hand_out(&mut self, answer: Answer) {
-        match &answer.reply {
-            Reply::Response(response) => self.observer.on_answer(response),
-            Reply::HangUp(error) => self.observer.on_refusal(*error),
-            Reply::Silence => {}
-        }
-        match answer.lane {
-            Lane::Controllers => answer.give(&mut self.controllers),
-            Lane::Clients => {
-                let clients = self.clients.as_mut();
-                answer.give(clients.expect("its request came from there"));
-            }
-            Lane::Loop(index) => {
-                if let Some(response) = answer.response() {
-                    self.unread.charge(response);
-                }
-                self.lane_responses[index].push(answer);
-            }
-        }
-    }
-
     /// Pushes what is to be submitted: responses and sends first, then the disk.
     fn submit(&mut self, now: Now, worked: Instant) {
         let ring = &mut self.ring;
         self.controllers.flush(ring);
-        self.peers.set_stamp(self.member.replica.raft().stamp());
-        self.peers.flush(ring, now.instant);
+        if self.peers.needs_flush() {
+            self.peers.set_stamp(self.member.replica.raft().stamp());
+            self.peers.flush(ring, now.instant);
+        }
         if let Some(clients) = &mut self.clients {
             clients.flush(ring);
         }
@@ -650,10 +470,8 @@ impl RaftLoop {
             Log::Split {
                 commands, pending, ..
             } => {
-                if !pending.is_empty()
-                    && let Err(unsent) = commands.send(std::mem::take(pending))
-                {
-                    *pending = unsent;
+                if !pending.is_empty() {
+                    commands.send_from(pending);
                 }
             }
         }

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use foldhash::{HashMap, HashMapExt};
 use quorate_net::connection_set::{ConnectionId, ConnectionSet, Origin};
-use quorate_net::raft_wire::{self, FromWire, Identity};
+use quorate_net::raft_wire::{self, FetchTemplate, Identity};
 use quorate_observe::metrics::ReplicationStages;
 use quorate_raft::{ErrorCode, Instant, Introduction, Request, RequestToken, Response, Stamp};
 use quorate_wire::fetch::FetchResponse;
@@ -16,18 +16,24 @@ pub struct RaftService {
     identity: Arc<Identity>,
     waiting: HashMap<RequestToken, Origin>,
     next_token: u64,
-    /// The processes behind the connections, of those that introduced themselves.
-    senders: HashMap<ConnectionId, Introduction>,
-    /// The client listeners that those processes have named, until the core hears them.
-    listeners: HashMap<ConnectionId, Vec<LeaderEndpoint>>,
-    /// The stamps of the connections of Quorate nodes: that of the last request, or what stands
-    /// for it.
-    stamps: HashMap<ConnectionId, Stamp>,
+    senders: HashMap<ConnectionId, Sender>,
     /// The stamp for responses to Quorate nodes.
     own_stamp: Option<Stamp>,
-    /// When a connection was last sent records, until they are acknowledged.
-    sent_at: HashMap<ConnectionId, Instant>,
+    template: FetchTemplate<quorate_raft::FetchResponse>,
     stages: Arc<ReplicationStages>,
+}
+
+/// What is known of the node behind a connection.
+#[derive(Default)]
+pub(crate) struct Sender {
+    /// Present if it introduced itself.
+    pub process: Option<Introduction>,
+    /// The client listeners that it has named, until the core hears them.
+    pub listeners: Option<Vec<LeaderEndpoint>>,
+    /// Of a Quorate node: the stamp of its last request, or what stands for it.
+    pub stamp: Option<Stamp>,
+    /// When it was last sent records, until they are acknowledged.
+    sent_at: Option<Instant>,
 }
 
 /// What becomes of a request on a controller listener.
@@ -50,10 +56,9 @@ impl RaftService {
             waiting: HashMap::new(),
             next_token: 1,
             senders: HashMap::new(),
-            listeners: HashMap::new(),
-            stamps: HashMap::new(),
+
             own_stamp: None,
-            sent_at: HashMap::new(),
+            template: FetchTemplate::default(),
             stages,
         }
     }
@@ -67,6 +72,7 @@ impl RaftService {
     /// This node has taken the cluster id of its quorum.
     pub(crate) fn set_identity(&mut self, identity: Arc<Identity>) {
         self.identity = identity;
+        self.template = FetchTemplate::default();
     }
 
     /// `cluster.id` of this node.
@@ -75,32 +81,47 @@ impl RaftService {
         &self.identity.cluster_id
     }
 
-    /// Routes a request.
-    pub fn on_request(&mut self, origin: Origin, request: ApiRequest) -> Routed {
-        self.measure_wire(&origin, &request);
-        let stamp = match &request {
+    /// Routes a request. One that is not for the core is taken out of its place.
+    #[inline]
+    pub(crate) fn route(&mut self, origin: &Origin, request: &mut ApiRequest) -> Routed {
+        let stamp = match &*request {
             ApiRequest::ApiVersions(request) => raft_wire::implied_stamp(request),
             other => raft_wire::request_stamp(other),
         };
-        if let Some(stamp) = stamp {
-            self.stamps.insert(origin.connection, stamp);
+        if stamp.is_some() {
+            let sender = self.senders.entry(origin.connection).or_default();
+            sender.stamp = stamp;
+            sender.measure_wire(origin, request, &self.stages);
+        } else if let Some(sender) = self.senders.get_mut(&origin.connection) {
+            sender.measure_wire(origin, request, &self.stages);
         }
-        match raft_wire::request_from_wire(&self.identity, request) {
-            FromWire::Raft(mut request) => {
-                if let Request::Fetch(fetch) = &mut request {
-                    fetch.connection = origin.connection.number();
-                }
-                if let Request::FetchSnapshot(fetch) = &mut request {
-                    fetch.connection = origin.connection.number();
+        match raft_wire::raft_request(&self.identity, request) {
+            Some(Ok(mut request)) => {
+                match &mut request {
+                    Request::Fetch(fetch) => fetch.connection = origin.connection.number(),
+                    Request::FetchSnapshot(fetch) => fetch.connection = origin.connection.number(),
+                    _ => {}
                 }
                 let token = RequestToken(self.next_token);
                 self.next_token += 1;
-                self.waiting.insert(token, origin);
+                self.waiting.insert(token, *origin);
                 Routed::Raft(token, request)
             }
-            FromWire::Refused(refusal) => Routed::Refused(refusal),
+            Some(Err(refusal)) => Routed::Refused(*refusal),
+            None => self.route_other(origin.connection, stamp, request.take()),
+        }
+    }
+
+    #[inline(never)]
+    fn route_other(
+        &mut self,
+        connection: ConnectionId,
+        stamp: Option<Stamp>,
+        request: ApiRequest,
+    ) -> Routed {
+        match &request {
             // The core never sees a repair. Batches of another history must not be mixed in.
-            FromWire::Other(ApiRequest::Fetch(_))
+            ApiRequest::Fetch(_)
                 if (self.own_stamp.zip(stamp)).is_some_and(|(own, its)| may_differ(&own, &its)) =>
             {
                 let mut refusal = ApiResponse::Fetch(FetchResponse {
@@ -108,25 +129,27 @@ impl RaftService {
                     ..FetchResponse::default()
                 });
                 raft_wire::stamp_response(&mut refusal, self.own_stamp);
-                Routed::Refused(refusal)
+                return Routed::Refused(refusal);
             }
-            FromWire::Other(other) => {
-                if let ApiRequest::ApiVersions(request) = &other
-                    && let Some(process) = raft_wire::process_from_wire(&request.process)
-                {
-                    self.senders.insert(origin.connection, process);
-                    let listeners = request.process[0].client_listeners.clone();
-                    self.listeners.insert(origin.connection, listeners);
-                }
-                Routed::Other(other)
+            ApiRequest::ApiVersions(request) if !request.process.is_empty() => {
+                let sender = self.senders.entry(connection).or_default();
+                sender.process = raft_wire::process_from_wire(&request.process);
+                sender.listeners = Some(request.process[0].client_listeners.clone());
             }
+            _ => {}
         }
+        Routed::Other(request)
+    }
+
+    /// The Quorate node behind a connection.
+    pub(crate) fn node_of(&self, connection: ConnectionId) -> Option<&Sender> {
+        self.senders.get(&connection)
     }
 
     /// The process behind a connection, if it introduced itself.
     #[must_use]
     pub fn sender(&self, connection: ConnectionId) -> Option<&Introduction> {
-        self.senders.get(&connection)
+        self.node_of(connection)?.process.as_ref()
     }
 
     /// The process behind a connection and its client listeners, once after its introduction.
@@ -135,14 +158,9 @@ impl RaftService {
         connection: ConnectionId,
         is_heard: impl Fn(&Introduction) -> bool,
     ) -> Option<(&Introduction, Vec<LeaderEndpoint>)> {
-        self.listeners.get(&connection)?;
-        let process = self.senders.get(&connection).filter(|one| is_heard(one))?;
-        Some((process, self.listeners.remove(&connection)?))
-    }
-
-    /// The stamp of the request that has just come on a connection.
-    pub(crate) fn stamp_of(&self, connection: ConnectionId) -> Option<Stamp> {
-        self.stamps.get(&connection).copied()
+        let sender = self.senders.get_mut(&connection)?;
+        let process = sender.process.as_ref().filter(|one| is_heard(one))?;
+        Some((process, sender.listeners.take()?))
     }
 
     /// Puts this stamp on all further responses to Quorate nodes, and compares repairs with it.
@@ -154,67 +172,81 @@ impl RaftService {
     pub fn take_senders(&mut self, gone: &[ConnectionId]) -> Vec<Introduction> {
         let senders = gone.iter();
         senders
-            .filter_map(|connection| self.senders.remove(connection))
+            .filter_map(|connection| self.senders.remove(connection)?.process)
             .collect()
-    }
-
-    /// Between a response with records and the Fetch that acknowledges them lies the way there and
-    /// back, and the work that the follower tells of.
-    fn measure_wire(&mut self, origin: &Origin, request: &ApiRequest) {
-        if let Some(worked_us) = raft_wire::worked_us(request)
-            && let Some(sent_at) = self.sent_at.remove(&origin.connection)
-        {
-            let round = origin.received.0.saturating_sub(sent_at.0);
-            self.stages
-                .wire
-                .record(round.saturating_sub(worked_us * 1000));
-        }
     }
 
     /// Forgets the requests of connections that are gone: the tokens that the core need not
     /// respond.
     pub fn forget(&mut self, gone: &[ConnectionId]) -> Vec<RequestToken> {
-        self.sent_at
-            .retain(|connection, _| !gone.contains(connection));
-        self.stamps
-            .retain(|connection, _| !gone.contains(connection));
-        self.listeners
-            .retain(|connection, _| !gone.contains(connection));
         let is_gone = |_: &RequestToken, origin: &mut Origin| gone.contains(&origin.connection);
         let forgotten = self.waiting.extract_if(is_gone);
         forgotten.map(|(token, _)| token).collect()
     }
 
     /// Sends the core's response to the requester, unless that is gone.
-    pub fn respond(
+    #[inline]
+    pub(crate) fn send(
         &mut self,
         now: Instant,
         connections: &mut ConnectionSet,
         token: RequestToken,
-        response: Response,
-        records: Vec<Bytes>,
+        response: &Response,
+        records: &mut Vec<Bytes>,
     ) {
         let Some(origin) = self.waiting.remove(&token) else {
             return;
         };
-        let version = origin.version;
-        if !records.is_empty() {
-            self.sent_at.insert(origin.connection, now);
+        let mut held_us = None;
+        if let Some(sender) = self.senders.get_mut(&origin.connection) {
+            if !records.is_empty() {
+                sender.sent_at = Some(now);
+            }
+            // A repair sends a stamp, and no introduction.
+            let is_quorate =
+                sender.process.is_some() || sender.stamp.is_some_and(|stamp| !stamp.is_older);
+            held_us = is_quorate.then(|| {
+                i32::try_from(now.0.saturating_sub(origin.received.0) / 1000).unwrap_or(-1)
+            });
         }
-        let mut wire = raft_wire::response_to_wire(&self.identity, version, response, records);
-        // A repair sends a stamp, and no introduction.
-        let has_stamp = || {
-            self.stamp_of(origin.connection)
-                .is_some_and(|it| !it.is_older)
-        };
-        if self.senders.contains_key(&origin.connection) || has_stamp() {
+        if let (Response::Fetch(fetch), Some(held_us)) = (response, held_us)
+            && let Some(template) = self.template.of(
+                &self.identity,
+                origin.version,
+                fetch,
+                &self.own_stamp,
+                held_us,
+            )
+            && connections.respond_like(origin, template, records)
+        {
+            return;
+        }
+        let mut wire = raft_wire::response_to_wire(
+            &self.identity,
+            origin.version,
+            response.clone(),
+            std::mem::take(records),
+        );
+        if let Some(held_us) = held_us {
             raft_wire::stamp_response(&mut wire, self.own_stamp);
             if let ApiResponse::Fetch(fetch) = &mut wire {
-                let held_us = now.0.saturating_sub(origin.received.0) / 1000;
-                fetch.held_us = i32::try_from(held_us).unwrap_or(-1);
+                fetch.held_us = held_us;
             }
         }
         connections.respond(origin, &wire);
+    }
+}
+
+impl Sender {
+    /// Between a response with records and the Fetch that acknowledges them lies the way there and
+    /// back, and the work that the follower tells of.
+    fn measure_wire(&mut self, origin: &Origin, request: &ApiRequest, stages: &ReplicationStages) {
+        if let Some(worked_us) = raft_wire::worked_us(request)
+            && let Some(sent_at) = self.sent_at.take()
+        {
+            let round = origin.received.0.saturating_sub(sent_at.0);
+            stages.wire.record(round.saturating_sub(worked_us * 1000));
+        }
     }
 }
 

@@ -411,6 +411,7 @@ impl Node {
             first_batch: first.map(|first| (first.epoch, first.crc)),
             process: Some((introduction.clone(), opened.holders)),
             may_lead: !self.guard.is_locked(),
+            notices_silence: self.config.is_fetch_timeout_adaptive(),
             ..StoredState::plain(opened.election, log_state)
         };
         let store = |write: &_| store_history(&self.config.topic_dir(), write);

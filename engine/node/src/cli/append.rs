@@ -25,6 +25,7 @@ const LINES_IN_FLIGHT_MAX: usize = 32;
 pub(super) fn run(args: AppendArgs) -> Result<(), CliError> {
     let lines = read_lines()?;
     run_on_quorum(async |search| append(&args, &lines, search).await)
+        .map_err(|error| error.if_unknown("Lines without a printed offset may be committed or not"))
 }
 
 async fn append(
@@ -132,8 +133,11 @@ fn print_offset(output: &mut Option<Output>, offset: Offset, elapsed: Duration) 
     let ms = elapsed.as_secs_f64() * 1000.0;
     let line = format_args!("offset {offset} committed in {ms:.3} ms");
     if let Some(out) = output
-        && out.line(line).and_then(|()| out.flush()).is_err()
+        && let Err(error) = out.line(line).and_then(|()| out.flush())
     {
+        if error.kind() != io::ErrorKind::BrokenPipe {
+            tracing::warn!(%error, "the append goes on, but its offsets cannot be printed");
+        }
         *output = None;
     }
 }

@@ -275,6 +275,12 @@ impl Failure {
     /// The exit code and the message.
     pub(super) fn ending(&self) -> (u8, String) {
         match self {
+            // A wrong setting is no failure of the input.
+            Self::Known(CliError::Io(error))
+                if error.kind() == io::ErrorKind::InvalidInput && error.get_ref().is_some() =>
+            {
+                (1, error.to_string())
+            }
             Self::Known(error) => (error.exit_code(), error.to_string()),
             Self::Refused(reason) => (1, reason.clone()),
             Self::Key(error @ KeyError::ConditionFailed(_)) => (4, error.to_string()),
@@ -311,6 +317,14 @@ impl From<StorageError> for CliError {
 }
 
 impl CliError {
+    /// Adds `advice` if the command gave up, because a leader may have taken its request.
+    pub(super) fn if_unknown(mut self, advice: &str) -> Self {
+        if let Self::NoAnswer { answers, .. } = &mut self {
+            *answers = format!("{}. {advice}", answers.trim_end_matches('.'));
+        }
+        self
+    }
+
     /// With what the process ends: see [`ServerError::exit_code`]; 1 for all other failures.
     #[must_use]
     pub fn exit_code(&self) -> u8 {

@@ -18,9 +18,15 @@ pub(super) fn change(
     work: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
     let (Addresses(ref addresses), kind) = bootstrap.addresses()?;
-    run_on_quorum(async |search| {
+    let mut has_reached_leader = false;
+    let done = run_on_quorum(async |search| {
         let mut client = connect(addresses, kind, options(&bootstrap.quorum.topic), search).await?;
+        has_reached_leader = true;
         work(&mut client).await
+    });
+    done.map_err(|error| match has_reached_leader {
+        true => error.if_unknown("A change may be stored all the same, so check the result"),
+        false => error,
     })
 }
 

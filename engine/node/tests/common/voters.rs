@@ -9,7 +9,12 @@ use std::time::Duration;
 
 /// Voters that run beside few others. Tests that measure add `alone()`.
 pub fn voters(count: u16) -> VotersBuilder {
-    Voters::of(count).program(QUORATE).among_few()
+    // Tests starve each other of CPU time. Such a stall must not replace a leader.
+    let timeout = "controller.quorum.fetch.timeout.ms=2000";
+    Voters::of(count)
+        .program(QUORATE)
+        .setting(timeout)
+        .among_few()
 }
 
 /// One voter, which may run beside any others.

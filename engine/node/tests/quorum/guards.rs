@@ -520,15 +520,20 @@ fn node_without_a_login_does_not_claim_to_lack_a_user_of_its_file() -> TestResul
 /// The replacement of a node runs beside it for some time.
 #[test]
 fn change_of_rules_fails_while_two_nodes_have_one_id() -> TestResult {
-    change_rules_beside_a_second(2)
+    change_rules_beside_a_second(2, false)
+}
+
+#[test]
+fn change_of_rules_fails_while_a_copy_of_an_observer_runs() -> TestResult {
+    change_rules_beside_a_second(2, true)
 }
 
 #[test]
 fn change_of_rules_fails_while_a_node_has_the_id_of_the_leader() -> TestResult {
-    change_rules_beside_a_second(1)
+    change_rules_beside_a_second(1, false)
 }
 
-fn change_rules_beside_a_second(id: i32) -> TestResult {
+fn change_rules_beside_a_second(id: i32, is_copy: bool) -> TestResult {
     let setting = format!("node.id={id}");
     let mut secured = Secured::of(voters(1).observers(2))?;
     let voters = &mut secured.voters;
@@ -542,6 +547,9 @@ fn change_rules_beside_a_second(id: i32) -> TestResult {
         &meta,
         fs::read_to_string(&meta)?.replace("node.id=3", &setting),
     )?;
+    if is_copy {
+        fs::copy(voters.data_dir(id).join("meta.properties"), &meta)?;
+    }
     voters.set(3, &setting)?;
     voters.start(3)?;
     wait_for("the leader knows both", s(60), || {

@@ -45,6 +45,7 @@ mod retention;
 mod secured;
 mod short_timeouts;
 mod signals;
+mod silent_leader;
 mod snapshot_space;
 mod soak;
 mod stale_readers;

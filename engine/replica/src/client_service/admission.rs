@@ -6,11 +6,13 @@ use super::final_errors::{Judgement, Numbered, OpenBatches, RefusedBatches, is_r
 use super::known_errors::known_error;
 use crate::replica::{AppendError, ProduceError, Produced, Replica};
 use crate::work::batch_check::{Verdicts, without_key};
+use bytes::Bytes;
 use quorate_format::{
     BatchError, BatchInfo, Codec, Decompressor, FailedCondition, LoggedRefusal, inspect_produced,
 };
 use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::SequenceError;
+use quorate_storage::tail::NewBatch;
 use quorate_wire::ApiKey;
 use quorate_wire::produce::RecordError;
 
@@ -105,7 +107,7 @@ impl Admission {
         &mut self,
         cx: &mut Context,
         requester: Requester,
-        records: Option<&[u8]>,
+        records: Option<Bytes>,
         numbered: Option<Numbered>,
         (verdicts, place): (&Verdicts, usize),
     ) -> Result<Produced, Refusal> {
@@ -120,15 +122,16 @@ impl Admission {
                 ErrorCode::MESSAGE_TOO_LARGE,
                 "the request is larger than quorate.frame.max.bytes. Send smaller batches",
             )),
-            false => inspect_produced(records).map_err(Refusal::of_batch),
+            false => inspect_produced(&records).map_err(Refusal::of_batch),
         };
         let is_malformed = checked.is_err() && !requester.origin.slot.is_discarded();
         let checked = checked.and_then(|found| {
-            check_rules(cx, requester, records, found.0, || verdicts.of(place)).map(|()| found)
+            check_rules(cx, requester, &records, found.0, || verdicts.of(place)).map(|()| found)
         });
         let now = cx.now;
         let append = |replica: &mut Replica, found| {
-            let produced = replica.append_if_met(now, records, found, verdicts.keys_of(place));
+            let batch = NewBatch::of_frame(records, requester.origin.frame_bytes);
+            let produced = replica.append_if_met(now, batch, found, verdicts.keys_of(place));
             produced.map_err(|error| Refusal::of_append(requester, error))
         };
         // The numbers of a corrupt batch prove nothing, and its retry may be sound.

@@ -11,6 +11,7 @@ use crate::work::batch_check::{BatchCheck, CheckId, Verdicts};
 use crate::work::response::Answer;
 use quorate_raft::{Instant, Offset};
 use quorate_wire::produce::ProduceRequest;
+use std::mem::take;
 
 #[derive(Default)]
 pub(super) struct Appends {
@@ -20,6 +21,10 @@ pub(super) struct Appends {
 }
 
 impl Waits for Appends {
+    fn needs_each_turn(&self) -> bool {
+        self.held.len() > 0 || self.checks.has_ready()
+    }
+
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.held.forget(is_gone);
         self.checks.forget(is_gone);
@@ -54,23 +59,23 @@ impl Appends {
         &mut self,
         cx: &mut Context,
         requester: Requester,
-        mut request: ProduceRequest,
+        request: &mut ProduceRequest,
     ) {
         if let Some(line) = self.checks.line_of(requester) {
-            return line.push_back((requester, request));
+            return line.push_back((requester, take(request)));
         }
         if !cx.broker.refuses_appends && self.held.must_wait(cx.now.instant, cx.replica) {
-            return self.held.push(requester, request);
+            return self.held.push(requester, take(request));
         }
         let rules = (cx.broker.options.rules, cx.replica.key_rules());
         // A node that does not lead refuses every batch, whatever is in it.
         let verdicts = match cx.broker.takes_appends(cx.replica) {
-            true => self.checks.at_once(rules, &mut request),
+            true => self.checks.at_once(rules, request),
             false => Some(Verdicts::default()),
         };
         match verdicts {
-            Some(verdicts) => self.commits.produce(cx, requester, &request, &verdicts),
-            None => self.checks.hand_out(rules, requester, request),
+            Some(verdicts) => self.commits.produce(cx, requester, request, &verdicts),
+            None => self.checks.hand_out(rules, requester, take(request)),
         }
     }
 
@@ -82,7 +87,7 @@ impl Appends {
         &mut self,
         cx: &mut Context,
         id: CheckId,
-        request: ProduceRequest,
+        mut request: ProduceRequest,
         verdicts: &Verdicts,
     ) {
         let Some(Line { first, mut others }) = self.checks.finish(id) else {
@@ -90,10 +95,10 @@ impl Appends {
         };
         match self.held.must_wait(cx.now.instant, cx.replica) {
             true => self.held.push(first, request),
-            false => self.commits.produce(cx, first, &request, verdicts),
+            false => self.commits.produce(cx, first, &mut request, verdicts),
         }
-        while let Some((requester, request)) = others.pop_front() {
-            self.take(cx, requester, request);
+        while let Some((requester, mut request)) = others.pop_front() {
+            self.take(cx, requester, &mut request);
             if let Some(line) = self.checks.line_of(first) {
                 *line = others;
                 return;
@@ -107,8 +112,8 @@ impl Appends {
             .held
             .release(cx.now.instant, cx.replica, cx.broker.refuses_appends);
         if let Some(requests) = released {
-            for (requester, request) in requests {
-                self.take(cx, requester, request);
+            for (requester, mut request) in requests {
+                self.take(cx, requester, &mut request);
             }
         }
     }

@@ -81,6 +81,10 @@ pub(super) struct Changes {
 }
 
 impl Waits for Changes {
+    fn needs_each_turn(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.waiting.retain(|change| !is_gone(change.requester));
     }

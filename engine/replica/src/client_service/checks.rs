@@ -47,6 +47,10 @@ pub(super) struct Checks {
 }
 
 impl Checks {
+    pub(super) fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
     /// Checks a request, unless that takes too long.
     pub(super) fn at_once(
         &mut self,
@@ -125,6 +129,7 @@ impl Checks {
     /// The next of those that wait. Every other one is of the connection that has had the fewest
     /// turns, so that a few with much to decompress do not keep all others waiting; the rest are
     /// those that have waited longest, so that nobody waits for ever.
+    #[inline]
     pub(super) fn next(&mut self) -> Option<BatchCheck> {
         if self.handed_out.len() - self.ready.len() >= HANDED_OUT_MAX {
             return None;

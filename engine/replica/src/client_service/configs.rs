@@ -366,6 +366,15 @@ fn without_policy(resource: &AlteredResource) -> AlteredResourceResponse {
                  (cleanup.policy and its settings, of the log's topic). Its replication cannot be \
                  throttled: leave --throttle out"
             .to_owned(),
+        false
+            if POLICY_SETTINGS.contains(&&*config.name)
+                || ConditionSettings::NAMES.contains(&&*config.name) =>
+        {
+            format!(
+                "{} cannot be set here. Name the log's topic (--topic), not \"{:.100}\"",
+                config.name, resource.resource_name
+            )
+        }
         false => format!(
             "{:.100} cannot be set here. A quorum has only these settings, of the log's topic: {}",
             config.name,

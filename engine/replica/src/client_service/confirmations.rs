@@ -30,6 +30,10 @@ struct Waiting {
 pub(super) struct Confirmations(VecDeque<Waiting>);
 
 impl Waits for Confirmations {
+    fn needs_each_turn(&self) -> bool {
+        !self.0.is_empty()
+    }
+
     fn deadline(&self) -> Option<Instant> {
         self.0.front().map(|first| first.deadline)
     }

@@ -33,6 +33,11 @@ pub(super) trait Waits {
         None
     }
 
+    /// Whether the part waits for something that any turn may bring.
+    fn needs_each_turn(&self) -> bool {
+        false
+    }
+
     /// Refuses the requests that only a leader can serve.
     fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, _: &mut Vec<Answer>) {}
 }

@@ -104,6 +104,10 @@ fn refusal_for_member(response: &ApiResponse) -> Option<ApiResponse> {
 }
 
 impl Waits for Groups {
+    fn needs_each_turn(&self) -> bool {
+        !self.waiting.is_empty() || !self.unstored.is_empty()
+    }
+
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.waiting.retain(|one| !is_gone(one.requester));
         if let Some(coordinator) = &mut self.coordinator {

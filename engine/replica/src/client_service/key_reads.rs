@@ -46,6 +46,10 @@ pub(super) struct KeyReads {
 }
 
 impl Waits for KeyReads {
+    fn needs_each_turn(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.waiting.retain(|read| !is_gone(read.requester));
         self.reading.retain(|_, read| !is_gone(read.requester));

@@ -83,7 +83,7 @@ impl Commits {
         &mut self,
         cx: &mut Context,
         requester: Requester,
-        request: &ProduceRequest,
+        request: &mut ProduceRequest,
         verdicts: &Verdicts,
     ) {
         let mut response = ProduceResponse::default();
@@ -91,9 +91,9 @@ impl Commits {
         let mut end = None;
         let mut refused = None;
         let mut is_behind_append = false;
-        for topic in &request.topic_data {
+        for topic in &mut request.topic_data {
             let mut partitions = Few::with_capacity(topic.partition_data.len());
-            for partition in &topic.partition_data {
+            for partition in &mut topic.partition_data {
                 let checked = (verdicts, batches.len());
                 let fault = cx.broker.topic_fault(
                     requester.origin,
@@ -101,8 +101,11 @@ impl Commits {
                     topic.topic_id,
                     partition.index,
                 );
-                let records = partition.records.as_deref();
-                let numbered = records.filter(|_| fault.is_none()).and_then(Numbered::of);
+                let records = partition.records.take();
+                let numbered = records
+                    .as_deref()
+                    .filter(|_| fault.is_none())
+                    .and_then(Numbered::of);
                 let taken = match fault.or_else(|| node_fault(cx.broker, cx.replica, request.acks))
                 {
                     Some(error) => Err(Refusal::bare(error)),
@@ -164,7 +167,15 @@ impl Commits {
 
     /// Lets an append wait, in the order of what they wait for. A duplicate waits for less than
     /// those that came before it.
+    #[inline(always)]
     fn park(&mut self, append: Append) {
+        if self
+            .appends
+            .back()
+            .is_none_or(|last| last.end <= append.end)
+        {
+            return self.appends.push_back(append);
+        }
         let place = self
             .appends
             .partition_point(|waiting| waiting.end <= append.end);
@@ -172,6 +183,7 @@ impl Commits {
     }
 
     /// Makes the response. Every response to a Produce leaves through here.
+    #[inline(always)]
     fn finish_append(&mut self, mut append: Append) -> Answer {
         let (requester, arrived) = (append.requester, append.arrived);
         for (partition, batch) in append.results() {
@@ -192,10 +204,12 @@ impl Commits {
 
     /// Responds to the appends below `high_watermark`.
     pub(super) fn on_commit(&mut self, high_watermark: Offset, responses: &mut Vec<Answer>) {
-        while let Some(append) = self
+        while self
             .appends
-            .pop_front_if(|append| append.end <= high_watermark)
+            .front()
+            .is_some_and(|append| append.end <= high_watermark)
         {
+            let append = self.appends.pop_front().expect("there is one");
             responses.push(self.finish_append(append));
         }
     }
@@ -206,6 +220,13 @@ impl Commits {
             return;
         }
         self.next_sweep = cx.now.instant.plus_ms(TIMEOUT_SWEEP_MS);
+        if self
+            .appends
+            .iter()
+            .all(|append| append.deadline > cx.now.instant)
+        {
+            return;
+        }
         let (late, waiting): (VecDeque<_>, VecDeque<_>) = self
             .appends
             .drain(..)

@@ -30,6 +30,8 @@ const FETCH_WAIT_MAX_MS: u64 = 30_000;
 /// How soon readers that the disk has no room for ask again.
 const BUSY_RETRY_MS: u64 = 5;
 
+const SPARE_MAX: usize = 1024;
+
 /// The Fetches that wait.
 pub(super) struct Readers {
     /// They have too little to read yet.
@@ -41,6 +43,10 @@ pub(super) struct Readers {
     busy: VecDeque<Reader>,
     busy_retry: Instant,
     ahead: ReadAhead,
+    /// Responses for one partition that have left. New ones use their memory.
+    spare: Vec<Vec<FetchTopicResponse>>,
+    /// The memory for the next list of parked readers.
+    woken: Vec<Reader>,
     /// What readers may be given until the loop says anew.
     pub room: AnswerRoom,
 }
@@ -54,6 +60,8 @@ impl Default for Readers {
             busy: VecDeque::new(),
             busy_retry: Instant(0),
             ahead: ReadAhead::default(),
+            spare: Vec::new(),
+            woken: Vec::new(),
             room: AnswerRoom {
                 plenty: usize::MAX,
                 last: usize::MAX,
@@ -63,6 +71,10 @@ impl Default for Readers {
 }
 
 impl Waits for Readers {
+    fn needs_each_turn(&self) -> bool {
+        self.room.last == 0
+    }
+
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.parked.retain(|reader| !is_gone(reader.requester));
         self.busy.retain(|reader| !is_gone(reader.requester));
@@ -91,12 +103,33 @@ impl Readers {
         self.parked.len() + self.reading.len() + self.busy.len()
     }
 
+    pub(super) fn recycle(&mut self, replica: &mut Replica, response: &mut FetchResponse) {
+        if let [topic] = &mut response.responses[..]
+            && let [partition] = &mut topic.partitions[..]
+            && partition.error_code.is_none()
+            && self.spare.len() < SPARE_MAX
+        {
+            replica.recycle(std::mem::take(&mut partition.records));
+            topic.partitions.clear();
+            self.spare.push(std::mem::take(&mut response.responses));
+        }
+    }
+
     pub(super) fn fetch(&mut self, cx: &mut Context, requester: Requester, request: &FetchRequest) {
-        let mut response = FetchResponse::default();
+        let mut response = FetchResponse {
+            responses: self.spare.pop().unwrap_or_default(),
+            ..Default::default()
+        };
+        response
+            .responses
+            .resize_with(request.topics.len(), Default::default);
         let mut found: Option<(usize, usize, &FetchPartition)> = None;
         let mut faulty = false;
         for (topic_index, topic) in request.topics.iter().enumerate() {
-            let mut partitions = Vec::with_capacity(topic.partitions.len());
+            let place = &mut response.responses[topic_index];
+            place.topic.clone_from(&topic.topic);
+            place.topic_id = topic.topic_id;
+            place.partitions.reserve_exact(topic.partitions.len());
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let fault = fetch_fault(
                     cx.broker,
@@ -115,18 +148,13 @@ impl Readers {
                 if fault.is_none() {
                     found = Some((topic_index, index, partition));
                 }
-                partitions.push(FetchPartitionResponse {
+                place.partitions.push(FetchPartitionResponse {
                     partition_index: partition.partition,
                     error_code: fault.unwrap_or_default(),
                     high_watermark: Offset(-1),
                     ..Default::default()
                 });
             }
-            response.responses.push(FetchTopicResponse {
-                topic: topic.topic.clone(),
-                topic_id: topic.topic_id,
-                partitions,
-            });
         }
         let wait_ms = positive_ms(request.max_wait_ms).min(FETCH_WAIT_MAX_MS);
         // A Fetch that already has something to say does not wait, nor one that wants no records.
@@ -302,9 +330,14 @@ impl Readers {
     /// The high watermark moved: readers get what is new.
     pub(super) fn on_commit(&mut self, cx: &mut Context) {
         self.parked_until = None;
-        for reader in std::mem::take(&mut self.parked) {
+        if self.parked.is_empty() {
+            return;
+        }
+        let mut woken = std::mem::replace(&mut self.parked, std::mem::take(&mut self.woken));
+        for reader in woken.drain(..) {
             self.read(cx, reader);
         }
+        self.woken = woken;
     }
 
     /// Responds to the readers that have waited long enough, and reads for those that the disk had

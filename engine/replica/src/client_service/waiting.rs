@@ -30,6 +30,10 @@ macro_rules! waiting {
                 Instant::earliest([$(self.$name.deadline(),)*])
             }
 
+            fn needs_each_turn(&self) -> bool {
+                $(self.$name.needs_each_turn())||*
+            }
+
             fn on_leadership_lost(
                 &mut self,
                 broker: &Broker,

@@ -87,7 +87,7 @@ impl Replica {
                 false => CommittedRead::Busy,
             };
         }
-        match self.tail.read(from, bytes_max, high_watermark) {
+        match self.tail.lend(from, bytes_max, high_watermark) {
             Some(parts) if parts.is_empty() => CommittedRead::AtEnd,
             Some(parts) => CommittedRead::Records(parts),
             None if !self.may_read_disk() || !self.reads.has_room_for_consumer() => {
@@ -156,6 +156,6 @@ impl Replica {
             }
             Err(error) => Err(self.on_snapshot_unreadable(error)),
         };
-        self.emitted.push(Emitted::ConsumerRead(id, records));
+        self.emitted.push_back(Emitted::ConsumerRead(id, records));
     }
 }

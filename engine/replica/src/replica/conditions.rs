@@ -13,6 +13,7 @@ use quorate_format::{
     Condition, ConditionSettings, Conditions, FailedCondition, LoggedRefusal,
 };
 use quorate_raft::{CONDITIONS_IN_LOG, Offset, VoterChangeError};
+use quorate_storage::tail::NewBatch;
 use std::ops::RangeInclusive;
 
 /// The reason why a checked batch is not appended.
@@ -102,10 +103,11 @@ impl Replica {
     pub(crate) fn append_if_met(
         &mut self,
         now: Now,
-        batch: &[u8],
+        new: NewBatch,
         (info, has_conditions): (BatchInfo, bool),
         hashed: Option<&BatchKeys>,
     ) -> Result<Produced, AppendError> {
+        let batch = new.bytes();
         self.check_room(batch)?;
         let base = self.raft.log_end_offset();
         if let Some(keys) = hashed {
@@ -124,7 +126,7 @@ impl Replica {
             self.derived.keys.scratch = keys;
             checked?;
         }
-        let produced = self.append_produced(now, batch, &info);
+        let produced = self.append_produced(now, new, &info);
         Ok(produced.inspect_err(|_| self.derived.keys.on_truncate(base))?)
     }
 

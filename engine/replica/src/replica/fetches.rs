@@ -22,7 +22,7 @@ impl Replica {
         let mut records = Vec::new();
         if let Some(from) = response.records_from {
             let bytes_max = usize::try_from(max_bytes).unwrap_or(0);
-            match self.tail.read(from, bytes_max, end) {
+            match self.tail.lend(from, bytes_max, end) {
                 Some(parts) => records = parts,
                 // An error makes the replica ask again after its backoff.
                 None if !self.may_read_disk() || !self.reads.has_room() => {

@@ -6,6 +6,7 @@ use super::Replica;
 use crate::now::Now;
 use quorate_format::BatchInfo;
 use quorate_raft::{ErrorCode, LeaderInfo, Offset};
+use quorate_storage::tail::NewBatch;
 use quorate_storage::{ProducerBatch, SequenceCheck, SequenceError, StampedBatch};
 use std::ops::Range;
 
@@ -99,12 +100,13 @@ impl Replica {
     pub(crate) fn append_produced(
         &mut self,
         now: Now,
-        batch: &[u8],
+        batch: NewBatch,
         info: &BatchInfo,
     ) -> Result<Produced, ProduceError> {
+        let bytes = batch.bytes().len();
         let placed = self.append_as_leader(now, batch, info.count.unsigned_abs());
         let placed = placed.map_err(ProduceError::NotLeader)?;
-        self.catch_up.on_append(now.instant, batch.len());
+        self.catch_up.on_append(now.instant, bytes);
         Ok(Produced::Appended {
             base_offset: placed.start,
             end_offset: placed.end,
@@ -112,10 +114,10 @@ impl Replica {
     }
 
     /// Gives a batch of `count` records its offsets, and appends it.
-    pub(super) fn append_as_leader(
+    pub(super) fn append_as_leader<'a>(
         &mut self,
         now: Now,
-        batch: &[u8],
+        batch: impl Into<NewBatch<'a>>,
         count: u32,
     ) -> Result<Range<Offset>, LeaderInfo> {
         let appended = self
@@ -124,7 +126,7 @@ impl Replica {
             .map_err(|refused| refused.leader)?;
         let (base_offset, epoch) = (appended.base_offset, appended.epoch);
         let end_offset = Offset(base_offset.0 + i64::from(count));
-        let bytes = self.tail.stamp(batch, base_offset, epoch);
+        let bytes = self.tail.place(batch.into(), base_offset, epoch);
         self.append(
             now,
             StampedBatch {

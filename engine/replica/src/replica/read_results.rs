@@ -47,7 +47,7 @@ impl Replica {
             _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
         };
         match read {
-            PendingRead::Consumer => self.emitted.push(Emitted::ConsumerRead(id, records)),
+            PendingRead::Consumer => self.emitted.push_back(Emitted::ConsumerRead(id, records)),
             PendingRead::Scrub => self.on_scrubbed(records.as_ref().ok(), damaged),
             PendingRead::Replay => self.derived.replay.on_read(id, records.ok()),
             PendingRead::Keys => self.derived.keys.on_read(id, records.ok()),

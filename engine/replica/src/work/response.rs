@@ -50,8 +50,14 @@ impl Answer {
 
     /// Hands the response to the set it belongs to.
     pub fn give(self, connections: &mut ConnectionSet) {
-        match self.reply {
-            Reply::Response(response) => connections.respond(self.origin, &response),
+        self.show(connections);
+    }
+
+    /// The same for a caller that uses its memory again.
+    #[doc(hidden)]
+    pub fn show(&self, connections: &mut ConnectionSet) {
+        match &self.reply {
+            Reply::Response(response) => connections.respond(self.origin, response),
             Reply::Silence => connections.skip(self.origin),
             Reply::HangUp(_) => connections.hang_up(self.origin),
         }

@@ -7,6 +7,8 @@
 //! 2. Registering reports the present state as a change, so what came between the first try and the
 //!    registration is reported too.
 //! 3. A change that finds no operation waiting is dropped; the next operation is tried first.
+//! 4. A receive that leaves room in its buffer has emptied the socket, which is as good as EAGAIN.
+//!    That does not hold once the end of the stream, an error or urgent data was reported.
 //!
 //! A descriptor's number says nothing once it was closed: a socket is known by its `Arc`, of which
 //! the registration keeps a weak half.
@@ -15,12 +17,13 @@ use crate::completion::{Completion, CompletionKind};
 use crate::op::{Op, part_to_send};
 use crate::slots::{Key, Slots};
 use crate::waker::WakeState;
+use bytes::Bytes;
 use rustix::buffer::spare_capacity;
 use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::{Errno, ioctl_fionbio};
+use rustix::io::{Errno, ioctl_fionbio, retry_on_intr};
 use rustix::net::sockopt::socket_error;
-use rustix::net::{RecvFlags, SendFlags, SocketFlags, accept_with, connect, recv, send};
+use rustix::net::{RecvFlags, SendFlags, SocketFlags, accept_with, connect, recv, send, sendmsg};
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
@@ -53,6 +56,10 @@ pub(super) struct Sockets {
 struct Endpoint {
     /// The socket that epoll watches under this number, if it is still that one.
     registered: Weak<OwnedFd>,
+    /// The last receive emptied the registered socket, and no change was reported since.
+    is_drained: bool,
+    /// A short receive proves nothing for the registered socket.
+    is_disturbed: bool,
     /// Receives and accepts, oldest first.
     incoming: VecDeque<Key>,
     /// Sends and connects, oldest first.
@@ -120,9 +127,13 @@ impl Sockets {
         if number >= self.endpoints.len() {
             self.endpoints.resize_with(number + 1, Endpoint::default);
         }
-        let queue = self.endpoints[number].queue(direction);
+        let endpoint = &mut self.endpoints[number];
+        let is_hopeless = matches!(slot.op, Op::Recv { .. })
+            && endpoint.is_drained
+            && Weak::as_ptr(&endpoint.registered) == Arc::as_ptr(socket);
+        let queue = endpoint.queue(direction);
         queue.push_back(key);
-        if queue.len() == 1 {
+        if queue.len() == 1 && !is_hopeless {
             self.advance(number, direction, slots, out);
         }
     }
@@ -176,7 +187,10 @@ impl Sockets {
                 continue;
             }
             let number = data as usize;
+            self.endpoints[number].is_disturbed |=
+                flags.intersects(broken | EventFlags::RDHUP | EventFlags::PRI);
             if flags.intersects(EventFlags::IN | broken) {
+                self.endpoints[number].is_drained = false;
                 self.advance(number, Direction::Incoming, slots, out);
             }
             if flags.intersects(EventFlags::OUT | broken) {
@@ -213,7 +227,13 @@ impl Sockets {
                     return;
                 }
             };
-            self.endpoints[number].queue(direction).pop_front();
+            let endpoint = &mut self.endpoints[number];
+            if let CompletionKind::Received { buf, result } = &kind {
+                endpoint.is_drained = matches!(result, Ok(1..))
+                    && buf.len() < buf.capacity()
+                    && !endpoint.is_disturbed;
+            }
+            endpoint.queue(direction).pop_front();
             slots.remove(key);
             out.push(Completion { user, kind });
         }
@@ -225,7 +245,9 @@ impl Sockets {
         if Weak::as_ptr(&endpoint.registered) == Arc::as_ptr(socket) {
             return Ok(());
         }
-        let flags = EventFlags::IN | EventFlags::OUT | EventFlags::ET;
+        let flags =
+            EventFlags::IN | EventFlags::OUT | EventFlags::RDHUP | EventFlags::PRI | EventFlags::ET;
+        (endpoint.is_drained, endpoint.is_disturbed) = (false, false);
         let data = EventData::new_u64(number as u64);
         match epoll::add(&self.epoll, socket, data, flags) {
             // Shared with another `Arc` of this number that is gone: reports go on, and this makes
@@ -256,6 +278,7 @@ fn attempt(op: &mut Op, user: u64, out: &mut Vec<Completion>) -> Tried {
             sent,
             ..
         } => attempt_send(socket, buf, *from, sent),
+        Op::SendParts { socket, parts } => attempt_send_parts(socket, &parts.bytes),
         _ => unreachable!("not a socket operation"),
     }
 }
@@ -344,6 +367,18 @@ fn attempt_send(socket: &OwnedFd, buf: &mut Vec<u8>, from: usize, sent: &mut usi
     Tried::Ended(CompletionKind::Sent { buf, result })
 }
 
+fn attempt_send_parts(socket: &OwnedFd, parts: &[Bytes]) -> Tried {
+    let parts: Vec<_> = parts.iter().map(|part| io::IoSlice::new(part)).collect();
+    let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
+    match retry_on_intr(|| sendmsg(socket, &parts, &mut Default::default(), flags)) {
+        Err(Errno::AGAIN) => Tried::Blocked,
+        result => Tried::Ended(CompletionKind::Sent {
+            buf: Vec::new(),
+            result: result.map_err(Into::into),
+        }),
+    }
+}
+
 /// The end of an operation that was cancelled; bytes already sent count.
 pub(super) fn cancelled(op: Op) -> CompletionKind {
     match op {
@@ -363,6 +398,10 @@ fn failed(op: &mut Op, error: io::Error) -> CompletionKind {
     match op {
         Op::Accept { .. } => CompletionKind::AcceptEnded { error: Some(error) },
         Op::Connect { .. } => CompletionKind::Connected(Err(error)),
+        Op::SendParts { .. } => CompletionKind::Sent {
+            buf: Vec::new(),
+            result: Err(error),
+        },
         Op::Recv { buf, .. } => CompletionKind::Received {
             buf: std::mem::take(buf),
             result: Err(error),

@@ -27,6 +27,7 @@ pub(super) struct Registered {
 
 impl Registered {
     /// By what numbers the kernel knows what `op` works on.
+    #[inline(always)]
     pub(super) fn known(&self, op: &Op) -> Known {
         let buffer = op.written_buffer().and_then(AlignedBuf::registration);
         let ours = buffer.filter(|buffer| Some(buffer.ring) == self.ring);

@@ -7,7 +7,7 @@ use crate::op;
 use crate::setup::Engine;
 use std::fs::File;
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 impl Uring {
     fn write(
@@ -33,7 +33,7 @@ impl Uring {
 
     fn recv(&mut self, socket: &Arc<OwnedFd>, buf: Vec<u8>, user: u64) {
         let socket = socket.clone();
-        self.push(Op::Recv { socket, buf }, user, false);
+        self.defer(Op::Recv { socket, buf }, user, false);
     }
 }
 

@@ -1,20 +1,18 @@
 //! One turn of a ring: fill the submission queue, enter the kernel, collect what ended; and the
 //! last turn of all, when a ring is dropped.
 
-use super::{Pending, Uring};
+use super::{Entry, Pending, Uring};
+use crate::clocks::monotonic_ns;
 use crate::completion::{Completion, CompletionKind, Wait};
 use crate::op::{self, Op};
-use crate::slots::Key;
-use io_uring::{EnterFlags, cqueue, squeue, types};
+use crate::slots::{Key, Slot};
+use io_uring::{EnterFlags, cqueue, types};
 use std::time::{Duration, Instant};
 use std::{hint, io, mem};
 
 /// Looks at the queues between two looks at the clock while spinning; a look at the clock costs
 /// about 20 ns.
 const SPINS_PER_CLOCK: u32 = 16;
-
-/// A lone commit writes one or two blocks.
-const SHORT_WRITE_BYTES: usize = 8 * 1024;
 
 /// How long dropping a ring waits for the kernel to give buffers back before it leaks them.
 const DROP_WAIT: Duration = Duration::from_secs(2);
@@ -24,7 +22,9 @@ impl Uring {
     pub(crate) fn turn(&mut self, wait: Wait, out: &mut Vec<Completion>) -> io::Result<()> {
         assert_eq!(self.open_chain, 0, "a chain waits for its last operation");
         let before = out.len();
-        out.append(&mut self.ready);
+        if !self.ready.is_empty() {
+            out.append(&mut self.ready);
+        }
         self.collect_all(out);
         if let Wait::Until { timeout } | Wait::Spin { timeout, .. } = wait
             && out.len() == before
@@ -41,7 +41,9 @@ impl Uring {
             self.enter_if_useful()?;
             self.collect_all(out);
         }
-        out.append(&mut self.quiet);
+        if !self.quiet.is_empty() {
+            out.append(&mut self.quiet);
+        }
         // What is submitted before the next turn belongs to that.
         self.turns += 1;
         Ok(())
@@ -82,11 +84,14 @@ impl Uring {
     }
 
     /// What the kernel and the threads have done; the latter are also given what waits for them.
+    #[inline]
     fn collect_all(&mut self, out: &mut Vec<Completion>) {
         if let Some(offload) = &mut self.offload {
             offload.turn(out);
         }
-        self.collect(out);
+        if !self.nothing_ended() || !self.silent.is_empty() {
+            self.collect(out);
+        }
     }
 
     /// Sees to it that a read for wake-ups stands or goes in next. After each `collect` that may be
@@ -101,19 +106,24 @@ impl Uring {
         }
     }
 
-    /// Sees to it that a timer ends no later than `timeout` from now.
+    /// Sees to it that a timer ends hardly later than `timeout` from now.
     ///
     /// A timer stays in flight over many turns: deadlines move away while a loop is busy, and
     /// setting the clock's hardware for each sleep costs more than the sleep on a virtual machine.
     /// The price is a turn that returns early with nothing, now and then.
-    #[allow(clippy::disallowed_methods)] // the kernel's timers are relative to now
     pub(super) fn arm_timer(&mut self, timeout: Option<Duration>) {
         let Some(timeout) = timeout else { return };
-        let end = Instant::now() + timeout;
-        if self.timers.iter().any(|(_, armed)| *armed <= end) {
+        let timeout_ns = u64::try_from(timeout.as_nanos())
+            .unwrap_or(u64::MAX)
+            .min(u64::MAX / 2);
+        let end = monotonic_ns() + timeout_ns;
+        // The same deadline gives a slightly different end in each turn.
+        let slack = (timeout_ns / 32).min(1_000_000);
+        if self.timers.iter().any(|(_, armed)| *armed <= end + slack) {
             return;
         }
-        let after = Box::new(types::Timespec::from(timeout));
+        let mut after = self.spare_timers.pop().unwrap_or_default();
+        *after = timeout.into();
         let key = self.slots.insert(Op::Timer { after }, 0);
         self.urgent.push_back(key);
         self.timers.push((key, end));
@@ -125,7 +135,7 @@ impl Uring {
         loop {
             self.arm_wake();
             let before = self.counters.submissions;
-            if !self.fill_submission_queue() {
+            if self.urgent.len() + self.backlog.len() == 0 || !self.fill_submission_queue() {
                 return Ok(());
             }
             self.enter(0)?;
@@ -173,7 +183,8 @@ impl Uring {
         unreachable!("turn() asserts that no chain is open");
     }
 
-    fn submission_room(&mut self) -> usize {
+    #[inline]
+    pub(super) fn submission_room(&mut self) -> usize {
         let queue = self.uring.submission();
         queue.capacity() - queue.len()
     }
@@ -182,34 +193,8 @@ impl Uring {
         let slot = self.slots.get_mut(key);
         slot.submitted = true;
         slot.turn = self.turns;
-        self.in_flight += 1;
-        self.bounded_in_flight += usize::from(slot.op.ends_by_itself());
-        let entry = match slot.op.silent_entry() {
-            Some((entry, len)) => {
-                self.silent.push((key, len));
-                entry
-            }
-            None => {
-                let written = slot.op.written_buffer();
-                self.short_writes +=
-                    u32::from(written.is_some_and(|buf| buf.len() <= SHORT_WRITE_BYTES));
-                self.loud_sends += usize::from(matches!(slot.op, Op::Send { .. }));
-                let is_for_worker = self.writes_in_workers && written.is_some();
-                let entry = slot.op.entry(self.registered.known(&slot.op));
-                match is_for_worker {
-                    true => entry.flags(squeue::Flags::ASYNC),
-                    false => entry,
-                }
-            }
-        };
-        let mut entry = entry.user_data(key.to_user_data());
-        if link {
-            entry = entry.flags(squeue::Flags::IO_LINK);
-        }
-        // SAFETY: the entry's file, buffer and address belong to the operation in its slot, which
-        // stays there until the completion with this key is collected (`Drop` waits or leaks).
-        let pushed = unsafe { self.uring.submission().push(&entry) };
-        pushed.expect("the room was checked");
+        let entry = Entry::of(&mut slot.op, &self.registered, self.writes_in_workers);
+        self.submit_entry(key, entry, link);
     }
 
     /// Whether a wait would be for something that is not there yet.
@@ -320,7 +305,9 @@ impl Uring {
         while let Some(entry) = self.next_completion() {
             self.counters.completions += 1;
             let key = Key::from_user_data(entry.user_data());
-            if matches!(self.slots.get_mut(key).op, Op::Send { quiet: true, .. }) {
+            if !self.silent.is_empty()
+                && matches!(self.slots.get_mut(key).op, Op::Send { quiet: true, .. })
+            {
                 self.silent.retain(|(silent, _)| *silent != key);
             }
             self.complete(key, entry.result(), entry.flags(), out);
@@ -330,12 +317,12 @@ impl Uring {
             && self.unsubmitted() == 0
             && !self.uring.submission().cq_overflow()
         {
-            let mut silent = mem::take(&mut self.silent);
-            for (key, len) in silent.drain(..) {
+            for index in 0..self.silent.len() {
+                let (key, len) = self.silent[index];
                 self.counters.completions += 1;
                 self.complete(key, len, 0, out);
             }
-            self.silent = silent;
+            self.silent.clear();
         }
     }
 
@@ -343,6 +330,7 @@ impl Uring {
         self.uring.completion().next()
     }
 
+    #[inline(always)]
     pub(super) fn complete(
         &mut self,
         key: Key,
@@ -350,6 +338,60 @@ impl Uring {
         flags: u32,
         out: &mut Vec<Completion>,
     ) {
+        let Ok(count) = usize::try_from(result) else {
+            return self.complete_any(key, result, flags, out);
+        };
+        let slot = self.slots.get_mut(key);
+        if !slot.submitted
+            || !matches!(
+                slot.op,
+                Op::Recv { .. } | Op::Send { .. } | Op::Write { .. } | Op::Flush { .. }
+            )
+        {
+            return self.complete_any(key, result, flags, out);
+        }
+        let Slot { op, user, turn, .. } = self.slots.remove(key);
+        self.in_flight -= 1;
+        let (result, mut ended) = (Ok(count), out);
+        let kind = match op {
+            Op::Recv {
+                mut buf,
+                socket: _socket,
+            } => {
+                op::advance(&mut buf, count);
+                CompletionKind::Received { buf, result }
+            }
+            Op::Send {
+                buf,
+                quiet,
+                socket: _socket,
+                ..
+            } => {
+                // After its own turn something may wait for it to end.
+                if quiet && turn == self.turns && count == buf.len() {
+                    ended = &mut self.quiet;
+                }
+                CompletionKind::Sent { buf, result }
+            }
+            Op::Write {
+                buf, file: _file, ..
+            } => {
+                self.bounded_in_flight -= 1;
+                CompletionKind::Wrote { buf, result }
+            }
+            Op::Flush { file: _file } => {
+                self.bounded_in_flight -= 1;
+                CompletionKind::Flushed(Ok(()))
+            }
+            _ => unreachable!("checked above"),
+        };
+        ended.push(Completion { user, kind });
+    }
+
+    /// Failures, and the operations that no commit has.
+    #[cold]
+    #[inline(never)]
+    fn complete_any(&mut self, key: Key, result: i32, flags: u32, out: &mut Vec<Completion>) {
         let slot = self.slots.get_mut(key);
         let user = slot.user;
         assert!(
@@ -371,20 +413,20 @@ impl Uring {
             self.backlog.push_back(Pending { key, link: false });
             return;
         }
-        // After its own turn something may wait for it to end.
-        let is_quiet = slot.turn == self.turns && slot.op.ends_quietly(result);
         let op = self.slots.remove(key).op;
         self.in_flight -= 1;
         self.bounded_in_flight -= usize::from(op.ends_by_itself());
-        if matches!(op, Op::Wake { .. }) {
-            self.wake_armed = false;
-        }
-        if matches!(op, Op::Timer { .. }) {
-            self.timers.retain(|(timer, _)| *timer != key);
-        }
-        if let Some(kind) = op.finish(result) {
-            let ended = if is_quiet { &mut self.quiet } else { out };
-            ended.push(Completion { user, kind });
+        match op {
+            Op::Wake { .. } => self.wake_armed = false,
+            Op::Timer { after } => {
+                self.spare_timers.push(after);
+                self.timers.retain(|(timer, _)| *timer != key);
+            }
+            op => {
+                if let Some(kind) = op.finish(result) {
+                    out.push(Completion { user, kind });
+                }
+            }
         }
     }
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use compact_str::CompactString;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, Offset};
 use smallvec::SmallVec;
+use std::ops::{Deref, DerefMut};
 
 /// A name on the path of every append: up to 24 bytes take no memory of their own.
 pub type Name = CompactString;
@@ -25,11 +26,25 @@ pub(crate) struct Layout {
 pub(crate) const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 /// A type with a form on the wire. `at` names the field in errors.
-pub(crate) trait Field: Sized {
+pub(crate) trait Field: Default {
     /// Fewest bytes that a value takes; what bounds the length of an array.
     fn size_min(layout: Layout) -> usize;
-    /// Reads a value.
-    fn read(r: &mut Reader<'_>, layout: Layout, at: &'static str) -> Result<Self, DecodeError>;
+    /// Replaces this value by the next one. Equal strings and arrays of the same length keep their
+    /// memory, so a message like the last one allocates nothing.
+    fn read_into(
+        &mut self,
+        r: &mut Reader<'_>,
+        layout: Layout,
+        at: &'static str,
+    ) -> Result<(), DecodeError>;
+
+    /// Reads a new value.
+    fn read(r: &mut Reader<'_>, layout: Layout, at: &'static str) -> Result<Self, DecodeError> {
+        let mut value = Self::default();
+        value.read_into(r, layout, at)?;
+        Ok(value)
+    }
+
     /// Writes a value.
     fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError>;
     /// Whether it is null.
@@ -44,9 +59,17 @@ macro_rules! integer_fields {
             fn size_min(_: Layout) -> usize {
                 size_of::<Self>()
             }
-            fn read(r: &mut Reader<'_>, _: Layout, at: &'static str) -> Result<Self, DecodeError> {
-                Ok(Self::from_be_bytes(r.array(at)?))
+            #[inline]
+            fn read_into(
+                &mut self,
+                r: &mut Reader<'_>,
+                _: Layout,
+                at: &'static str,
+            ) -> Result<(), DecodeError> {
+                *self = Self::from_be_bytes(r.array(at)?);
+                Ok(())
             }
+            #[inline]
             fn write(&self, w: &mut Writer, _: Layout, _: &'static str) -> Result<(), EncodeError> {
                 w.put(&self.to_be_bytes());
                 Ok(())
@@ -64,13 +87,16 @@ macro_rules! wrapped_fields {
             fn size_min(layout: Layout) -> usize {
                 <$inner>::size_min(layout)
             }
-            fn read(
+            #[inline]
+            fn read_into(
+                &mut self,
                 r: &mut Reader<'_>,
                 layout: Layout,
                 at: &'static str,
-            ) -> Result<Self, DecodeError> {
-                <$inner>::read(r, layout, at).map(Self)
+            ) -> Result<(), DecodeError> {
+                self.0.read_into(r, layout, at)
             }
+            #[inline]
             fn write(
                 &self,
                 w: &mut Writer,
@@ -95,9 +121,17 @@ impl Field for [u8; 16] {
     fn size_min(_: Layout) -> usize {
         16
     }
-    fn read(r: &mut Reader<'_>, _: Layout, at: &'static str) -> Result<Self, DecodeError> {
-        r.array(at)
+    #[inline]
+    fn read_into(
+        &mut self,
+        r: &mut Reader<'_>,
+        _: Layout,
+        at: &'static str,
+    ) -> Result<(), DecodeError> {
+        *self = r.array(at)?;
+        Ok(())
     }
+    #[inline]
     fn write(&self, w: &mut Writer, _: Layout, _: &'static str) -> Result<(), EncodeError> {
         w.put(self);
         Ok(())
@@ -109,10 +143,17 @@ impl Field for bool {
         1
     }
     /// As Kafka does: every byte but 0 is true.
-    fn read(r: &mut Reader<'_>, _: Layout, at: &'static str) -> Result<Self, DecodeError> {
-        let [byte] = r.array(at)?;
-        Ok(byte != 0)
+    #[inline]
+    fn read_into(
+        &mut self,
+        r: &mut Reader<'_>,
+        _: Layout,
+        at: &'static str,
+    ) -> Result<(), DecodeError> {
+        *self = r.array(at)? != [0];
+        Ok(())
     }
+    #[inline]
     fn write(&self, w: &mut Writer, _: Layout, _: &'static str) -> Result<(), EncodeError> {
         w.put(&[u8::from(*self)]);
         Ok(())
@@ -125,13 +166,20 @@ macro_rules! text_fields {
             fn size_min(layout: Layout) -> usize {
                 if layout.flexible { 1 } else { 2 }
             }
-            fn read(
+            #[inline]
+            fn read_into(
+                &mut self,
                 r: &mut Reader<'_>,
                 layout: Layout,
                 at: &'static str,
-            ) -> Result<Self, DecodeError> {
-                Ok(read_text(r, layout, at)?.map(Into::into))
+            ) -> Result<(), DecodeError> {
+                match read_text(r, layout, at)? {
+                    Some(text) => set_text(self.get_or_insert_default(), text, at)?,
+                    None => *self = None,
+                }
+                Ok(())
             }
+            #[inline]
             fn write(
                 &self,
                 w: &mut Writer,
@@ -149,13 +197,17 @@ macro_rules! text_fields {
             fn size_min(layout: Layout) -> usize {
                 Option::<Self>::size_min(layout)
             }
-            fn read(
+            #[inline]
+            fn read_into(
+                &mut self,
                 r: &mut Reader<'_>,
                 layout: Layout,
                 at: &'static str,
-            ) -> Result<Self, DecodeError> {
-                Option::<Self>::read(r, layout, at)?.ok_or(DecodeError::Null { field: at })
+            ) -> Result<(), DecodeError> {
+                let text = read_text(r, layout, at)?.ok_or(DecodeError::Null { field: at })?;
+                set_text(self, text, at)
             }
+            #[inline]
             fn write(
                 &self,
                 w: &mut Writer,
@@ -175,10 +227,18 @@ impl Field for Option<Bytes> {
     fn size_min(layout: Layout) -> usize {
         if layout.flexible { 1 } else { 4 }
     }
-    fn read(r: &mut Reader<'_>, layout: Layout, at: &'static str) -> Result<Self, DecodeError> {
+    #[inline]
+    fn read_into(
+        &mut self,
+        r: &mut Reader<'_>,
+        layout: Layout,
+        at: &'static str,
+    ) -> Result<(), DecodeError> {
         let length = read_length32(r, layout, at)?;
-        length.map(|length| r.slice(length, at)).transpose()
+        *self = length.map(|length| r.slice(length, at)).transpose()?;
+        Ok(())
     }
+    #[inline]
     fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
         write_length32(self.as_ref().map(Bytes::len), w, layout, at)?;
         if let Some(bytes) = self {
@@ -197,13 +257,20 @@ impl Field for Vec<Bytes> {
     fn size_min(layout: Layout) -> usize {
         Option::<Bytes>::size_min(layout)
     }
-    fn read(r: &mut Reader<'_>, layout: Layout, at: &'static str) -> Result<Self, DecodeError> {
-        let bytes = Option::<Bytes>::read(r, layout, at)?;
-        Ok(bytes
-            .into_iter()
-            .filter(|bytes| !bytes.is_empty())
-            .collect())
+    #[inline]
+    fn read_into(
+        &mut self,
+        r: &mut Reader<'_>,
+        layout: Layout,
+        at: &'static str,
+    ) -> Result<(), DecodeError> {
+        self.clear();
+        if let Some(length @ 1..) = read_length32(r, layout, at)? {
+            self.push(r.slice(length, at)?);
+        }
+        Ok(())
     }
+    #[inline]
     fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
         write_length32(Some(self.iter().map(Bytes::len).sum()), w, layout, at)?;
         for part in self {
@@ -217,16 +284,20 @@ impl<T: Field> Field for Option<Vec<T>> {
     fn size_min(layout: Layout) -> usize {
         if layout.flexible { 1 } else { 4 }
     }
-    fn read(r: &mut Reader<'_>, layout: Layout, at: &'static str) -> Result<Self, DecodeError> {
-        let Some(count) = read_length32(r, layout, at)? else {
-            return Ok(None);
-        };
-        let mut elements = r.reserve(count, T::size_min(layout), at)?;
-        for _ in 0..count {
-            elements.push(T::read(r, layout, at)?);
+    #[inline]
+    fn read_into(
+        &mut self,
+        r: &mut Reader<'_>,
+        layout: Layout,
+        at: &'static str,
+    ) -> Result<(), DecodeError> {
+        match read_length32(r, layout, at)? {
+            Some(count) => read_elements(self.get_or_insert_default(), count, r, layout, at)?,
+            None => *self = None,
         }
-        Ok(Some(elements))
+        Ok(())
     }
+    #[inline]
     fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
         match self {
             Some(elements) => elements.write(w, layout, at),
@@ -242,21 +313,17 @@ impl<T: Field> Field for Few<T> {
     fn size_min(layout: Layout) -> usize {
         Vec::<T>::size_min(layout)
     }
-    fn read(r: &mut Reader<'_>, layout: Layout, at: &'static str) -> Result<Self, DecodeError> {
+    #[inline]
+    fn read_into(
+        &mut self,
+        r: &mut Reader<'_>,
+        layout: Layout,
+        at: &'static str,
+    ) -> Result<(), DecodeError> {
         let count = read_length32(r, layout, at)?.ok_or(DecodeError::Null { field: at })?;
-        // The first has its place already.
-        let mut elements = match count {
-            0 | 1 => {
-                r.check_count(count, T::size_min(layout), at)?;
-                Self::new()
-            }
-            _ => r.reserve(count, T::size_min(layout), at)?.into(),
-        };
-        for _ in 0..count {
-            elements.push(T::read(r, layout, at)?);
-        }
-        Ok(elements)
+        read_elements(self, count, r, layout, at)
     }
+    #[inline]
     fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
         write_elements(self, w, layout, at)
     }
@@ -266,14 +333,49 @@ impl<T: Field> Field for Vec<T> {
     fn size_min(layout: Layout) -> usize {
         Option::<Self>::size_min(layout)
     }
-    fn read(r: &mut Reader<'_>, layout: Layout, at: &'static str) -> Result<Self, DecodeError> {
-        Option::<Self>::read(r, layout, at)?.ok_or(DecodeError::Null { field: at })
+    #[inline]
+    fn read_into(
+        &mut self,
+        r: &mut Reader<'_>,
+        layout: Layout,
+        at: &'static str,
+    ) -> Result<(), DecodeError> {
+        let count = read_length32(r, layout, at)?.ok_or(DecodeError::Null { field: at })?;
+        read_elements(self, count, r, layout, at)
     }
+    #[inline]
     fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
         write_elements(self, w, layout, at)
     }
 }
 
+#[inline]
+fn read_elements<T: Field>(
+    elements: &mut (impl DerefMut<Target = [T]> + FromIterator<T>),
+    count: usize,
+    r: &mut Reader<'_>,
+    layout: Layout,
+    at: &'static str,
+) -> Result<(), DecodeError> {
+    r.check_count(count, T::size_min(layout), at)?;
+    if elements.len() != count {
+        #[cfg(test)]
+        {
+            r.reserved_bytes += count * size_of::<T>();
+        }
+        *elements = defaults(count);
+    }
+    elements
+        .iter_mut()
+        .try_for_each(|element| element.read_into(r, layout, at))
+}
+
+#[cold]
+fn defaults<T: Default, A: FromIterator<T>>(count: usize) -> A {
+    (0..count).map(|_| T::default()).collect()
+}
+
+#[inline]
 fn write_elements<T: Field>(
     elements: &[T],
     w: &mut Writer,
@@ -286,11 +388,26 @@ fn write_elements<T: Field>(
         .try_for_each(|element| element.write(w, layout, at))
 }
 
+#[inline]
+fn set_text<'a>(
+    place: &mut (impl Deref<Target = str> + From<&'a str>),
+    text: &'a [u8],
+    field: &'static str,
+) -> Result<(), DecodeError> {
+    if place.as_bytes() != text {
+        *place = std::str::from_utf8(text)
+            .map_err(|_| DecodeError::NotUtf8 { field })?
+            .into();
+    }
+    Ok(())
+}
+
+#[inline]
 fn read_text<'a>(
     r: &mut Reader<'a>,
     layout: Layout,
     at: &'static str,
-) -> Result<Option<&'a str>, DecodeError> {
+) -> Result<Option<&'a [u8]>, DecodeError> {
     let length = if layout.flexible {
         r.compact_length(at)?
     } else {
@@ -300,7 +417,7 @@ fn read_text<'a>(
         Some(length) if length > STRING_BYTES_MAX => {
             Err(DecodeError::StringTooLong { field: at, length })
         }
-        Some(length) => r.text(length, at).map(Some),
+        Some(length) => r.take(length, at).map(Some),
         None => Ok(None),
     }
 }
@@ -324,6 +441,7 @@ fn write_text(
     Ok(())
 }
 
+#[inline]
 pub(crate) fn read_length32(
     r: &mut Reader<'_>,
     layout: Layout,
@@ -336,6 +454,7 @@ pub(crate) fn read_length32(
     }
 }
 
+#[inline]
 fn write_length32(
     length: Option<usize>,
     w: &mut Writer,

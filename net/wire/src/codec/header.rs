@@ -52,14 +52,17 @@ impl RequestHeader {
     /// Whatever is wrong with the bytes.
     pub fn decode_rest(&mut self, api: ApiKey, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         let start = reader.position();
-        self.client_id = match Field::read(reader, CLIENT_ID_LAYOUT, "RequestHeader.client_id") {
+        match self
+            .client_id
+            .read_into(reader, CLIENT_ID_LAYOUT, "RequestHeader.client_id")
+        {
             // A name in another encoding is no reason to refuse a client.
             Err(DecodeError::NotUtf8 { .. }) => {
                 let length = reader.position() - start - size_of::<i16>();
-                Some(reader.last_latin1(length).as_str().into())
+                self.client_id = Some(reader.last_latin1(length).as_str().into());
             }
-            client_id => client_id?,
-        };
+            read => read?,
+        }
         if api.request_header_has_tags(self.api_version) {
             reader.skip_tags("RequestHeader")?;
         }

@@ -9,6 +9,7 @@
 //! | `[default -1]` | its value where it is absent; the type's default otherwise |
 //! | `[tag 0]` | stands in the tagged section, and only if it differs from the default |
 //! | `[ignorable]` | dropped silently where a version lacks it; else that is an `EncodeError` |
+//! | `[varies 0]` | the field has this place in a template (`template.rs`) |
 
 use super::field::{Field, Layout};
 use crate::{ApiKey, DecodeError, EncodeError, Reader, Writer};
@@ -26,20 +27,21 @@ pub(crate) trait Message: Field {
 /// Bytes after the end of a request are ignored, as Kafka does. librdkafka 2.2 and later sends
 /// such bytes when it asks for all topics. Every byte of a response must belong to it.
 pub(crate) fn decode_message<M: Message>(
+    message: &mut M,
     version: i16,
     reader: &mut Reader<'_>,
-) -> Result<M, DecodeError> {
+) -> Result<(), DecodeError> {
     if !M::VERSIONS.contains(&version) {
         return Err(DecodeError::Version {
             api: M::API,
             version,
         });
     }
-    let message = M::read(reader, layout_of::<M>(version), "message")?;
+    message.read_into(reader, layout_of::<M>(version), "message")?;
     if !M::IS_REQUEST {
         reader.finish()?;
     }
-    Ok(message)
+    Ok(())
 }
 
 /// Appends a whole message.
@@ -73,6 +75,7 @@ pub(crate) struct Properties {
     pub(crate) nullable_since: i16,
     pub(crate) tag: Option<u32>,
     pub(crate) ignorable: bool,
+    pub(crate) varies: Option<usize>,
 }
 
 // Properties are constants, so inlining removes most checks.
@@ -87,23 +90,23 @@ impl Properties {
         self.tag.is_none() && self.is_in(layout)
     }
 
-    /// Whether it stands under `tag` in the tagged section of this version.
-    pub(crate) const fn is_tag(&self, tag: u32, layout: Layout) -> bool {
-        matches!(self.tag, Some(own) if own == tag) && self.is_in(layout)
-    }
-
     /// Reads the field; null only where that is allowed.
     #[inline(always)]
     pub(crate) fn read<T: Field>(
         &self,
+        value: &mut T,
         reader: &mut Reader<'_>,
         layout: Layout,
-    ) -> Result<T, DecodeError> {
-        let value = T::read(reader, layout, self.name)?;
+    ) -> Result<(), DecodeError> {
+        let start = reader.position();
+        value.read_into(reader, layout, self.name)?;
+        if let Some(place) = self.varies {
+            reader.places[place] = [start as u32, reader.position() as u32];
+        }
         if value.is_null() && layout.version < self.nullable_since {
             return Err(DecodeError::Null { field: self.name });
         }
-        Ok(value)
+        Ok(())
     }
 
     /// Writes an ordinary field, or checks that leaving it out says the same.
@@ -129,7 +132,22 @@ impl Properties {
         if value.is_null() && version < self.nullable_since {
             return Err(EncodeError::Null { field, version });
         }
-        value.write(writer, layout, field)
+        self.write(value, writer, layout)
+    }
+
+    #[inline(always)]
+    pub(crate) fn write<T: Field>(
+        &self,
+        value: &T,
+        writer: &mut Writer,
+        layout: Layout,
+    ) -> Result<(), EncodeError> {
+        let start = writer.len();
+        value.write(writer, layout, self.name)?;
+        if let Some(place) = self.varies {
+            writer.places[place] = [start as u32, writer.len() as u32];
+        }
+        Ok(())
     }
 
     /// Whether the tagged section must carry the field.
@@ -141,6 +159,18 @@ impl Properties {
         layout: Layout,
     ) -> bool {
         self.tag.is_some() && self.is_in(layout) && *value != default()
+    }
+}
+
+/// Checks the tags of a table while it is compiled.
+pub(crate) const fn assert_ascending(mut tags: &[Option<u32>]) {
+    let mut least = 0;
+    while let [tag, rest @ ..] = tags {
+        if let Some(tag) = *tag {
+            assert!(tag >= least, "the tags of a table must ascend");
+            least = tag + 1;
+        }
+        tags = rest;
     }
 }
 
@@ -180,27 +210,35 @@ macro_rules! message {
                 })*
             }
 
-            fn read(
+            fn read_into(
+                &mut self,
                 reader: &mut $crate::Reader<'_>,
                 layout: $crate::codec::field::Layout,
                 _: &'static str,
-            ) -> Result<Self, $crate::DecodeError> {
-                let mut value = Self::default();
-                $(if Self::properties().$field.is_plain(layout) {
-                    value.$field = Self::properties().$field.read(reader, layout)?;
+            ) -> Result<(), $crate::DecodeError> {
+                $(if const { Self::properties().$field.tag.is_none() }
+                    && Self::properties().$field.is_in(layout)
+                {
+                    Self::properties().$field.read(&mut self.$field, reader, layout)?;
+                } else if const { Self::properties().$field.tag.is_none() } || !layout.flexible {
+                    self.$field = $crate::codec::message::default_of!($([$($property)*])*);
                 })*
-                if layout.flexible {
-                    let mut tags = reader.tags(stringify!($name))?;
-                    while let Some(tag) = reader.next_tag(&mut tags)? {
-                        $(if Self::properties().$field.is_tag(tag.number, layout) {
-                            value.$field = Self::properties().$field.read(reader, layout)?;
-                        } else)* {
-                            reader.skip_tag();
-                        }
-                        reader.end_tag(&tag, stringify!($name))?;
-                    }
+                if !layout.flexible {
+                    return Ok(());
                 }
-                Ok(value)
+                // Tags ascend in the table as they do on the wire.
+                let mut tags = reader.tags(stringify!($name))?;
+                $(if let Some(tag) = const { Self::properties().$field.tag } {
+                    if Self::properties().$field.is_in(layout)
+                        && reader.find_tag(&mut tags, tag.into())?
+                    {
+                        Self::properties().$field.read(&mut self.$field, reader, layout)?;
+                        reader.next_tag(&mut tags)?;
+                    } else {
+                        self.$field = $crate::codec::message::default_of!($([$($property)*])*);
+                    }
+                })*
+                reader.end_tags(&mut tags)
             }
 
             fn write(
@@ -233,6 +271,10 @@ pub(crate) use message;
 macro_rules! struct_parts {
     ($name:ident { $($field:ident: $type:ty [$($versions:tt)*] [$($properties:tt)*];)* }) => {
         const _: () = {
+            $crate::codec::message::assert_ascending(&[
+                $($crate::codec::message::tag_of!($($properties)*),)*
+            ]);
+
             /// The table's columns, by field.
             pub struct Table {
                 $(pub $field: $crate::codec::message::Properties,)*
@@ -248,11 +290,13 @@ macro_rules! struct_parts {
                             nullable_since: $crate::codec::message::nullable_of!($($properties)*),
                             tag: $crate::codec::message::tag_of!($($properties)*),
                             ignorable: $crate::codec::message::ignorable_of!($($properties)*),
+                            varies: $crate::codec::message::varies_of!($($properties)*),
                         },)*
                     } }
                 }
 
                 /// The tagged section. Fields with tags stand in the table in ascending order.
+                #[inline]
                 fn write_tags(
                     &self,
                     writer: &mut $crate::Writer,
@@ -268,12 +312,7 @@ macro_rules! struct_parts {
                     writer.tag_count(count);
                     $(if $field && let Some(tag) = Self::properties().$field.tag {
                         writer.tagged(tag, Self::properties().$field.name, |writer| {
-                            $crate::codec::field::Field::write(
-                                &self.$field,
-                                writer,
-                                layout,
-                                Self::properties().$field.name,
-                            )
+                            Self::properties().$field.write(&self.$field, writer, layout)
                         })?;
                     })*
                     Ok(())
@@ -340,6 +379,14 @@ macro_rules! tag_of {
 }
 pub(crate) use tag_of;
 
+macro_rules! varies_of {
+    () => { None };
+    ([varies records] $($rest:tt)*) => { Some($crate::codec::places::RECORDS) };
+    ([varies $place:literal] $($rest:tt)*) => { Some($place) };
+    ([$($other:tt)*] $($rest:tt)*) => { $crate::codec::message::varies_of!($($rest)*) };
+}
+pub(crate) use varies_of;
+
 macro_rules! ignorable_of {
     () => { false };
     ([ignorable] $($rest:tt)*) => { true };
@@ -365,7 +412,9 @@ macro_rules! whole_message {
                 version: i16,
                 reader: &mut $crate::Reader<'_>,
             ) -> Result<Self, $crate::DecodeError> {
-                $crate::codec::message::decode_message(version, reader)
+                let mut message = Self::default();
+                $crate::codec::message::decode_message(&mut message, version, reader)?;
+                Ok(message)
             }
 
             /// Appends the message in the form of `version`.

@@ -3,6 +3,7 @@
 //! Every length is compared with what is left before anything is sliced or reserved. Never panics,
 //! never recurses, never reserves more than a constant times what was received.
 
+use super::places::Places;
 use crate::DecodeError;
 use bytes::Bytes;
 
@@ -16,27 +17,29 @@ pub const ELEMENTS_MAX: usize = 10_000;
 #[derive(Debug)]
 pub struct Reader<'a> {
     bytes: &'a Bytes,
-    position: usize,
+    /// From the position to the end.
+    rest: &'a [u8],
     /// Exclusive; inside a tagged field the end of that field.
     end: usize,
     elements_left: usize,
+    pub(crate) places: Places,
     /// Bytes that arrays were reserved for: what a hostile count could achieve.
     #[cfg(test)]
     pub(crate) reserved_bytes: usize,
 }
 
-/// A tagged field that is being read.
-pub(crate) struct Tag {
-    pub(crate) number: u32,
-    outer_end: usize,
-}
-
 /// The tagged section that is being read.
 pub(crate) struct Tags {
+    /// The tag of the field at which the reader stands, or [`NO_TAG`].
+    current: u64,
+    /// The fields after that one.
     left: u32,
-    previous: Option<u32>,
+    outer_end: usize,
     owner: &'static str,
 }
+
+/// Above all tags.
+const NO_TAG: u64 = u64::MAX;
 
 impl<'a> Reader<'a> {
     /// A reader at the start of `bytes`.
@@ -44,9 +47,10 @@ impl<'a> Reader<'a> {
     pub fn new(bytes: &'a Bytes) -> Self {
         Self {
             bytes,
-            position: 0,
+            rest: bytes,
             end: bytes.len(),
             elements_left: ELEMENTS_MAX,
+            places: Places::default(),
             #[cfg(test)]
             reserved_bytes: 0,
         }
@@ -55,13 +59,13 @@ impl<'a> Reader<'a> {
     /// Bytes not read yet.
     #[must_use]
     pub fn remaining(&self) -> usize {
-        self.end - self.position
+        self.rest.len()
     }
 
     /// How far it has read, in bytes.
     #[must_use]
     pub fn position(&self) -> usize {
-        self.position
+        self.end - self.rest.len()
     }
 
     /// Checks that everything was read.
@@ -77,31 +81,33 @@ impl<'a> Reader<'a> {
 
     /// The last bytes read, as text that may have been Latin-1.
     pub(crate) fn last_latin1(&self, length: usize) -> String {
-        let read = &self.bytes[..self.position];
+        let read = &self.bytes[..self.position()];
         let last = &read[read.len().saturating_sub(length)..];
         last.iter().map(|byte| char::from(*byte)).collect()
     }
 
-    fn take(&mut self, length: usize, field: &'static str) -> Result<&'a [u8], DecodeError> {
-        self.ensure(length, field)?;
-        let start = self.position;
-        self.position += length;
-        Ok(&self.bytes[start..self.position])
+    #[inline]
+    pub(crate) fn take(
+        &mut self,
+        length: usize,
+        field: &'static str,
+    ) -> Result<&'a [u8], DecodeError> {
+        self.rest
+            .split_off(..length)
+            .ok_or_else(|| self.truncated(length, field))
     }
 
-    fn ensure(&self, needed: usize, field: &'static str) -> Result<(), DecodeError> {
-        let remaining = self.remaining();
-        if needed > remaining {
-            return Err(DecodeError::Truncated {
-                field,
-                needed,
-                remaining,
-            });
+    #[inline]
+    fn truncated(&self, needed: usize, field: &'static str) -> DecodeError {
+        DecodeError::Truncated {
+            field,
+            needed,
+            remaining: self.remaining(),
         }
-        Ok(())
     }
 
     /// The next `N` bytes.
+    #[inline]
     pub(crate) fn array<const N: usize>(
         &mut self,
         field: &'static str,
@@ -116,10 +122,9 @@ impl<'a> Reader<'a> {
         length: usize,
         field: &'static str,
     ) -> Result<Bytes, DecodeError> {
-        self.ensure(length, field)?;
-        let start = self.position;
-        self.position += length;
-        Ok(self.bytes.slice(start..self.position))
+        let start = self.position();
+        self.take(length, field)?;
+        Ok(self.bytes.slice(start..start + length))
     }
 
     pub(crate) fn int16(&mut self, field: &'static str) -> Result<i16, DecodeError> {
@@ -133,6 +138,19 @@ impl<'a> Reader<'a> {
     /// An unsigned varint: at most 5 bytes, at most 2^32 - 1.
     #[inline]
     pub(crate) fn uvarint(&mut self, field: &'static str) -> Result<u32, DecodeError> {
+        let value;
+        (value, self.rest) = match *self.rest {
+            [only @ ..0x80, ref rest @ ..] => (u32::from(only), rest),
+            [low, high @ ..0x80, ref rest @ ..] => {
+                (u32::from(low & 0x7f) | u32::from(high) << 7, rest)
+            }
+            _ => return self.long_uvarint(field),
+        };
+        Ok(value)
+    }
+
+    #[cold]
+    fn long_uvarint(&mut self, field: &'static str) -> Result<u32, DecodeError> {
         let mut value = 0_u32;
         for shift in [0, 7, 14, 21, 28] {
             let [byte] = self.array(field)?;
@@ -149,6 +167,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A compact length: 0 is null, else the length plus one.
+    #[inline]
     pub(crate) fn compact_length(
         &mut self,
         field: &'static str,
@@ -172,32 +191,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// UTF-8 text of `length` bytes.
-    pub(crate) fn text(
-        &mut self,
-        length: usize,
-        field: &'static str,
-    ) -> Result<&'a str, DecodeError> {
-        let bytes = self.take(length, field)?;
-        std::str::from_utf8(bytes).map_err(|_| DecodeError::NotUtf8 { field })
-    }
-
-    /// Room for `count` elements of at least `size_min` bytes each, if the bytes can hold them.
-    pub(crate) fn reserve<T>(
-        &mut self,
-        count: usize,
-        size_min: usize,
-        field: &'static str,
-    ) -> Result<Vec<T>, DecodeError> {
-        self.check_count(count, size_min, field)?;
-        #[cfg(test)]
-        {
-            self.reserved_bytes += count * size_of::<T>();
-        }
-        Ok(Vec::with_capacity(count))
-    }
-
     /// Whether the bytes can hold `count` elements of at least `size_min` bytes each.
+    #[inline]
     pub(crate) fn check_count(
         &mut self,
         count: usize,
@@ -205,7 +200,7 @@ impl<'a> Reader<'a> {
         field: &'static str,
     ) -> Result<(), DecodeError> {
         let remaining = self.remaining();
-        if count > remaining / size_min.max(1) {
+        if count.saturating_mul(size_min.max(1)) > remaining {
             return Err(DecodeError::CountTooLarge {
                 field,
                 count,
@@ -219,75 +214,101 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Begins the tagged section of `owner`.
+    /// Begins the tagged section of `owner`. Until its end, only the bytes of one field can be
+    /// read.
+    #[inline(always)]
     pub(crate) fn tags(&mut self, owner: &'static str) -> Result<Tags, DecodeError> {
         let left = self.uvarint(owner)?;
+        let mut tags = Tags {
+            current: NO_TAG,
+            left,
+            outer_end: self.end,
+            owner,
+        };
+        if left > 0 {
+            self.first_tag(&mut tags)?;
+        }
+        Ok(tags)
+    }
+
+    fn first_tag(&mut self, tags: &mut Tags) -> Result<(), DecodeError> {
         // A tagged field takes two bytes at least: its tag and its size.
-        if left as usize > self.remaining() / 2 {
+        if tags.left as usize > self.remaining() / 2 {
             return Err(DecodeError::CountTooLarge {
-                field: owner,
-                count: left as usize,
+                field: tags.owner,
+                count: tags.left as usize,
                 remaining: self.remaining(),
             });
         }
-        Ok(Tags {
-            left,
-            previous: None,
-            owner,
-        })
+        self.begin_tag(tags)
     }
 
-    /// The next tagged field; until [`Reader::end_tag`] only its own bytes can be read.
-    #[inline]
-    pub(crate) fn next_tag(&mut self, tags: &mut Tags) -> Result<Option<Tag>, DecodeError> {
-        if tags.left == 0 {
-            return Ok(None);
-        }
-        tags.left -= 1;
-        let number = self.uvarint(tags.owner)?;
-        if let Some(previous) = tags.previous
-            && previous >= number
+    #[inline(always)]
+    fn begin_tag(&mut self, tags: &mut Tags) -> Result<(), DecodeError> {
+        let field = tags.owner;
+        let tag = self.uvarint(field)?;
+        if let Ok(previous) = u32::try_from(tags.current)
+            && previous >= tag
         {
             return Err(DecodeError::TagOrder {
-                field: tags.owner,
-                tag: number,
+                field,
+                tag,
                 previous,
             });
         }
-        tags.previous = Some(number);
-        let size = self.uvarint(tags.owner)? as usize;
-        self.ensure(size, tags.owner)?;
-        let outer_end = std::mem::replace(&mut self.end, self.position + size);
-        Ok(Some(Tag { number, outer_end }))
+        (tags.current, tags.left) = (tag.into(), tags.left - 1);
+        let size = self.uvarint(field)? as usize;
+        let own = self.take(size, field)?;
+        (self.end, self.rest) = (self.position(), own);
+        Ok(())
     }
 
-    /// Passes over a tagged field that this version does not know.
-    pub(crate) fn skip_tag(&mut self) {
-        self.position = self.end;
+    /// Passes over the fields before `tag`. Returns whether the field of `tag` is the next.
+    #[inline(always)]
+    pub(crate) fn find_tag(&mut self, tags: &mut Tags, tag: u64) -> Result<bool, DecodeError> {
+        if tags.current < tag {
+            self.skip_tags_before(tags, tag)?;
+        }
+        Ok(tags.current == tag)
     }
 
-    /// Ends a tagged field; all its bytes must have been read.
-    pub(crate) fn end_tag(&mut self, tag: &Tag, owner: &'static str) -> Result<(), DecodeError> {
-        let unread = self.remaining();
-        if unread > 0 {
+    #[cold]
+    fn skip_tags_before(&mut self, tags: &mut Tags, tag: u64) -> Result<(), DecodeError> {
+        while tags.current < tag {
+            self.rest = &[];
+            self.next_tag(tags)?;
+        }
+        Ok(())
+    }
+
+    /// Ends a tagged field, of which all bytes must have been read, and begins the next.
+    pub(crate) fn next_tag(&mut self, tags: &mut Tags) -> Result<(), DecodeError> {
+        if !self.rest.is_empty() {
             return Err(DecodeError::TagSize {
-                field: owner,
-                tag: tag.number,
-                unread,
+                field: tags.owner,
+                tag: tags.current as u32,
+                unread: self.remaining(),
             });
         }
-        self.end = tag.outer_end;
+        (self.end, self.rest) = (tags.outer_end, &self.bytes[self.end..tags.outer_end]);
+        if tags.left > 0 {
+            return self.begin_tag(tags);
+        }
+        tags.current = NO_TAG;
         Ok(())
+    }
+
+    /// Passes over the rest of a tagged section.
+    #[inline(always)]
+    pub(crate) fn end_tags(&mut self, tags: &mut Tags) -> Result<(), DecodeError> {
+        self.find_tag(tags, NO_TAG).map(drop)
     }
 
     /// Reads a tagged section in which nothing is known.
+    #[inline]
     pub(crate) fn skip_tags(&mut self, owner: &'static str) -> Result<(), DecodeError> {
         let mut tags = self.tags(owner)?;
-        while let Some(tag) = self.next_tag(&mut tags)? {
-            self.skip_tag();
-            self.end_tag(&tag, owner)?;
-        }
-        Ok(())
+        self.end_tags(&mut tags)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Writes Kafka's primitives into a growing buffer.
 
+use super::places::Places;
 use crate::EncodeError;
 use bytes::Bytes;
 
@@ -7,6 +8,7 @@ use bytes::Bytes;
 #[derive(Debug, Default)]
 pub struct Writer {
     bytes: Vec<u8>,
+    pub(crate) places: Places,
     /// If it is there, records are not copied. It gets them, each with its position in `bytes`.
     #[doc(hidden)]
     pub left_out: Option<Vec<(usize, Bytes)>>,
@@ -96,15 +98,22 @@ impl Writer {
 
     /// Appends an unsigned varint.
     #[inline]
-    pub(crate) fn uvarint(&mut self, mut value: u32) {
-        while value >= 0x80 {
-            self.bytes.push((value & 0x7f) as u8 | 0x80);
-            value >>= 7;
+    pub(crate) fn uvarint(&mut self, value: u32) {
+        match value {
+            ..0x80 => self.bytes.push(value as u8),
+            0x80..0x4000 => self.put(&[value as u8 | 0x80, (value >> 7) as u8]),
+            _ => self.long_uvarint(value),
         }
-        self.bytes.push((value & 0x7f) as u8);
+    }
+
+    #[cold]
+    fn long_uvarint(&mut self, value: u32) {
+        let (encoded, width) = uvarint_bytes(value);
+        self.put(&encoded[..width]);
     }
 
     /// A compact length; `None` is null.
+    #[inline]
     pub(crate) fn compact_length(
         &mut self,
         length: Option<usize>,
@@ -151,6 +160,7 @@ impl Writer {
     }
 
     /// How many tagged fields follow.
+    #[inline]
     pub(crate) fn tag_count(&mut self, count: u32) {
         let position = self.len();
         self.uvarint(count);
@@ -158,6 +168,7 @@ impl Writer {
     }
 
     /// A tagged field: its tag, the size of what `write` writes, and that.
+    #[inline]
     pub(crate) fn tagged(
         &mut self,
         tag: u32,
@@ -170,13 +181,24 @@ impl Writer {
         self.put(&[0]);
         write(self)?;
         let length = self.len() - size_at - 1;
-        let size = checked_i32(length, field)?.cast_unsigned();
-        let (encoded, width) = uvarint_bytes(size);
-        self.bytes[size_at] = encoded[0];
-        if width > 1 {
-            self.bytes
-                .splice(size_at..=size_at, encoded[..width].iter().copied());
+        if length >= 0x80 {
+            return self.widen_size(size_at, length, field);
         }
+        self.bytes[size_at] = length as u8;
+        self.mark_moved(size_at, 1);
+        Ok(())
+    }
+
+    #[cold]
+    fn widen_size(
+        &mut self,
+        size_at: usize,
+        length: usize,
+        field: &'static str,
+    ) -> Result<(), EncodeError> {
+        let (encoded, width) = uvarint_bytes(checked_i32(length, field)?.cast_unsigned());
+        self.bytes
+            .splice(size_at..=size_at, encoded[..width].iter().copied());
         self.mark_moved(size_at, width);
         Ok(())
     }

@@ -85,9 +85,15 @@ impl Field for Option<Cursor> {
     fn size_min(_: Layout) -> usize {
         1
     }
-    fn read(r: &mut Reader<'_>, layout: Layout, at: &'static str) -> Result<Self, DecodeError> {
+    fn read_into(
+        &mut self,
+        r: &mut Reader<'_>,
+        layout: Layout,
+        at: &'static str,
+    ) -> Result<(), DecodeError> {
         let is_there = i8::read(r, layout, at)? >= 0;
-        is_there.then(|| Cursor::read(r, layout, at)).transpose()
+        *self = is_there.then(|| Cursor::read(r, layout, at)).transpose()?;
+        Ok(())
     }
     fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError> {
         let Some(cursor) = self else {

@@ -99,7 +99,7 @@ message! {
         /// The sender's epoch; -1 if it does not say.
         current_leader_epoch: Epoch [9 +] [default Epoch(-1)] [ignorable];
         /// First offset wanted; from a replica its log end offset.
-        fetch_offset: Offset [0 +];
+        fetch_offset: Offset [0 +] [varies 0];
         /// Epoch of the replica's last record; -1 from a consumer.
         last_fetched_epoch: Epoch [12 +] [default Epoch(-1)];
         /// The replica's log start offset; -1 if it does not say.
@@ -109,17 +109,17 @@ message! {
         /// The replica's data directory.
         replica_directory_id: DirectoryId [17 +] [tag 0] [ignorable];
         /// The replica's high watermark, -1 if it knows none; `i64::MAX` says nothing (KIP-1166).
-        high_watermark: Offset [18 +] [tag 1] [default Offset(i64::MAX)] [ignorable];
+        high_watermark: Offset [18 +] [tag 1] [default Offset(i64::MAX)] [ignorable] [varies 1];
         /// An observer asks how far behind it is. Quorate's own, and said to Quorate alone.
         wants_lag: bool [12 +] [tag 10000] [ignorable];
         /// How long the replica had the records of the response before when it sent this, in us; -1
         /// if there were none. Quorate's own as well.
-        worked_us: i32 [12 +] [tag 10003] [default -1] [ignorable];
+        worked_us: i32 [12 +] [tag 10003] [default -1] [ignorable] [varies 2];
         /// The session that a pipelined Fetch belongs to; 0: none. Quorate's own as well. (Tags
         /// 10001 and 10002 were those of sessions that said less.)
         pipeline_session: i64 [12 +] [tag 10004] [ignorable];
         /// Responses that the replica has had in that session; 0: this Fetch opens it.
-        session_answers: i64 [12 +] [tag 10005] [ignorable];
+        session_answers: i64 [12 +] [tag 10005] [ignorable] [varies 3];
         /// The replica's disk has no room for new records. Quorate's own as well.
         is_disk_full: bool [12 +] [tag 10006] [ignorable];
         /// The first record that the replica cannot read from its disk; -1: it found none.
@@ -133,7 +133,7 @@ message! {
         /// not say. Quorate's own as well.
         compacted_end: Offset [12 +] [tag 10060] [default Offset(-1)] [ignorable];
         /// With `compacted_end`: the replica's time of day, in ms since 1970.
-        wall_ms: i64 [12 +] [tag 10061] [ignorable];
+        wall_ms: i64 [12 +] [tag 10061] [ignorable] [varies 4];
         /// The consumer needs all tombstones from this offset on, or OFFSET_OUT_OF_RANGE; -1: it
         /// does not say. Quorate's own as well.
         tombstones_from: Offset [12 +] [tag 10062] [default Offset(-1)];
@@ -162,7 +162,7 @@ message! {
         /// Endpoints of the leaders named in the response.
         node_endpoints: Vec<BrokerEndpoint> [16 +] [tag 0] [ignorable];
         /// To Quorate's replicas: the time for which the leader held the request, in us; else -1.
-        held_us: i32 [12 +] [tag 10000] [default -1] [ignorable];
+        held_us: i32 [12 +] [tag 10000] [default -1] [ignorable] [varies 2];
         /// The sender's history and log versions. Not part of Kafka's protocol.
         stamp: NodeStamp [12 +] [tag 10020] [ignorable];
     }
@@ -184,7 +184,7 @@ message! {
         /// NONE, 1, 3, 6, 8, 74, 75, 78 or 100.
         error_code: ErrorCode [0 +];
         /// First offset that is not committed; -1 if unknown.
-        high_watermark: Offset [0 +];
+        high_watermark: Offset [0 +] [varies 0];
         /// As the high watermark, since there are no transactions; -1 to replicas.
         last_stable_offset: Offset [4 +] [default Offset(-1)] [ignorable];
         /// First offset of the log.
@@ -201,7 +201,7 @@ message! {
         caught_up_ms_ago: i64 [12 +] [tag 10001] [default -1] [ignorable];
         /// Where the session of a pipelined Fetch goes on, exclusive end of what is sent; -1: there
         /// is none.
-        next_offset: Offset [12 +] [tag 10002] [default Offset(-1)] [ignorable];
+        next_offset: Offset [12 +] [tag 10002] [default Offset(-1)] [ignorable] [varies 1];
         /// To Quorate's replicas: the leader keeps no record before it; -1: it does not say.
         earliest: Offset [12 +] [tag 10060] [default Offset(-1)] [ignorable];
         /// With `earliest`: the least `compacted_end` of all voters.
@@ -213,7 +213,7 @@ message! {
         /// -1: fetch from the leader.
         preferred_read_replica: NodeId [11 +] [default -1] [ignorable];
         /// Whole batches, in parts that follow each other.
-        records: Vec<Bytes> [0 +] [nullable 0];
+        records: Vec<Bytes> [0 +] [nullable 0] [varies records];
     }
 
     /// The leader's largest epoch that is not above the replica's, and where it ends.

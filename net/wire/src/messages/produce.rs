@@ -74,7 +74,7 @@ message! {
         /// The partition.
         index: i32 [0 +];
         /// One record batch, as received; not looked into here.
-        records: Option<Bytes> [0 +] [nullable 0];
+        records: Option<Bytes> [0 +] [nullable 0] [varies records];
     }
 
     /// Response to a Produce.

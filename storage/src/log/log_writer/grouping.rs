@@ -29,6 +29,8 @@ pub(super) struct Active<D: Disk> {
     pub(super) durable_position: u64,
     /// The bytes of the last, partly filled block: written again with the next group.
     tail: Vec<u8>,
+    /// The address of a buffer that has this tail with its zeros, and the position of that block.
+    tail_in: Option<(usize, usize)>,
     /// Number of the next group.
     sequence: u64,
     pub(super) indexes: IndexBuilder,
@@ -38,6 +40,8 @@ pub(super) struct Active<D: Disk> {
 #[derive(Debug, Default)]
 pub(super) struct Filling {
     buf: Option<AlignedBuf>,
+    /// Its first block has only zeros after the batches.
+    is_clean: bool,
     batches: usize,
     /// Of these batches.
     bytes: usize,
@@ -111,6 +115,7 @@ impl<D: Disk> LogWriter<D> {
         self.fill();
         let Filling {
             buf,
+            is_clean,
             batches,
             bytes,
         } = mem::take(&mut self.filling);
@@ -118,12 +123,19 @@ impl<D: Disk> LogWriter<D> {
         let start = self.active.position;
         let prefix = self.active.tail.len();
         data.set_len(prefix + bytes);
-        data[prefix + bytes..].fill(0);
+        if !is_clean || data.len() > BLOCK_BYTES {
+            data[prefix + bytes..].fill(0);
+        }
+        self.usual_group_bytes = (7 * self.usual_group_bytes + bytes) / 8;
         let end = self.take_from_queue(batches);
         let mark = self.mark(&data[..prefix + bytes], end);
         let sequence = self.active.sequence;
         let end_position = start + bytes as u64;
         self.active.advance(end_position, &data);
+        if data.len() > self.buffers.buffer_bytes {
+            // This buffer will be freed, and another one may get its address.
+            self.active.tail_in = None;
+        }
         let group = Sent { sequence, bytes };
         self.in_flight = match self.in_flight {
             InFlight::Group { group: first, .. } => InFlight::TwoGroups(first, group),
@@ -180,7 +192,17 @@ impl<D: Disk> LogWriter<D> {
             let buf = self.filling.buf.get_or_insert_with(|| {
                 let mut buf = self.buffers.take_data(end);
                 buf.set_len(buf.capacity());
-                buf[..at].copy_from_slice(&self.active.tail);
+                let kept = self
+                    .active
+                    .tail_in
+                    .take()
+                    .filter(|(address, _)| *address == buf.as_ptr().addr());
+                self.filling.is_clean = kept.is_some();
+                match kept {
+                    Some((_, 0)) => {}
+                    Some((_, block)) => buf.copy_within(block..block + BLOCK_BYTES, 0),
+                    None => buf[..at].copy_from_slice(&self.active.tail),
+                }
                 buf
             });
             buf[at..end].copy_from_slice(&batch.bytes);
@@ -249,6 +271,7 @@ impl<D: Disk> Active<D> {
             position: 0,
             durable_position: 0,
             tail: Vec::with_capacity(BLOCK_BYTES),
+            tail_in: None,
             sequence: 1,
             indexes: IndexBuilder::with_room(base, index_interval_bytes, data_bytes),
         }
@@ -279,11 +302,13 @@ impl<D: Disk> Active<D> {
     fn advance(&mut self, end_position: u64, data: &[u8]) {
         self.position = end_position;
         self.sequence += 1;
-        self.tail.clear();
         let rest = (end_position - block_floor(end_position)) as usize;
-        if rest > 0 {
-            let block = data.len() - BLOCK_BYTES;
-            self.tail.extend_from_slice(&data[block..block + rest]);
+        let block = data.len() - BLOCK_BYTES;
+        self.tail_in = (rest > 0).then(|| (data.as_ptr().addr(), block));
+        if block > 0 || rest == 0 {
+            self.tail.clear();
         }
+        self.tail
+            .extend_from_slice(&data[block + self.tail.len()..block + rest]);
     }
 }

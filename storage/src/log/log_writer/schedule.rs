@@ -12,6 +12,9 @@ use quorate_raft::{Epoch, EpochStart, Offset};
 use std::mem;
 use std::sync::Arc;
 
+/// If groups are this large, zeros in the spare would take half of the disk and save little.
+const BULK_GROUP_BYTES: usize = 256 * 1024;
+
 impl<D: Disk> LogWriter<D> {
     pub(super) fn next_main(&mut self) -> Option<Io<D>> {
         if self.state == State::Closing && self.waits_for_room() {
@@ -109,9 +112,20 @@ impl<D: Disk> LogWriter<D> {
         if self.state == State::Closing && self.queue.front().is_none() {
             return None;
         }
+        let is_bulk = self.usual_group_bytes >= BULK_GROUP_BYTES;
+        let is_urgent = self.needs_spare() || self.no_room.is_some();
+        // Groups may become small again until the active segment is half full.
+        let has_time = !is_urgent && self.active.position < self.active.room();
+        if is_bulk
+            && has_time
+            && matches!(&self.spare, SpareState::Preparing(spare) if spare.has_room())
+        {
+            return None;
+        }
         match mem::replace(&mut self.spare, SpareState::InFlight) {
             SpareState::Preparing(mut spare) => {
-                let bytes = match self.needs_spare() || self.no_room.is_some() {
+                spare.skips_zeros = is_bulk && !has_time;
+                let bytes = match is_urgent {
                     true => STEP_BYTES_MAX,
                     false => spare.step_bytes(self.active.position, self.active.room()),
                 };

@@ -16,13 +16,13 @@ impl RaftLoop {
         mut now: Now,
         mut worked: Instant,
     ) -> Result<Now, LoopError> {
-        let (of_member, wakes) = (self.member.next_deadline(), self.ring.counters().wakes);
+        let (of_member, wakes) = (self.member.plan_turn(), self.ring.counters().wakes);
         loop {
             self.submit(now, worked);
             let deadline = Instant::earliest([of_member, self.deadline_of_io()]);
             let wait = match self.member.stage() == Stage::Done || self.has_more_work() {
                 true => Wait::No,
-                false => self.wait.until(deadline.map(|at| at.since(now.instant))),
+                false => self.wait.until(deadline.map(|at| at.since(worked))),
             };
             self.ring
                 .turn(wait, &mut self.completions)

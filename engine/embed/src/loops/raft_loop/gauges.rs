@@ -7,13 +7,17 @@ use quorate_replica::member::{Member, Stage};
 
 impl RaftLoop {
     /// Tells the operator's side what the turn was like, and how things stand if it asked.
-    pub(super) fn publish(&mut self, now: Now, worked: Instant) {
+    pub(super) fn publish(&mut self, now: Now, worked: Instant, is_full: bool) {
         let Member {
             replica, service, ..
         } = &self.member;
         let observer = &mut self.observer;
-        observer.know_disk_free(self.background.disk_free());
-        observer.on_worked(now.instant, worked, replica);
+        if is_full {
+            observer.know_disk_free(self.background.disk_free());
+            observer.on_worked(now.instant, worked, replica);
+        } else {
+            observer.on_short_turn(now.instant, worked, replica);
+        }
         if !observer.wants_gauges(worked) {
             return;
         }

@@ -158,7 +158,10 @@ impl RaftLoop {
         let text = match refusal_of(response) {
             ErrorCode::INCONSISTENT_CLUSTER_ID => {
                 let replica = &mut self.member.replica;
-                let stamp = self.raft_service.stamp_of(connection);
+                let stamp = self
+                    .raft_service
+                    .node_of(connection)
+                    .and_then(|node| node.stamp);
                 let has_log = stamp.is_some_and(|stamp| stamp.history.id != 0);
                 if has_log && voter == Some(replica.raft().node_id()) {
                     replica.yield_to_older_quorum(now);

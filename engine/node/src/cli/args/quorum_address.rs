@@ -21,6 +21,10 @@ pub(super) fn addresses(text: &str) -> Result<Addresses, ValueFault> {
     parse_remotes(text).map(Addresses)
 }
 
+fn wrong_input(text: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, text)
+}
+
 /// How to get in.
 #[derive(Debug, Default, Args)]
 pub(in crate::cli) struct Access {
@@ -61,7 +65,7 @@ impl Quorum {
             .bootstrap_server
             .clone()
             .map_or_else(|| addresses(&text), Ok);
-        servers.map_err(|fault| io::Error::other(format!("cannot read ${VARIABLE}: {fault}")))
+        servers.map_err(|fault| wrong_input(format!("${VARIABLE} is wrong: {fault}")))
     }
 }
 

@@ -1,0 +1,104 @@
+//! The floor of large batches: sockets into three O_DIRECT files, with an fsync for each batch.
+//!
+//! Each socket and each file has a thread. Nothing is copied or checked in user space, and the
+//! files are written again and again. A batch is done when two of them have it.
+
+use super::Plan;
+use crate::latency::Latencies;
+use crate::log::zeroed;
+use quorate_ring::AlignedBuf;
+use std::collections::VecDeque;
+use std::error::Error;
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{SyncSender, channel, sync_channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+const FILE_BYTES: u64 = 256 << 20;
+
+/// Batches that may wait for one socket or file.
+const QUEUE: usize = 8;
+
+type Batch = Arc<AlignedBuf>;
+
+/// Runs a closed loop, with its files in `dir`.
+pub(crate) fn run(dir: &Path, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+    let (done, flushes) = channel();
+    let size = plan.record_size;
+    let disk = |node: usize| -> Result<_, Box<dyn Error>> {
+        let name = format!("quorate-bench-{}-floor-{node}", std::process::id());
+        let (file, done, mut at) = (zeroed(&dir.join(name), FILE_BYTES)?, done.clone(), 0);
+        Ok(stage(move |batch| {
+            at = if at + 2 * batch.len() as u64 > FILE_BYTES {
+                0
+            } else {
+                at + batch.len() as u64
+            };
+            let flushed = file.write_all_at(batch, at).and_then(|()| file.sync_data());
+            done.send(flushed.map(|()| node)).is_ok()
+        }))
+    };
+    let followers = [socket(size, vec![disk(1)?])?, socket(size, vec![disk(2)?])?];
+    let leader = socket(size, followers.into_iter().chain([disk(0)?]).collect())?;
+    let mut batch = AlignedBuf::contiguous(size);
+    batch
+        .iter_mut()
+        .enumerate()
+        .for_each(|(at, byte)| *byte = at as u8);
+    let (batch, start) = (Arc::new(batch), Instant::now() + plan.warm_up);
+    let (mut begun, mut flushed, mut committed) = (VecDeque::new(), [0_u64; 3], 0);
+    let mut latencies = Latencies::new();
+    loop {
+        while begun.len() < plan.clients && Instant::now() < start + plan.duration {
+            begun.push_back(Instant::now());
+            leader.send(Arc::clone(&batch))?;
+        }
+        let Some(at) = begun.pop_front() else {
+            return Ok(latencies);
+        };
+        committed += 1;
+        while flushed.iter().filter(|count| **count >= committed).count() < 2 {
+            flushed[flushes.recv_timeout(Duration::from_secs(30))??] += 1;
+        }
+        if at >= start {
+            latencies.record(at.elapsed());
+        }
+    }
+}
+
+/// A thread that does `work` for each batch, until that fails or the sender is gone.
+fn stage(mut work: impl FnMut(&AlignedBuf) -> bool + Send + 'static) -> SyncSender<Batch> {
+    let (sender, batches) = sync_channel::<Batch>(QUEUE);
+    thread::spawn(move || batches.iter().all(|batch| work(&batch)));
+    sender
+}
+
+/// A connection whose other end passes each batch to all of `next`.
+fn socket(size: usize, next: Vec<SyncSender<Batch>>) -> io::Result<SyncSender<Batch>> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let mut near = TcpStream::connect(listener.local_addr()?)?;
+    near.set_nodelay(true)?;
+    let (mut far, _) = listener.accept()?;
+    thread::spawn(move || -> Option<()> {
+        let mut pool: Vec<Batch> = Vec::new();
+        loop {
+            let free = pool.iter().rposition(|batch| Arc::strong_count(batch) == 1);
+            let mut batch = free.map_or_else(
+                || Arc::new(AlignedBuf::contiguous(size.max(1 << 20))),
+                |at| pool.remove(at),
+            );
+            let buffer = Arc::get_mut(&mut batch)?;
+            buffer.set_len(size);
+            far.read_exact(&mut buffer[..size]).ok()?;
+            next.iter()
+                .try_for_each(|one| one.send(Arc::clone(&batch)))
+                .ok()?;
+            pool.push(batch);
+        }
+    });
+    Ok(stage(move |batch| near.write_all(&batch[..size]).is_ok()))
+}

@@ -1,0 +1,61 @@
+//! The load whose costs are counted: one commit at a time, which each consumer then reads.
+
+use super::Arguments;
+use crate::commit::load::batch;
+use crate::commit::session::Session;
+use crate::consumer::Consumer;
+use crate::failover::writers::{committed, open};
+use crate::quorum::Quorum;
+use std::error::Error;
+use std::net::TcpStream;
+use std::time::Instant;
+
+/// Its connections are open before the count begins.
+pub(super) struct Load {
+    stream: TcpStream,
+    session: Session,
+    consumers: Vec<Consumer>,
+    seconds: f64,
+}
+
+impl Load {
+    pub(super) fn new(quorum: &Quorum, arguments: &Arguments) -> Result<Self, Box<dyn Error>> {
+        let leader = quorum.leader()?;
+        let mut session = Session::new(&leader.topic, batch(256)?.into());
+        let consumers =
+            (0..arguments.consumers).map(|_| Consumer::connect(&leader.address, 8 << 20));
+        let mut load = Self {
+            stream: open(&leader.address, &mut session)?,
+            session,
+            consumers: consumers.collect::<Result<_, _>>()?,
+            seconds: arguments.seconds,
+        };
+        (0..3).try_for_each(|_| load.commit())?;
+        Ok(load)
+    }
+
+    /// Returns the number of commits.
+    pub(super) fn run(&mut self) -> Result<f64, Box<dyn Error>> {
+        let (start, mut commits) = (Instant::now(), 0.0);
+        while start.elapsed().as_secs_f64() < self.seconds {
+            self.commit()?;
+            commits += 1.0;
+        }
+        Ok(commits)
+    }
+
+    fn commit(&mut self) -> Result<(), Box<dyn Error>> {
+        self.consumers.iter_mut().try_for_each(Consumer::request)?;
+        self.session.produce(0)?;
+        let offset =
+            committed(&mut self.stream, &mut self.session)?.ok_or("the leader has changed")?;
+        for consumer in &mut self.consumers {
+            consumer.receive()?;
+            while consumer.next.0 <= offset {
+                consumer.request()?;
+                consumer.receive()?;
+            }
+        }
+        Ok(())
+    }
+}

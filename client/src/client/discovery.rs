@@ -1,0 +1,147 @@
+//! Finds the leader. A node that hangs delays the question to the next one only a little.
+
+use super::{Client, ClientOptions};
+use crate::error::{Address, ClientError};
+use crate::leader;
+use crate::session::Session;
+use crate::successor::{PATIENCE, Successor, poll_any};
+use crate::transport::Transport;
+use std::future::poll_fn;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// While one node hangs, those that know no leader are asked again after this time or more.
+const AGAIN_AFTER: Duration = Duration::from_millis(50);
+
+impl Client {
+    pub(super) fn candidates(&self) -> Vec<Address> {
+        let others = self
+            .known
+            .iter()
+            .filter(|node| !self.bootstrap.contains(node));
+        self.bootstrap.iter().chain(others).cloned().collect()
+    }
+
+    /// Asks one node after the other, until each has failed once. A wrong certificate or a refused
+    /// login ends the search only if no other node responds.
+    pub(super) async fn find_leader(&mut self, limit: Duration) -> Result<Session, ClientError> {
+        let (candidates, first, began) = (self.candidates(), self.next_candidate, Instant::now());
+        let ask = |mut client: Self, index: usize, pause: Option<Duration>| {
+            let address = candidates[index].clone();
+            Box::pin(async move {
+                if let Some(pause) = pause {
+                    sleep(pause).await;
+                }
+                let found = client.find_leader_from(&address, limit).await;
+                (client, index, pause.is_none(), found)
+            })
+        };
+        let mut unasked =
+            (0..candidates.len()).map(|turn| first.wrapping_add(turn) % candidates.len());
+        let (mut attempts, mut open, mut next_at) = (Vec::new(), candidates.len(), began);
+        let (mut last, mut refusal, mut has_response) = (ClientError::NoBootstrap, None, false);
+        while open > 0 {
+            if next_at <= Instant::now() {
+                attempts.extend(unasked.next().map(|index| ask(self.clone(), index, None)));
+                next_at = Instant::now() + PATIENCE;
+            }
+            let ended = timeout_at(next_at, poll_fn(|cx| poll_any(&mut attempts, cx))).await;
+            let Ok((asking, index, is_first, found)) = ended else {
+                continue;
+            };
+            let candidate = &candidates[index];
+            if is_first {
+                (open, next_at) = (open - 1, began);
+            }
+            match self.learn(asking, candidate).and(found) {
+                Ok(session) => {
+                    self.next_candidate = index;
+                    return Ok(session);
+                }
+                Err(error) if error.is_retriable() => {
+                    self.search.on_failure(&error);
+                    if matches!(
+                        error,
+                        ClientError::NoLeader { .. } | ClientError::Server { .. }
+                    ) || error.address() != Some(candidate)
+                    {
+                        has_response = true;
+                        attempts.push(ask(
+                            self.clone(),
+                            index,
+                            Some(AGAIN_AFTER + began.elapsed() / 10),
+                        ));
+                    }
+                    last = error;
+                }
+                Err(error @ ClientError::Connect { .. }) => refusal = refusal.or(Some(error)),
+                Err(error) => return Err(error),
+            }
+        }
+        Err(refusal.filter(|_| !has_response).unwrap_or(last))
+    }
+
+    /// Takes what a clone has heard at `address`, unless another one has met another log meanwhile.
+    fn learn(&mut self, asking: Self, address: &Address) -> Result<(), ClientError> {
+        if self.options.topic.is_empty() {
+            self.options.topic = asking.options.topic;
+        }
+        if !asking.known.is_empty() {
+            self.log
+                .meet(&asking.log, address, self.bootstrap.contains(address))?;
+            self.known = asking.known;
+        }
+        Ok(())
+    }
+
+    async fn find_leader_from(
+        &mut self,
+        address: &Address,
+        limit: Duration,
+    ) -> Result<Session, ClientError> {
+        self.known.clear();
+        let (dialer, kind) = (&self.dialer, self.kind);
+        let mut transport = Transport::connect(address, dialer, limit).await?;
+        if self.options.topic.is_empty() {
+            let named = leader::only_topic(&mut transport, kind, limit).await?;
+            self.options.topic = named.unwrap_or(ClientOptions::default().topic);
+        }
+        let topic = &self.options.topic;
+        let cluster = leader::ask(&mut transport, kind, topic, limit).await?;
+        self.log
+            .meet(&cluster.log, address, self.bootstrap.contains(address))?;
+        self.known = cluster
+            .nodes
+            .iter()
+            .map(|(_, address)| address.clone())
+            .collect();
+        let Some(leader) = cluster.leader().cloned() else {
+            return Err(ClientError::NoLeader {
+                address: address.clone(),
+            });
+        };
+        let (topic_id, names_cluster) = (cluster.topic_id, !cluster.log.cluster.is_empty());
+        let mut successor =
+            Successor::of(leader.clone(), cluster, dialer.clone(), kind, topic.clone());
+        if leader != *address {
+            self.search.on_named(address, &leader);
+            let connect = async {
+                let mut transport = Transport::connect(&leader, dialer, limit).await?;
+                // The address may be old.
+                if names_cluster {
+                    let found = leader::ask(&mut transport, kind, topic, limit).await?;
+                    self.log.meet(&found.log, &leader, false)?;
+                }
+                Ok(transport)
+            };
+            transport = successor.unless_found(Duration::ZERO, connect).await?;
+        }
+        Ok(Session {
+            transport,
+            successor,
+            topic: topic.clone(),
+            topic_id,
+            limit,
+        })
+    }
+}

@@ -1,0 +1,134 @@
+//! A leader that hangs closes no connection. So a client that waits long asks the other nodes who
+//! leads. It leaves its leader only for a newer one, because a slow leader is better than none.
+
+use crate::error::{Address, ClientError};
+use crate::leader::{self, Cluster};
+use crate::transport::{Dialer, Transport};
+use quorate_wire::ListenerKind;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The voters replace no silent leader sooner.
+pub(crate) const PATIENCE: Duration = Duration::from_millis(250);
+
+/// The first pause between two questions to a node. It grows with the wait.
+const PAUSE: Duration = Duration::from_millis(15);
+
+/// The longest that a node may take, and the pause after one that cannot be reached.
+const LIMIT: Duration = Duration::from_secs(2);
+
+const NODES_MAX: usize = 8;
+
+/// Polls all of `work`, and removes the first that is ready.
+pub(crate) fn poll_any<F: Future>(
+    work: &mut Vec<Pin<Box<F>>>,
+    cx: &mut Context,
+) -> Poll<F::Output> {
+    for index in 0..work.len() {
+        if let Poll::Ready(result) = work[index].as_mut().poll(cx) {
+            work.remove(index);
+            return Poll::Ready(result);
+        }
+    }
+    Poll::Pending
+}
+
+/// The search for the successor of one leader.
+pub(crate) struct Successor {
+    dialer: Dialer,
+    kind: ListenerKind,
+    topic: String,
+    /// The description that named the leader.
+    cluster: Cluster,
+    leader: Address,
+    /// The connections stay open, so that a busy leader causes no flood of logins.
+    others: Vec<(Address, Option<Transport>)>,
+    /// The node that has named a successor.
+    pub(crate) named_by: Option<Address>,
+}
+
+impl Successor {
+    pub(crate) fn of(
+        leader: Address,
+        cluster: Cluster,
+        dialer: Dialer,
+        kind: ListenerKind,
+        topic: String,
+    ) -> Self {
+        let others = cluster
+            .nodes
+            .iter()
+            .filter(|(id, _)| *id != cluster.leader_id)
+            .take(NODES_MAX);
+        let others = others.map(|(_, address)| (address.clone(), None)).collect();
+        Self {
+            dialer,
+            kind,
+            topic,
+            cluster,
+            leader,
+            others,
+            named_by: None,
+        }
+    }
+
+    /// Does `work`, unless the leader is replaced meanwhile. The leader may hold it for `wait`.
+    pub(crate) async fn unless_found<T>(
+        &mut self,
+        wait: Duration,
+        work: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, ClientError> {
+        let (mut work, mut found) = (pin!(work), pin!(self.find(wait + PATIENCE)));
+        poll_fn(|cx| match work.as_mut().poll(cx) {
+            Poll::Pending => found.as_mut().poll(cx).map(Err),
+            done => done,
+        })
+        .await
+    }
+
+    /// Begins to ask after `delay`. Returns the error for the calls that wait.
+    pub(crate) async fn find(&mut self, delay: Duration) -> ClientError {
+        sleep(delay).await;
+        let began = Instant::now();
+        let (dialer, kind, topic, old) = (&self.dialer, self.kind, &self.topic, &self.cluster);
+        let mut questions = Vec::new();
+        for (address, kept) in &mut self.others {
+            questions.push(Box::pin(async move {
+                loop {
+                    let (mut pause, open) = (LIMIT.min(PAUSE + began.elapsed() / 10), kept.take());
+                    let transport = match open {
+                        Some(open) => Ok(open),
+                        None => Transport::connect(address, dialer, LIMIT).await,
+                    };
+                    match transport {
+                        Ok(mut transport) => {
+                            match leader::ask(&mut transport, kind, topic, LIMIT).await {
+                                Ok(new) if succeeds(&new, old) => return address.clone(),
+                                Ok(_) | Err(ClientError::Server { .. }) => *kept = Some(transport),
+                                Err(_) => {}
+                            }
+                        }
+                        Err(_) => pause = LIMIT,
+                    }
+                    sleep(pause).await;
+                }
+            }));
+        }
+        self.named_by = Some(poll_fn(|cx| poll_any(&mut questions, cx)).await);
+        let waited_ms = (delay + began.elapsed()).as_millis();
+        ClientError::Timeout {
+            address: self.leader.clone(),
+            limit: Duration::from_millis(waited_ms as u64),
+        }
+    }
+}
+
+fn succeeds(new: &Cluster, old: &Cluster) -> bool {
+    new.log.cluster == old.log.cluster
+        && new.leader().is_some()
+        && new.leader_id != old.leader_id
+        && (old.epoch.is_none() || new.epoch > old.epoch)
+}

@@ -1,0 +1,148 @@
+//! Takes the requests of peers and clients in.
+
+use super::work::Taken;
+use super::{RaftLoop, processes};
+use crate::loops::raft_service::Routed;
+use quorate_net::LastRequest;
+use quorate_net::connection_set::Origin;
+use quorate_net::raft_wire::repairs;
+use quorate_replica::Now;
+use quorate_replica::client_service::Lane;
+use quorate_replica::member::Member;
+use quorate_wire::ApiRequest;
+use quorate_wire::frame::LARGE_FRAME_BYTES;
+use std::sync::Arc;
+
+/// What one turn takes in of clients' requests, in bytes of Produce: bounds the time until its
+/// sends and writes are submitted.
+const TURN_BYTES: usize = 1024 * 1024;
+
+/// Requests of peers in one turn.
+const PEER_REQUESTS_PER_TURN: usize = 256;
+
+/// Connections share them by their numbers.
+type Places = [LastRequest; 16];
+
+/// The last requests. The next ones are read into their memory.
+#[derive(Default)]
+pub(super) struct LastRequests {
+    pub peers: Places,
+    pub clients: Places,
+}
+
+impl RaftLoop {
+    pub(super) fn serve_peers(&mut self, now: Now, places: &mut Places) {
+        for _ in 0..PEER_REQUESTS_PER_TURN {
+            if !self.controllers.has_ready() {
+                return;
+            }
+            let Some((origin, request)) = self.controllers.read_request(places) else {
+                return;
+            };
+            if matches!(request, ApiRequest::Fetch(fetch) if repairs(fetch)) {
+                self.raft_service
+                    .set_stamp(self.member.replica.raft().stamp());
+            }
+            match self.raft_service.route(&origin, request) {
+                Routed::Raft(token, ref request) => {
+                    let node = self.raft_service.node_of(origin.connection);
+                    let (sender, stamp) =
+                        node.map_or((None, None), |node| (node.process.as_ref(), node.stamp));
+                    self.member
+                        .replica
+                        .on_stamped_request(now, token, sender, stamp, request);
+                    if node.is_some_and(|node| node.listeners.is_some()) {
+                        self.learn_listeners(now, origin.connection);
+                    }
+                }
+                Routed::Refused(response) => {
+                    self.member.replica.needs_full_turn();
+                    let voter = processes::called_voter(request);
+                    self.on_refused_request(now, origin.connection, voter, &response);
+                    self.observer.on_answer(&response);
+                    self.controllers.respond(origin, &response);
+                }
+                Routed::Other(mut request) => {
+                    self.serve_client(now, Lane::Controllers, origin, &mut request);
+                }
+            }
+        }
+    }
+
+    /// Returns the time of the newest request: it may have come after this turn began.
+    pub(super) fn serve_clients(
+        &mut self,
+        mut now: Now,
+        places: &mut Places,
+        taken: &mut Taken,
+    ) -> Now {
+        let mut left = TURN_BYTES;
+        while left > 0
+            && !self.is_held_back()
+            && let Some(clients) = &mut self.clients
+            && clients.has_ready()
+            && let Some((origin, request)) = clients.read_request(places)
+        {
+            left = left.saturating_sub(origin.weight(request));
+            self.serve_client(now, Lane::Clients, origin, request);
+            // No budget counts what stays in a place.
+            if origin.frame_bytes >= LARGE_FRAME_BYTES {
+                drop(request.take());
+            }
+            // At once, so that a connection's unread responses hold its next request back.
+            self.carry_out(now, taken);
+        }
+        // Another lane first each turn: one that is never empty must not keep the others waiting.
+        self.lanes_served = self.lanes_served.wrapping_add(1);
+        let lanes = self.lanes.len();
+        let first = self.lanes_served;
+        for index in (0..lanes).map(|number| first.wrapping_add(number) % lanes) {
+            let requests = Arc::clone(&self.lanes[index].requests);
+            while left > 0
+                && !self.is_held_back()
+                && let Some(mut batch) = requests.receive()
+            {
+                now = self.clock.read();
+                for (origin, mut request) in batch.requests.drain(..) {
+                    left = left.saturating_sub(origin.weight(&request));
+                    self.serve_client(now, Lane::Loop(index), origin, &mut request);
+                }
+                let service = &mut self.member.service;
+                service.forget(Lane::Loop(index), &batch.gone);
+                batch.gone.clear();
+                requests.recycle(batch);
+            }
+        }
+        self.has_more_requests = left == 0;
+        now
+    }
+
+    /// Clients that left are not read for any more.
+    pub(super) fn forget_gone(&mut self, now: Now) {
+        let Member {
+            replica, service, ..
+        } = &mut self.member;
+        if let Some(clients) = &mut self.clients
+            && clients.has_abandoned()
+        {
+            service.forget(Lane::Clients, &clients.take_abandoned());
+        }
+        if !self.controllers.has_abandoned() {
+            return;
+        }
+        replica.needs_full_turn();
+        let gone = self.controllers.take_abandoned();
+        service.forget(Lane::Controllers, &gone);
+        for token in self.raft_service.forget(&gone) {
+            replica.forget_request(token);
+        }
+        for process in self.raft_service.take_senders(&gone) {
+            replica.on_sender_left(now, &process);
+        }
+    }
+
+    fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: &mut ApiRequest) {
+        self.observer.on_request(now.instant, origin, request);
+        self.member.serve_client(now, lane, origin, request);
+    }
+}

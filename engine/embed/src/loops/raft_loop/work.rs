@@ -1,0 +1,170 @@
+//! Carries the member's work out. The work of each commit is large, so it stays in its place.
+
+use super::RaftLoop;
+use crate::loops::repair::RepairTask;
+use quorate_raft::Offset;
+use quorate_replica::client_service::{Answer, Lane, Reply};
+use quorate_replica::{Emitted, Now, Work};
+use quorate_storage::LogCommand;
+use std::collections::VecDeque;
+use std::mem;
+
+/// The memory for work that is being carried out.
+#[derive(Default)]
+pub(super) struct Taken {
+    emitted: VecDeque<Emitted>,
+    responses: Vec<Answer>,
+}
+
+impl RaftLoop {
+    /// Carries the member's actions out.
+    #[inline]
+    pub(super) fn carry_out(&mut self, now: Now, taken: &mut Taken) {
+        while self.member.has_work() {
+            self.carry_out_some(now, taken);
+        }
+        for (lane, responses) in self.lanes.iter().zip(&mut self.lane_responses) {
+            if !responses.is_empty() {
+                lane.answers.send_from(responses);
+            }
+        }
+    }
+
+    #[inline(never)]
+    fn carry_out_some(&mut self, now: Now, taken: &mut Taken) {
+        if self.member.swap_emitted(&mut taken.emitted) {
+            for emitted in &mut taken.emitted {
+                self.member.on_emitted(now, emitted);
+                if let Emitted::Work(work) = emitted {
+                    self.carry_out_one(now, work);
+                }
+            }
+            taken.emitted.clear();
+        } else if self.member.swap_responses(&mut taken.responses) {
+            taken
+                .responses
+                .iter_mut()
+                .for_each(|response| self.hand_out(response));
+            taken.responses.clear();
+        } else if let Some(mut work) = self.member.next_work(now) {
+            self.carry_out_one(now, &mut work);
+        }
+    }
+
+    #[inline(always)]
+    fn carry_out_one(&mut self, now: Now, work: &mut Work) {
+        let at = now.instant;
+        match work {
+            Work::Send(to, id, request) => {
+                self.peers
+                    .send(&mut self.ring, at, to.clone(), *id, request.clone())
+            }
+            Work::Respond(token, response, records) => {
+                self.observer.on_refusal(response.error());
+                self.raft_service
+                    .set_stamp(self.member.replica.raft().stamp());
+                self.raft_service
+                    .send(at, &mut self.controllers, *token, response, records);
+                self.member.replica.recycle(mem::take(records));
+            }
+            Work::Answer(answer) => self.hand_out(answer),
+            Work::Log(command) => self.pass_on(mem::replace(command, LogCommand::Close(None))),
+            Work::Committed(end) => self.observer.on_committed(at, *end),
+            rare => self.carry_out_rare(now, mem::replace(rare, Work::Committed(Offset(0)))),
+        }
+    }
+
+    #[inline(never)]
+    fn carry_out_rare(&mut self, now: Now, work: Work) {
+        let at = now.instant;
+        match work {
+            Work::Send(..)
+            | Work::Respond(..)
+            | Work::Answer(_)
+            | Work::Log(_)
+            | Work::Committed(_) => unreachable!("each commit has these"),
+            Work::Became(role, epoch, leader_id, reason) => {
+                self.observer.on_became(now, role, leader_id, reason);
+                let leader = leader_id.map_or_else(|| "none".to_owned(), |id| id.to_string());
+                tracing::info!(?role, %epoch, leader, reason, "state changed");
+                let is_unknown = self.member.replica.raft().is_unknown_to_leader();
+                self.peers.announce_voter(is_unknown.then_some(epoch));
+            }
+            Work::Conflict(what, from) => self.observer.on_conflict(at, what, from),
+            Work::ReadFault(error) => self.observer.on_read_fault(at, &error),
+            Work::PersistElection(seq, election) => {
+                let are_voters_logged = self.member.replica.raft().has_voters_in_log();
+                self.background
+                    .persist_election(seq, election, are_voters_logged);
+            }
+            Work::StoreHolders(version, own, holders) => {
+                self.background.store_holders(version, own, holders)
+            }
+            Work::Read(id, plan) => self.background.read(id, plan),
+            Work::ReadSnapshot(id, read) => self.background.read_snapshot(id, read),
+            Work::Snapshot(task) => self.background.work_on_snapshot(task),
+            Work::Repair(repair, others) => self.background.repair(RepairTask {
+                repair,
+                others,
+                identity: self.raft_service.identity(),
+            }),
+            Work::Check(check) => self.background.check(check),
+            Work::Forward(forward) => self.forward(now, forward),
+        }
+    }
+
+    fn pass_on(&mut self, command: LogCommand) {
+        match &command {
+            LogCommand::Append(batch) => {
+                let role = self.member.replica.raft().role();
+                self.observer.on_append(role, batch);
+                self.background.on_append(batch.bytes.len());
+            }
+            LogCommand::Truncate { end_offset, .. } => {
+                self.observer.on_truncate();
+                tracing::warn!(
+                    %end_offset,
+                    "truncating the log: it diverged from the leader's log"
+                );
+            }
+            LogCommand::Trim { start } => {
+                tracing::info!(log_start = %start.offset, "removing old segments of the log");
+            }
+            LogCommand::Replace { at, .. } => {
+                tracing::warn!(
+                    log_start = %at.offset,
+                    "replacing the log by the snapshot of the leader, which has removed records \
+                     that this node lacks"
+                );
+            }
+            LogCommand::Prove(_) | LogCommand::Close(_) => {}
+        }
+        self.log.on_command(command);
+    }
+
+    /// Gives a response to the connection it belongs to.
+    fn hand_out(&mut self, answer: &mut Answer) {
+        match &answer.reply {
+            Reply::Response(response) => self.observer.on_answer(response),
+            Reply::HangUp(error) => self.observer.on_refusal(*error),
+            Reply::Silence => {}
+        }
+        match answer.lane {
+            Lane::Controllers => answer.show(&mut self.controllers),
+            Lane::Clients => {
+                let clients = self.clients.as_mut();
+                answer.show(clients.expect("its request came from there"));
+                self.member.recycle(answer);
+            }
+            Lane::Loop(index) => {
+                if let Some(response) = answer.response() {
+                    self.unread.charge(response);
+                }
+                self.lane_responses[index].push(Answer {
+                    reply: mem::replace(&mut answer.reply, Reply::Silence),
+                    ..*answer
+                });
+            }
+        }
+    }
+}

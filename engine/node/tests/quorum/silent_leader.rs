@@ -1,0 +1,83 @@
+//! A leader that hangs sends no reset. Voters and our client must leave it, and no other one.
+
+use crate::common::keys::client_with;
+use crate::common::{TestResult, pause, s, voters, wait_for_log};
+use quorate_client::{ClientOptions, Write, batch};
+use quorate_testbed::{Network, Voters, Way};
+use std::time::Duration;
+
+fn quorum() -> TestResult<Voters> {
+    let voters = voters(3).setting("controller.quorum.fetch.timeout.ms=");
+    let voters = voters.network(Network::default()).alone().start()?;
+    voters
+        .ids()
+        .try_for_each(|id| voters.wait_until_caught_up(id))?;
+    Ok(voters)
+}
+
+/// No timeout of the client can help it.
+#[tokio::test(flavor = "multi_thread")]
+async fn each_kind_of_call_follows_to_the_successor() -> TestResult {
+    let voters = quorum()?;
+    let options = ClientOptions {
+        deadline: s(600),
+        answer_timeout: s(600),
+        ..ClientOptions::default()
+    };
+    let mut writer = client_with(&voters, options.clone()).await?;
+    let mut reader = client_with(&voters, options.clone()).await?;
+    let first = writer.put("key", "first").await?;
+    let hung = voters.leader()?.leader_id;
+    voters.pause(hung)?;
+    let calls = async {
+        let second = writer.put("key", "second").await?;
+        let third = writer
+            .produce(batch(&[Write::put("key", "third")]))
+            .await?
+            .base_offset;
+        assert!(first < second && second < third);
+        assert!(reader.fetch(first, 100, 1 << 20).await?.high_watermark > third);
+        let addresses =
+            [hung, voters.others(hung)[0]].map(|id| ("127.0.0.1".to_owned(), voters.port(id)));
+        let kind = quorate_client::ListenerKind::Client;
+        quorate_client::Client::builder(&addresses, kind)
+            .options(options)
+            .connect()
+            .await?;
+        Ok(())
+    };
+    tokio::time::timeout(s(60), calls).await?
+}
+
+#[test]
+fn jitter_and_one_follower_without_its_link_cause_no_election() -> TestResult {
+    let voters = quorum()?;
+    let before = voters.leader()?;
+    let (leader, followers) = (before.leader_id, voters.others(before.leader_id));
+    // Round trips of 10 to 90 ms.
+    for step in 0..100 {
+        let delay = Duration::from_millis(5 + step * 17 % 41);
+        for (from, to) in followers
+            .iter()
+            .flat_map(|id| [(leader, *id), (*id, leader)])
+        {
+            voters.network().set_way(
+                from,
+                to,
+                Way {
+                    delay,
+                    ..Way::default()
+                },
+            );
+        }
+        pause(2 * delay);
+    }
+    voters.network().cut_off(followers[0], [leader]);
+    wait_for_log(&voters, followers[0], &["others still hear the leader"]);
+    pause(s(3));
+    voters.network().heal();
+    voters.append("later\n")?;
+    voters.wait_until_caught_up(followers[0])?;
+    assert_eq!(voters.leader()?.leader_epoch, before.leader_epoch);
+    Ok(())
+}

@@ -1,0 +1,159 @@
+//! Turns the core's outputs into work that carries bytes.
+
+use super::Replica;
+use crate::now::Now;
+use crate::work::{Emitted, Work};
+use quorate_format::{
+    CleanupPolicy, LeaderChange, leader_change_batch, leader_change_keeping_members,
+};
+use quorate_raft::{Epoch, NodeId, Offset, Output};
+use quorate_storage::{LogCommand, StampedBatch};
+
+impl Replica {
+    /// Turns the core's outputs into work, in order.
+    #[inline]
+    pub(super) fn carry_out(&mut self, now: Now) {
+        if !self.outputs.is_empty() {
+            self.carry_out_with(now, None);
+        }
+    }
+
+    /// The same. A new record of the voters gets `policy`, if there is one.
+    pub(super) fn carry_out_with(&mut self, now: Now, policy: Option<CleanupPolicy>) {
+        let mut outputs = std::mem::take(&mut self.outputs);
+        for output in outputs.drain(..) {
+            match output {
+                Output::Send { to, id, request } => self.send(now, to, id, request),
+                Output::RespondFetch {
+                    token,
+                    response,
+                    max_bytes,
+                    records_end,
+                    tell_end,
+                } => {
+                    let bounds = (max_bytes, records_end);
+                    self.respond_fetch(now.instant, token, response, bounds, tell_end);
+                }
+                Output::AppendFetched { count } => {
+                    assert!(
+                        count <= self.fetched.len(),
+                        "the core appends only what it was given"
+                    );
+                    let mut fetched = std::mem::take(&mut self.fetched);
+                    for (meta, bytes) in fetched.drain(..count) {
+                        let batch = StampedBatch {
+                            bytes,
+                            base_offset: meta.base_offset,
+                            end_offset: meta.end_offset,
+                            epoch: meta.epoch,
+                        };
+                        self.append(now, batch);
+                    }
+                    self.fetched = fetched;
+                }
+                Output::Commit { high_watermark } => {
+                    self.derived.replay.on_commit(high_watermark);
+                    self.emit(Work::Committed(high_watermark));
+                }
+                rare => self.carry_out_rare(now, rare, policy),
+            }
+        }
+        self.outputs = outputs;
+    }
+
+    #[inline(never)]
+    fn carry_out_rare(&mut self, now: Now, output: Output, policy: Option<CleanupPolicy>) {
+        self.is_routine = false;
+        match output {
+            Output::Send { .. }
+            | Output::RespondFetch { .. }
+            | Output::AppendFetched { .. }
+            | Output::Commit { .. } => unreachable!("each commit has these"),
+            Output::Respond { token, response } => {
+                self.emit(Work::Respond(token, response, Vec::new()));
+            }
+            Output::AppendLeaderChange {
+                base_offset,
+                epoch,
+                voters,
+                granting,
+            } => {
+                self.append_leader_change(now, base_offset, epoch, voters, granting);
+            }
+            Output::AppendVoters {
+                base_offset,
+                epoch,
+                record,
+            } => self.append_voters(now, base_offset, epoch, &record, policy),
+            Output::Truncate {
+                end_offset,
+                generation,
+            } => {
+                self.tail.truncate(end_offset);
+                self.derived
+                    .on_truncate(self.raft.log_start_offset(), end_offset);
+                self.emit(Work::Log(LogCommand::Truncate {
+                    end_offset,
+                    generation,
+                }));
+            }
+            Output::RespondSnapshot {
+                token,
+                response,
+                max_bytes,
+            } => self.respond_snapshot(now, token, response, max_bytes),
+            Output::StoreSnapshot { id, position, size } => {
+                self.store_piece(id, position, size);
+            }
+            Output::ReplaceLog {
+                id,
+                generation,
+                names_voters,
+            } => self.replace_log(now, id, generation, names_voters),
+            Output::PersistElection { seq, election } => {
+                self.persist_election(seq, election);
+            }
+            Output::Become {
+                role,
+                epoch,
+                leader_id,
+                reason,
+            } => {
+                self.emit(Work::Became(role, epoch, leader_id, reason));
+            }
+            Output::Conflict { what, from } => self.emit(Work::Conflict(what, from)),
+            Output::ShutdownComplete => self.emitted.push_back(Emitted::ShutdownComplete),
+        }
+    }
+
+    fn append_leader_change(
+        &mut self,
+        now: Now,
+        base_offset: Offset,
+        epoch: Epoch,
+        voters: Vec<NodeId>,
+        granting: Vec<NodeId>,
+    ) {
+        let change = LeaderChange {
+            leader_id: self.raft.leader_id().expect("a leader knows itself"),
+            voters,
+            granting_voters: granting,
+        };
+        let has_no_members = self
+            .derived_state()
+            .is_some_and(|known| known.group_members.bytes() == 0);
+        let build = match has_no_members {
+            true => leader_change_batch,
+            false => leader_change_keeping_members,
+        };
+        let bytes = build(base_offset, epoch, now.wall_ms, &change).into();
+        self.group_records_end = Offset(base_offset.0 + 1);
+        let batch = StampedBatch {
+            bytes,
+            base_offset,
+            end_offset: Offset(base_offset.0 + 1),
+            epoch,
+        };
+        self.append(now, batch);
+    }
+}

@@ -1,0 +1,65 @@
+//! Puts one operation into the submission queue.
+
+use super::Uring;
+use super::registered::Registered;
+use crate::op::Op;
+use crate::slots::Key;
+use io_uring::squeue::{self, Flags};
+
+/// A lone commit writes one or two blocks.
+const SHORT_WRITE_BYTES: usize = 8 * 1024;
+
+/// The entry of an operation, and what the ring counts about it.
+pub(super) struct Entry {
+    entry: squeue::Entry,
+    /// The length of a send whose success the kernel does not report.
+    silent: Option<i32>,
+    is_bounded: bool,
+    is_short_write: bool,
+    is_loud_send: bool,
+}
+
+impl Entry {
+    #[inline(always)]
+    pub(super) fn of(op: &mut Op, registered: &Registered, writes_in_workers: bool) -> Self {
+        let written = op.written_buffer().map(|buf| buf.len());
+        let (entry, silent) = match op.silent_entry() {
+            Some((entry, len)) => (entry, Some(len)),
+            None => (op.entry(registered.known(op)), None),
+        };
+        Self {
+            entry: entry.flags(if writes_in_workers && written.is_some() {
+                Flags::ASYNC
+            } else {
+                Flags::empty()
+            }),
+            silent,
+            is_bounded: op.ends_by_itself(),
+            is_short_write: written.is_some_and(|len| len <= SHORT_WRITE_BYTES),
+            is_loud_send: silent.is_none() && matches!(op, Op::Send { .. } | Op::SendParts { .. }),
+        }
+    }
+}
+
+impl Uring {
+    /// The operation of `entry` must be in the slot of `key`, and the queue must have room.
+    #[inline(always)]
+    pub(super) fn submit_entry(&mut self, key: Key, entry: Entry, link: bool) {
+        self.in_flight += 1;
+        self.bounded_in_flight += usize::from(entry.is_bounded);
+        self.short_writes += u32::from(entry.is_short_write);
+        self.loud_sends += usize::from(entry.is_loud_send);
+        if let Some(len) = entry.silent {
+            self.silent.push((key, len));
+        }
+        let entry = entry.entry.user_data(key.to_user_data()).flags(if link {
+            Flags::IO_LINK
+        } else {
+            Flags::empty()
+        });
+        // SAFETY: the entry's file, buffer and address belong to the operation in its slot, which
+        // stays there until the completion with this key is collected (`Drop` waits or leaks).
+        let pushed = unsafe { self.uring.submission().push(&entry) };
+        pushed.expect("the room was checked");
+    }
+}

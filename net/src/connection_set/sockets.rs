@@ -1,0 +1,205 @@
+//! The sends and receives of accepted connections.
+
+use super::{ConnectionSet, OP_SHIFT, Open, RECEIVE, SEND, SHARE_BYTES};
+use quorate_raft::Instant;
+use quorate_ring::Ring;
+use quorate_wire::ListenerKind;
+use std::io;
+
+/// Room for a receive once one was full. A large frame arrives in place after half as many bytes.
+const RECEIVE_BYTES_MAX: usize = 32 * 1024;
+
+impl ConnectionSet {
+    pub(super) fn on_received(
+        &mut self,
+        now: Instant,
+        index: u32,
+        mut buf: Vec<u8>,
+        result: io::Result<usize>,
+    ) {
+        let open = self.slots[index as usize]
+            .open
+            .as_mut()
+            .expect("it waited for this receive");
+        open.receiving = false;
+        match result {
+            Ok(count) if count > 0 && !open.closing => {
+                open.active = now;
+                open.received = now;
+                if open.protocol.is_request_arriving() {
+                    open.frame_ns += now.0.saturating_sub(open.asked_at.0);
+                }
+                if open.spare.is_some() {
+                    open.protocol.input.give_back(buf);
+                    self.mark_ready(index);
+                    return self.settle(index);
+                }
+                let taken = open.security.channel.received(&buf, &mut open.protocol);
+                if let Err(error) = taken {
+                    self.refuse(index, &error);
+                    return;
+                }
+                if open.security.is_excused() {
+                    open.protocol.excuse_login();
+                }
+                if buf.len() == buf.capacity() && buf.capacity() < RECEIVE_BYTES_MAX {
+                    buf = Vec::with_capacity(RECEIVE_BYTES_MAX);
+                }
+                buf.clear();
+                open.spare = Some(buf);
+                self.mark_ready(index);
+                self.settle(index);
+            }
+            _ => self.close(index),
+        }
+    }
+
+    pub(super) fn on_sent(
+        &mut self,
+        ring: &mut Ring,
+        now: Instant,
+        index: u32,
+        buf: Vec<u8>,
+        result: io::Result<usize>,
+    ) {
+        let tag = self.tag;
+        let open = self.slots[index as usize]
+            .open
+            .as_mut()
+            .expect("it waited for this send");
+        open.sending = false;
+        match result {
+            Ok(count) if count > 0 && !open.closing => {
+                open.active = now;
+                open.sent_at = now;
+                if buf.is_empty() {
+                    open.protocol.on_parts_sent(count);
+                } else {
+                    open.sent += count;
+                    open.unsent -= count;
+                }
+                if open.sent < buf.len() {
+                    open.sending = true;
+                    ring.send(
+                        &open.socket,
+                        buf,
+                        open.sent,
+                        tag | SEND << OP_SHIFT | u64::from(index),
+                    );
+                    self.settle(index);
+                    return;
+                }
+                if !buf.is_empty() {
+                    open.security.channel.recycle(buf, &mut open.protocol);
+                }
+                // Room for more responses may let more requests in.
+                if open.protocol.may_have_request() {
+                    self.mark_ready(index);
+                } else if open.receiving
+                    && !open.protocol.has_output()
+                    && !open.security.channel.is_encrypted()
+                {
+                    // There is nothing to start.
+                    self.count(index);
+                    return;
+                }
+                self.settle(index);
+            }
+            _ => self.close(index),
+        }
+    }
+
+    pub(super) fn start_io(&mut self, ring: &mut Ring) {
+        if !self.starved.is_empty() || self.favoured.is_some() {
+            self.feed_starved();
+        }
+        let is_short = self.limits.requests.is_used();
+        let is_tight = self.limits.answers.is_tight();
+        let mut large = Vec::new();
+        let mut dirty = std::mem::take(&mut self.dirty);
+        for &index in &dirty {
+            let Some(open) = self.slots[index as usize].open.as_mut() else {
+                continue;
+            };
+            open.is_dirty = false;
+            if open.closing {
+                self.release(index);
+                continue;
+            }
+            if open.is_held {
+                continue;
+            }
+            let user = self.tag | u64::from(index);
+            let is_piece = open.protocol.is_streaming();
+            let must_wait = open.sending || (is_piece && open.is_paused);
+            if !must_wait && let Some(bytes) = open.send(ring, user | SEND << OP_SHIFT) {
+                // What lay unread before was read: the time for this one begins.
+                (open.sending, open.sent, open.sent_at) = (true, 0, self.now);
+                if self.kind == ListenerKind::Controller && bytes >= SHARE_BYTES {
+                    large.push(index);
+                }
+                if is_piece {
+                    self.pauses.on_piece(index, open, bytes, self.now);
+                }
+            }
+            let is_greedy = is_tight && open.counted.answers >= SHARE_BYTES;
+            if open.receiving
+                || open.is_ready
+                || open.is_starved
+                || is_greedy
+                || !open.protocol.wants_input()
+            {
+                continue;
+            }
+            let may_read = !is_short
+                || open.counted.requests < SHARE_BYTES
+                || (self.favoured == Some(index) && open.requests_open == 0);
+            if !may_read {
+                self.starve(index);
+                continue;
+            }
+            let is_plain = !open.security.channel.is_encrypted();
+            let may_reserve = |arrived, length| {
+                is_plain
+                    && arrived >= RECEIVE_BYTES_MAX / 2
+                    && self.limits.requests.has_plenty_for(length)
+            };
+            let frame = open.protocol.input.lend(may_reserve);
+            let is_in_place = frame.is_some();
+            if let Some(buf) = frame.or_else(|| open.spare.take()) {
+                (open.receiving, open.asked_at) = (true, self.now);
+                ring.recv(&open.socket, buf, user | RECEIVE << OP_SHIFT);
+            }
+            if is_in_place {
+                self.count(index);
+            }
+        }
+        dirty.clear();
+        self.dirty = dirty;
+        for index in large {
+            self.watch_leaving(index);
+        }
+    }
+}
+
+impl Open {
+    /// Starts a send, if there is anything to send. Returns its bytes.
+    fn send(&mut self, ring: &mut Ring, user: u64) -> Option<usize> {
+        if !self.security.channel.is_encrypted() {
+            if !self.protocol.has_output() {
+                return None;
+            }
+            if self.protocol.is_streaming()
+                && let Some(parts) = self.protocol.next_parts()
+            {
+                let bytes = parts.iter().map(|part| part.len()).sum();
+                ring.send_parts(&self.socket, parts, user);
+                return Some(bytes);
+            }
+        }
+        let output = self.security.channel.take_output(&mut self.protocol)?;
+        self.unsent = output.len();
+        ring.send_quietly(&self.socket, output, user);
+        Some(self.unsent)
+    }
+}

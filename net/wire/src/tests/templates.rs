@@ -1,0 +1,202 @@
+//! Templates, and reads into the memory of an earlier message, against the plain codec.
+
+use super::sample::{Sample, Source};
+use crate::codec::message::{Message, layout_of};
+use crate::fetch::{FetchRequest, FetchResponse};
+use crate::produce::ProduceRequest;
+use crate::template::Template;
+use crate::{ApiKey, ApiRequest, ApiResponse, Reader, RequestHeader, ResponseHeader, Writer};
+use bytes::Bytes;
+
+/// A seeded source of messages and of damage.
+struct Chance(u64);
+
+impl Chance {
+    fn next(&mut self) -> usize {
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
+        (self.0 >> 33) as usize
+    }
+
+    fn sample<M: Message, T: Sample>(&mut self, version: i16) -> T {
+        let entropy: Vec<u8> = (0..400).map(|_| self.next() as u8).collect();
+        T::sample(&mut Source::new(&entropy), layout_of::<M>(version))
+    }
+
+    fn request(&mut self, version: i16) -> FetchRequest {
+        let mut fetch: FetchRequest = self.sample::<FetchRequest, _>(version);
+        fetch.topics = vec![self.sample::<FetchRequest, _>(version)];
+        fetch.topics[0]
+            .partitions
+            .resize_with(1 + self.next() % 8 / 7, || {
+                self.sample::<FetchRequest, _>(version)
+            });
+        fetch
+    }
+
+    fn response(&mut self, version: i16) -> FetchResponse {
+        let mut fetch: FetchResponse = self.sample::<FetchResponse, _>(version);
+        fetch.responses = vec![self.sample::<FetchResponse, _>(version)];
+        fetch.responses[0].partitions = vec![self.sample::<FetchResponse, _>(version)];
+        fetch
+    }
+
+    fn records(&mut self) -> Bytes {
+        vec![self.next() as u8; 1 + self.next() % 300].into()
+    }
+
+    /// Leaves half of the frames whole.
+    fn damage(&mut self, out: Writer) -> Bytes {
+        let mut frame = out.into_bytes();
+        let at = self.next() % frame.len();
+        match self.next() % 10 {
+            0 => drop(frame.remove(at)),
+            1 => frame.insert(at, self.next() as u8),
+            2..5 => frame[at] ^= 1 << (self.next() % 8),
+            _ => {}
+        }
+        frame.into()
+    }
+}
+
+type Request = (RequestHeader, ApiRequest);
+
+fn decode_request(
+    frame: &Bytes,
+    (header, request): &mut Request,
+    template: &mut Template,
+) -> Option<()> {
+    template.clear();
+    let mut reader = Reader::new(frame);
+    *header = RequestHeader::decode_start(&mut reader).ok()?;
+    let api = ApiKey::from_code(header.api_key)?;
+    header.decode_rest(api, &mut reader).ok()?;
+    request
+        .decode_into(api, header.api_version, &mut reader)
+        .ok()?;
+    template.keep_request(frame, &reader, request, header.api_version);
+    Some(())
+}
+
+fn decode_response(
+    frame: &Bytes,
+    version: i16,
+    response: &mut ApiResponse,
+    template: &mut Template,
+) -> Option<i32> {
+    template.clear();
+    let mut reader = Reader::new(frame);
+    let header = ResponseHeader::decode(ApiKey::Fetch, version, &mut reader).ok()?;
+    response
+        .decode_into(ApiKey::Fetch, version, &mut reader)
+        .ok()?;
+    template.keep_response(frame, &reader, response, version);
+    Some(header.correlation_id)
+}
+
+#[test]
+fn each_request_reads_as_with_a_fresh_codec() {
+    let empty = || (RequestHeader::default(), ApiRequest::empty(ApiKey::Vote));
+    let (mut chance, mut template, mut last, mut hits) =
+        (Chance(1), Template::default(), empty(), [0; 2]);
+    for round in 0..2_000 {
+        let (version, mut request): (_, ApiRequest) = match round % 4 {
+            0 => (
+                3 + round % 11,
+                chance
+                    .sample::<ProduceRequest, ProduceRequest>(3 + round % 11)
+                    .into(),
+            ),
+            _ => (4 + round % 15, chance.request(4 + round % 15).into()),
+        };
+        for correlation_id in 0..100 {
+            if let ApiRequest::Produce(produce) = &mut request {
+                produce.topic_data.resize_with(1, Default::default);
+                produce.topic_data[0]
+                    .partition_data
+                    .resize_with(1, Default::default);
+                produce.topic_data[0].partition_data[0].records = Some(chance.records());
+            }
+            let (mut out, api) = (Writer::new(), request.api());
+            let header = RequestHeader {
+                api_key: api.code(),
+                api_version: version,
+                correlation_id,
+                client_id: Some("a".into()),
+            };
+            header.encode(api, &mut out).unwrap();
+            request.encode(version, &mut out).unwrap();
+            let (frame, mut fresh) = (chance.damage(out), empty());
+            let read = template.read_request(&frame, &mut last.0, &mut last.1);
+            hits[api.code() as usize] += usize::from(read.is_some());
+            let read = read.or_else(|| decode_request(&frame, &mut last, &mut template));
+            let expected = decode_request(&frame, &mut fresh, &mut Template::default());
+            assert_eq!(read.and(Some(&last)), expected.and(Some(&fresh)));
+        }
+    }
+    assert!(hits.iter().all(|hits| *hits > 10_000), "{hits:?}");
+}
+
+#[test]
+fn each_response_reads_as_with_a_fresh_codec() {
+    let (mut chance, mut last, mut hits) = (Chance(2), ApiResponse::empty(ApiKey::Vote), 0);
+    for round in 0..2_000 {
+        let (version, mut template) = (4 + round % 15, Template::default());
+        let mut response = chance.response(version);
+        for correlation_id in 0..100 {
+            response.responses[0].partitions[0].records = vec![chance.records(); chance.next() % 2];
+            let (mut out, mut fresh) = (Writer::new(), ApiResponse::empty(ApiKey::Vote));
+            ResponseHeader { correlation_id }.encode(ApiKey::Fetch, version, &mut out);
+            response.encode(version, &mut out).unwrap();
+            let frame = chance.damage(out);
+            let read = template.read_response(&frame, &mut last);
+            hits += usize::from(read.is_some());
+            let read = read.or_else(|| decode_response(&frame, version, &mut last, &mut template));
+            let expected = decode_response(&frame, version, &mut fresh, &mut Template::default());
+            assert_eq!(read.zip(Some(&last)), expected.zip(Some(&fresh)));
+        }
+    }
+    assert!(hits > 10_000, "{hits}");
+}
+
+#[test]
+fn codec_reads_what_a_template_writes() {
+    let (mut chance, mut template, mut hits) = (Chance(3), Template::default(), [0; 2]);
+    let written = |template: &Template, records: &[Bytes]| {
+        let mut out = Writer::new();
+        template.write(records, &mut out);
+        Bytes::from(out.into_bytes())
+    };
+    for _ in 0..5_000 {
+        let numbers = [(); 5].map(|()| [-1, 0, i64::MAX, chance.next() as i64][chance.next() % 4]);
+        let ([a, b, c, d, _], us) = (numbers, numbers[4] as i32);
+        let mut request = chance.request(18);
+        request.topics[0].partitions.truncate(1);
+        template.keep_body(|out| request.encode(18, out)).unwrap();
+        if let Some(template) = template.set_request([a, b, c, d], us) {
+            let one = &mut request.topics[0].partitions[0];
+            (one.fetch_offset.0, one.high_watermark.0) = (a, b);
+            (one.session_answers, one.wall_ms, one.worked_us) = (c, d, us);
+            assert_eq!(
+                FetchRequest::decode(18, &mut Reader::new(&written(template, &[]))),
+                Ok(request)
+            );
+            hits[0] += 1;
+        }
+        let (mut response, records) = (chance.response(18), [chance.records(), chance.records()]);
+        template.keep_body(|out| response.encode(18, out)).unwrap();
+        if let Some(template) = template.set_response([a, b], us) {
+            let one = &mut response.responses[0].partitions[0];
+            (one.high_watermark.0, one.next_offset.0, response.held_us) = (a, b, us);
+            one.records = vec![records.concat().into()];
+            assert_eq!(
+                FetchResponse::decode(18, &mut Reader::new(&written(template, &records))),
+                Ok(response)
+            );
+            hits[1] += 1;
+        }
+    }
+    assert!(hits.iter().all(|hits| *hits > 500), "{hits:?}");
+}
