@@ -19,6 +19,7 @@ mod open;
 mod origin;
 mod pauses;
 mod pressure;
+mod responses;
 mod sockets;
 mod starved;
 mod waits;
@@ -27,19 +28,14 @@ mod warnings;
 pub use budget::{AnswerBudget, AnswerRoom, ConnectionCount, RequestBudget};
 use open::{Editor, Entry, Open};
 pub use origin::{ConnectionId, Origin};
-use quorate_wire::apis::refusals::denied_records;
-use std::borrow::Cow;
 
 use crate::{Connection, ConnectionError, LastRequest, Limits};
-use bytes::Bytes;
 use leaving::Leaving;
 use pauses::Pauses;
 use quorate_raft::Instant;
 use quorate_ring::{CompletionKind, Ring};
 use quorate_security::{ConnectionSecurity, Gate, Verdict};
-use quorate_wire::frame::LARGE_FRAME_BYTES;
-use quorate_wire::template::Template;
-use quorate_wire::{ApiRequest, ApiResponse, ListenerKind};
+use quorate_wire::{ApiRequest, ListenerKind};
 use std::collections::VecDeque;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -127,6 +123,8 @@ pub struct ConnectionSet {
     ready: VecDeque<u32>,
     /// Connections to look after at the end of the turn.
     dirty: Vec<u32>,
+    /// The memory for a response that goes to many.
+    shared_body: Vec<u8>,
     leaving: Leaving,
     pauses: Pauses,
     next_sweep: Instant,
@@ -164,6 +162,7 @@ impl ConnectionSet {
             abandoned: Vec::new(),
             ready: VecDeque::new(),
             dirty: Vec::new(),
+            shared_body: Vec::new(),
             leaving: Leaving::default(),
             pauses: Pauses::default(),
             next_sweep: Instant(0),
@@ -445,66 +444,6 @@ impl ConnectionSet {
             self.limits.answers.sub(before.answers - now.answers);
         }
         Some(open)
-    }
-
-    /// Responds to a request; nothing happens if its connection is gone.
-    ///
-    /// A response that its version can't express is a bug of ours, but never a stranger's way to
-    /// stop the node: it costs its connection.
-    pub fn respond(&mut self, origin: Origin, response: &ApiResponse) {
-        let (index, editor) = (origin.connection.index, self.editor);
-        let Some(open) = self.finish(origin) else {
-            return;
-        };
-        let response = &*match (response, editor) {
-            (_, Some((_, edit))) => edit(&open.security, response),
-            (ApiResponse::Fetch(fetch), _) if open.security.has_lost_read() => {
-                Cow::Owned(denied_records(fetch))
-            }
-            _ => Cow::Borrowed(response),
-        };
-        match open.protocol.respond_with(origin.slot, response) {
-            Ok(()) => {
-                // A request may have waited for this response.
-                if open.protocol.buffered() > 0 {
-                    self.mark_ready(index);
-                }
-                self.settle(index);
-            }
-            Err(error) => {
-                let (api, version) = (response.api(), origin.version);
-                tracing::error!(
-                    %error,
-                    ?api,
-                    version,
-                    "cannot encode a response, so the connection is closed"
-                );
-                self.close(index);
-            }
-        }
-    }
-
-    /// Responds to the Fetch of a peer from a template. Returns false if that needs
-    /// [`Self::respond`].
-    #[doc(hidden)]
-    #[inline]
-    pub fn respond_like(&mut self, origin: Origin, template: &Template, records: &[Bytes]) -> bool {
-        // A client may have lost its rights meanwhile.
-        let is_plain = self.kind == ListenerKind::Controller
-            && self.editor.is_none()
-            && records.iter().map(Bytes::len).sum::<usize>() < LARGE_FRAME_BYTES;
-        if is_plain && let Some(open) = self.finish(origin) {
-            let written = open.protocol.respond(origin.slot, |out| {
-                template.write(records, out);
-                Ok(())
-            });
-            written.expect("a template cannot fail");
-            if open.protocol.buffered() > 0 {
-                self.mark_ready(origin.connection.index);
-            }
-            self.settle(origin.connection.index);
-        }
-        is_plain
     }
 
     /// Marks a request as done without a response (acks=0).

@@ -12,6 +12,7 @@ use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_raft::{DirectoryId, ErrorCode};
 use quorate_security::ClientSecurity;
 use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
 use quorate_wire::{ApiRequest, ApiResponse};
 use rustix::process::Signal;
@@ -551,6 +552,8 @@ fn change_rules_beside_a_second(id: i32, is_copy: bool) -> TestResult {
         fs::copy(voters.data_dir(id).join("meta.properties"), &meta)?;
     }
     voters.set(3, &setting)?;
+    let leader = voters.listener(1, "CONTROLLER");
+    voters.set(3, &format!("controller.quorum.bootstrap.servers={leader}"))?;
     voters.start(3)?;
     wait_for("the leader knows both", s(60), || {
         let quorum = voters.describe(1)?;
@@ -568,5 +571,55 @@ fn change_rules_beside_a_second(id: i32, is_copy: bool) -> TestResult {
             .contains(&format!("a second node with id {id}")),
         "{added:?}"
     );
+    Ok(())
+}
+
+/// Consumers at the end share one encoded response.
+#[test]
+fn waiting_consumer_that_lost_its_right_gets_no_records_of_its_neighbours() -> TestResult {
+    let secured = Secured::of(voters(1).setting("quorate.client.loops=0"))?;
+    let voters = &secured.voters;
+    voters.append("first\n")?;
+    let request = FetchRequest {
+        max_wait_ms: 19_000,
+        min_bytes: 1,
+        topics: vec![FetchTopic {
+            topic_id: 1_u128.to_be_bytes(),
+            partitions: vec![FetchPartition {
+                fetch_offset: voters.describe(1)?.high_watermark,
+                partition_max_bytes: 1000,
+                ..Default::default()
+            }],
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let port = voters.port(1);
+    let others = [request.clone(), request.clone()]
+        .map(|request| thread::spawn(move || call::<FetchResponse>(port, request)));
+    let mut alice = connect(&secured, 1, &secured.security(PLAIN)?)?;
+    let alice = thread::spawn(move || alice.ask(&request.into()));
+    wait_for("three waiting Fetches", s(15), || {
+        let page = scrape(&voters.admin_address(1));
+        page.iter()
+            .any(|(name, count)| name.contains("consumer_fetches") && *count >= 3.0)
+            .then_some(())
+    });
+    let deny = voters.client(&["acl", "add", "deny READ topic * alice"]);
+    run(deny, "", s(60)).expect_success();
+    voters.append("secret\n")?;
+
+    let result = |response: &FetchResponse| {
+        let partition = &response.responses[0].partitions[0];
+        (
+            partition.error_code.0,
+            partition.records.concat().ends_with(b"secret\0"),
+        )
+    };
+    for other in others {
+        assert_eq!(result(&other.join().unwrap()), (0, true));
+    }
+    let denied = alice.join().unwrap()?.try_into().ok().expect("a Fetch");
+    assert_eq!(result(&denied), (29, false));
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use crate::common::keys::client_with;
 use crate::common::{TestResult, pause, s, voters, wait_for_log};
-use quorate_client::{ClientOptions, Write, batch};
+use quorate_client::{ClientOptions, batch};
 use quorate_testbed::{Network, Voters, Way};
 use std::time::Duration;
 
@@ -31,10 +31,7 @@ async fn each_kind_of_call_follows_to_the_successor() -> TestResult {
     voters.pause(hung)?;
     let calls = async {
         let second = writer.put("key", "second").await?;
-        let third = writer
-            .produce(batch(&[Write::put("key", "third")]))
-            .await?
-            .base_offset;
+        let third = writer.produce(batch(["third"])).await?.base_offset;
         assert!(first < second && second < third);
         assert!(reader.fetch(first, 100, 1 << 20).await?.high_watermark > third);
         let addresses =
@@ -55,7 +52,7 @@ fn jitter_and_one_follower_without_its_link_cause_no_election() -> TestResult {
     let before = voters.leader()?;
     let (leader, followers) = (before.leader_id, voters.others(before.leader_id));
     // Round trips of 10 to 90 ms.
-    for step in 0..100 {
+    for step in 0..200 {
         let delay = Duration::from_millis(5 + step * 17 % 41);
         for (from, to) in followers
             .iter()
@@ -70,11 +67,12 @@ fn jitter_and_one_follower_without_its_link_cause_no_election() -> TestResult {
                 },
             );
         }
-        pause(2 * delay);
+        pause(delay);
     }
     voters.network().cut_off(followers[0], [leader]);
     wait_for_log(&voters, followers[0], &["others still hear the leader"]);
-    pause(s(3));
+    // The follower passes its fetch timeout too.
+    (0..60).for_each(|_| pause(Duration::from_millis(50)));
     voters.network().heal();
     voters.append("later\n")?;
     voters.wait_until_caught_up(followers[0])?;

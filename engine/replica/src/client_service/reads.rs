@@ -234,6 +234,7 @@ impl Readers {
             .push(failed_read(cx.broker, cx.replica, reader, error));
     }
 
+    #[inline(always)]
     fn park_reader(&mut self, reader: Reader) {
         self.parked_until = Instant::earliest([self.parked_until, Some(reader.deadline)]);
         self.parked.push(reader);
@@ -315,6 +316,7 @@ impl Readers {
         self.retry_busy(cx);
     }
 
+    #[inline(always)]
     fn respond_with(&mut self, cx: &mut Context, mut reader: Reader, records: Vec<Bytes>) {
         self.room.take(records.iter().map(Bytes::len).sum());
         reader.partition_mut().records = records;

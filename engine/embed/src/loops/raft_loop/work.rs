@@ -6,6 +6,9 @@ use quorate_raft::Offset;
 use quorate_replica::client_service::{Answer, Lane, Reply};
 use quorate_replica::{Emitted, Now, Work};
 use quorate_storage::LogCommand;
+use quorate_wire::ApiResponse;
+use quorate_wire::fetch::FetchResponse;
+use quorate_wire::frame::LARGE_FRAME_BYTES;
 use std::collections::VecDeque;
 use std::mem;
 
@@ -41,10 +44,14 @@ impl RaftLoop {
             }
             taken.emitted.clear();
         } else if self.member.swap_responses(&mut taken.responses) {
-            taken
-                .responses
-                .iter_mut()
-                .for_each(|response| self.hand_out(response));
+            let mut rest = &mut taken.responses[..];
+            while !rest.is_empty() {
+                let done = self.hand_out_shared(rest).unwrap_or_else(|| {
+                    self.hand_out(&mut rest[0]);
+                    1
+                });
+                rest = &mut rest[done..];
+            }
             taken.responses.clear();
         } else if let Some(mut work) = self.member.next_work(now) {
             self.carry_out_one(now, &mut work);
@@ -140,6 +147,28 @@ impl RaftLoop {
             LogCommand::Prove(_) | LogCommand::Close(_) => {}
         }
         self.log.on_command(command);
+    }
+
+    /// Consumers at the end of the log get equal responses. Returns how many of the first did.
+    fn hand_out_shared(&mut self, answers: &mut [Answer]) -> Option<usize> {
+        fn fetch(answer: &Answer) -> Option<&FetchResponse> {
+            match (answer.lane, answer.response()?) {
+                (Lane::Clients, ApiResponse::Fetch(fetch)) => Some(fetch),
+                _ => None,
+            }
+        }
+        let (first, response) = (fetch(&answers[0])?, answers[0].response()?);
+        let is_small = response.record_bytes() < LARGE_FRAME_BYTES;
+        let is_equal = |other: &&Answer| is_small && fetch(other) == Some(first);
+        let count = 1 + answers[1..].iter().take_while(is_equal).count();
+        let clients = self.clients.as_mut().filter(|_| count > 1)?;
+        let origins = answers[..count].iter().map(|answer| answer.origin);
+        clients.respond_to_all(origins, answers[0].origin.version, response);
+        (0..count).for_each(|_| self.observer.on_answer(response));
+        answers[..count]
+            .iter_mut()
+            .for_each(|answer| self.member.recycle(answer));
+        Some(count)
     }
 
     /// Gives a response to the connection it belongs to.

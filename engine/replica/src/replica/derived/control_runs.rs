@@ -24,6 +24,9 @@ impl ControlRuns {
 
     /// The end of the data before `committed`.
     pub(super) fn data_before(&self, committed: Offset) -> Offset {
+        if self.0.back().is_none_or(|run| run.end < committed) {
+            return committed;
+        }
         let next = self.0.partition_point(|run| run.end < committed);
         self.0
             .get(next)
