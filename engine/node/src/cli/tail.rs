@@ -14,8 +14,8 @@ use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::io;
 
-/// How long the leader may hold a response without records. It only says how often we ask in vain.
-const WAIT_MS: i32 = 5000;
+/// How long the leader may hold a response without records. A hung one is noticed only after it.
+const WAIT_MS: i32 = 500;
 /// Records in each response.
 const BYTES_MAX: i32 = 1 << 20;
 

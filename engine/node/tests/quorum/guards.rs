@@ -584,9 +584,9 @@ fn waiting_consumer_that_lost_its_right_gets_no_records_of_its_neighbours() -> T
         max_wait_ms: 19_000,
         min_bytes: 1,
         topics: vec![FetchTopic {
-            topic_id: 1_u128.to_be_bytes(),
+            topic_id: quorate_wire::Uuid(1_u128.to_be_bytes()),
             partitions: vec![FetchPartition {
-                fetch_offset: voters.describe(1)?.high_watermark,
+                fetch_offset: voters.leader()?.high_watermark,
                 partition_max_bytes: 1000,
                 ..Default::default()
             }],

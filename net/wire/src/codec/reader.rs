@@ -340,22 +340,20 @@ mod tests {
         let bytes = Bytes::from_static(&[1, 0, 5, 0, 0, 0, 1, 9]);
         let mut reader = Reader::new(&bytes);
         let mut tags = reader.tags("a").unwrap();
-        let tag = reader.next_tag(&mut tags).unwrap().unwrap();
         assert_eq!(reader.int32("a.b"), Ok(1));
         let expected = DecodeError::TagSize {
             field: "a",
             tag: 0,
             unread: 1,
         };
-        assert_eq!(reader.end_tag(&tag, "a"), Err(expected));
+        assert_eq!(reader.next_tag(&mut tags), Err(expected));
     }
 
     #[test]
     fn tagged_field_cannot_read_beyond_its_size() {
         let bytes = Bytes::from_static(&[1, 0, 3, 0, 0, 0, 1, 9]);
         let mut reader = Reader::new(&bytes);
-        let mut tags = reader.tags("a").unwrap();
-        let _tag = reader.next_tag(&mut tags).unwrap().unwrap();
+        reader.tags("a").unwrap();
         let expected = DecodeError::Truncated {
             field: "a.b",
             needed: 4,
@@ -368,12 +366,12 @@ mod tests {
     fn elements_are_bounded_over_the_whole_message() {
         let bytes = Bytes::from(vec![0; 2 * ELEMENTS_MAX]);
         let mut reader = Reader::new(&bytes);
-        reader.reserve::<u8>(ELEMENTS_MAX - 1, 1, "a").unwrap();
-        reader.reserve::<u8>(1, 1, "a").unwrap();
+        reader.check_count(ELEMENTS_MAX - 1, 1, "a").unwrap();
+        reader.check_count(1, 1, "a").unwrap();
         let expected = DecodeError::TooManyElements {
             field: "a",
             count: 1,
         };
-        assert_eq!(reader.reserve::<u8>(1, 1, "a"), Err(expected));
+        assert_eq!(reader.check_count(1, 1, "a"), Err(expected));
     }
 }

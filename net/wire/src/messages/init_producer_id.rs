@@ -63,7 +63,8 @@ mod tests {
         ];
         assert_eq!(out.as_bytes(), bytes.concat());
         let bytes = bytes.concat().into();
-        let read = decode_message(6, &mut Reader::new(&bytes));
-        assert_eq!(read, Ok(request));
+        let mut read = InitProducerIdRequest::default();
+        decode_message(&mut read, 6, &mut Reader::new(&bytes)).unwrap();
+        assert_eq!(read, request);
     }
 }

@@ -34,7 +34,7 @@ impl Chance {
 fn decodes<M: Message>(bytes: Vec<u8>, version: i16) -> bool {
     let bytes = Bytes::from(bytes);
     let mut reader = Reader::new(&bytes);
-    let decoded = decode_message::<M>(version, &mut reader).is_ok();
+    let decoded = decode_message(&mut M::default(), version, &mut reader).is_ok();
     let bound = RESERVED_PER_BYTE_MAX * bytes.len();
     let reserved = reader.reserved_bytes;
     assert!(

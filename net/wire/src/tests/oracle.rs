@@ -57,7 +57,8 @@ fn check_message<M: Message + PartialEq + Debug>(
     rewrite: Rewrite,
 ) {
     let ours = encoded(message, version).expect("samples fit their version");
-    let read = decode_message::<M>(version, &mut Reader::new(&ours));
+    let mut read = M::default();
+    let read = decode_message(&mut read, version, &mut Reader::new(&ours)).map(|()| read);
     assert_eq!(read.as_ref(), Ok(message), "version {version}");
     if version > last_known_to_them {
         return;
