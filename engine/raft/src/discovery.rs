@@ -90,6 +90,17 @@ impl Raft {
         }
     }
 
+    /// Others follow a leader with this replica's id. A probe tells that leader of the conflict.
+    fn look_for_namesake(&mut self, now: Instant) {
+        let listed = self
+            .voters()
+            .get(self.local_id())
+            .map(|voter| voter.endpoint.clone());
+        if let Some(endpoint) = listed.filter(|listed| *listed != self.config.local_endpoint) {
+            self.on_address_hint(now, FIRST_PROBE, endpoint);
+        }
+    }
+
     /// Whether no leader was heard for a fetch timeout.
     fn misses_leader(&self, now: Instant) -> bool {
         let silent_ms = now.ms_since(self.discovery.leader_heard_at);
@@ -246,6 +257,9 @@ impl Raft {
         let Some(leader_id) = info.leader_id.filter(|_| is_heeded) else {
             return;
         };
+        if leader_id == self.local_id() {
+            self.look_for_namesake(now);
+        }
         if !self.is_of_this_epoch(now, peer, info, out) {
             return;
         }

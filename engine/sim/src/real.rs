@@ -222,7 +222,7 @@ impl Course {
         // The first time they only remember how it was.
         let mut lapses = if self.forgetful { 2 } else { 0 };
         let mut next_lapse = length / 4;
-        while start.elapsed() < length {
+        while start.elapsed() < length || lapses > 0 {
             self.tick()?;
             let is_due = |planned: &Planned| Duration::from_nanos(planned.at) <= start.elapsed();
             if let Some(planned) = plan.next_if(is_due) {

@@ -222,7 +222,8 @@ impl Dump {
             Err(ScanError::Io(source)) => return Err(io_error(source)),
             Err(ScanError::Fault(fault)) => fault,
         };
-        if is_zeros(current.scanner.file(), position).map_err(io_error)? {
+        let may_be_active = self.files.len() < UNFINISHED_SEGMENTS;
+        if may_be_active && is_zeros(current.scanner.file(), position).map_err(io_error)? {
             return Ok(None);
         }
         Err(DumpError::Fault {

@@ -269,3 +269,22 @@ fn quorum_state_is_replaced_as_a_whole_and_never_guessed_at() {
         assert!(error.to_string().contains("/quorum-state"), "{error}");
     }
 }
+
+#[test]
+fn dump_names_zeros_in_a_finished_segment() {
+    let home = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let path = home.path().join("topic-0");
+    open(&FileDisk, config_in(path.clone(), 64 * 1024))
+        .unwrap()
+        .fill(1, 300, 1000);
+    let first = path.join("00000000000000000000.log");
+    let mut bytes = std::fs::read(&first).unwrap();
+    bytes[..4096].fill(0);
+    std::fs::write(&first, bytes).unwrap();
+    let error = dump(&path, Listed::Headers)
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap_err();
+    assert!(error.to_string().contains("0000.log at byte 0"), "{error}");
+}

@@ -14,6 +14,7 @@ use quorate_client::access::{
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_dev::certs::Authority;
+use quorate_problems::ProblemKind;
 use quorate_raft::NodeId;
 use quorate_security::{
     Change, ClientSecurity, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, UserChange,
@@ -26,6 +27,7 @@ use quorate_wire::alter_user_scram_credentials::{
 use quorate_wire::create_acls::CreateAclsRequest;
 use quorate_wire::delete_acls::DeleteAclsRequest;
 use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use quorate_wire::describe_quorum::DescribedProblem;
 use quorate_wire::{ApiRequest, ApiResponse};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::collections::{BTreeMap, BTreeSet};
@@ -182,6 +184,8 @@ struct Nodes {
     addresses: BTreeMap<NodeId, Option<(String, u16)>>,
     /// Several nodes have each of these ids, and only one of their addresses is known.
     shared_ids: BTreeSet<NodeId>,
+    /// Processes that the leader refuses. They may still let users in.
+    refused: Vec<DescribedProblem>,
     /// For this reason, some nodes may be missing.
     unlisted: Option<String>,
 }
@@ -193,7 +197,9 @@ impl Nodes {
                        it, or use --file there. --bootstrap-controller reaches no observers";
         let address = self.addresses[&id].as_ref();
         let address = address.ok_or_else(|| SecurityError::new(unknown))?;
-        check_node(address, &self.cluster, id, &security())?;
+        check_node(address, &self.cluster, id, &security()).map_err(|error| {
+            SecurityError::new(format!("{error}; tried {}:{}", address.0, address.1))
+        })?;
         Ok(address)
     }
 }
@@ -223,12 +229,24 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
         }
         let (mut nodes, mut shared_ids) = (BTreeMap::new(), BTreeSet::new());
         // The leader leaves out those that it does not hear.
-        let quorum = client.quorum_info().await;
-        if let Ok(quorum) = &quorum {
-            let all = quorum.voters.iter().chain(&quorum.observers);
+        let quorum = client.describe_quorum().await;
+        let mut refused = Vec::new();
+        for quorum in quorum
+            .iter()
+            .flat_map(|all| &all.topics)
+            .flat_map(|topic| &topic.partitions)
+        {
+            refused.extend(
+                quorum
+                    .problems
+                    .iter()
+                    .filter(|one| one.kind == ProblemKind::Refused.name() && one.node_id >= 0)
+                    .cloned(),
+            );
+            let all = quorum.current_voters.iter().chain(&quorum.observers);
             for node in all {
-                if nodes.insert(node.id, None).is_some() {
-                    shared_ids.insert(node.id);
+                if nodes.insert(node.replica_id, None).is_some() {
+                    shared_ids.insert(node.replica_id);
                 }
             }
         }
@@ -239,6 +257,7 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
         Ok(Nodes {
             addresses: nodes,
             shared_ids,
+            refused,
             unlisted: match quorum {
                 Err(error) => Some(error.to_string()),
                 Ok(_) => (cluster.observers_known_in_ms > 0)
@@ -334,6 +353,13 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
     let advice = "use --file on both. A replaced disk stays listed for five minutes, or until \
                   `quorate quorum transfer`";
     faults.extend(shared.map(|id| format!("a second node with id {id} ({advice})")));
+    let advice = "the leader refuses it. Stop it, and use --file there. It stays listed for 30 s";
+    faults.extend(
+        nodes
+            .refused
+            .iter()
+            .map(|one| format!("node {} at {} ({advice})", one.node_id, one.address)),
+    );
     let unlisted = nodes.unlisted;
     faults.extend(unlisted.map(|error| format!("those that only the leader can list ({error})")));
     print(&lines)?;

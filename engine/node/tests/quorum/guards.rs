@@ -534,6 +534,39 @@ fn change_of_rules_fails_while_a_node_has_the_id_of_the_leader() -> TestResult {
     change_rules_beside_a_second(1, false)
 }
 
+#[test]
+fn change_of_rules_fails_while_a_fixed_leader_refuses_its_namesake() -> TestResult {
+    let mut secured = Secured::of(voters(2).observers(1))?;
+    let voters = &mut secured.voters;
+    let leader = voters.leader()?.leader_id;
+    voters.stop(3)?;
+    let (meta, setting) = (
+        voters.data_dir(3).join("meta.properties"),
+        format!("node.id={leader}"),
+    );
+    fs::write(
+        &meta,
+        fs::read_to_string(&meta)?.replace("node.id=3", &setting),
+    )?;
+    voters.set(3, &setting)?;
+    voters.start(3)?;
+    wait_for("the leader refuses it", s(60), || {
+        let problems = voters.describe(leader)?.problems;
+        problems
+            .iter()
+            .any(|one| one.kind == "refused")
+            .then_some(())
+    });
+    let added = run(
+        voters.client(&["acl", "add", "allow READ topic * bob"]),
+        "",
+        s(60),
+    );
+    assert_eq!(added.status.code(), Some(1));
+    assert!(added.stderr.contains("the leader refuses it"), "{added:?}");
+    Ok(())
+}
+
 fn change_rules_beside_a_second(id: i32, is_copy: bool) -> TestResult {
     let setting = format!("node.id={id}");
     let mut secured = Secured::of(voters(1).observers(2))?;
