@@ -1,4 +1,4 @@
-//! What a record costs on its way to a follower: the tail of the log, the Fetch and its response,
+//! The cost of a record on its way to a follower: the tail of the log, the Fetch and its response,
 //! and the ring. Under `cargo test` each runs once and checks its result.
 
 #![allow(missing_docs)] // criterion's macros make functions without

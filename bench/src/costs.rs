@@ -67,7 +67,7 @@ struct Row {
     role: &'static str,
     /// Of io_uring_enter.
     calls: f64,
-    /// Of all threads, if strace is there.
+    /// The system calls of all threads. Counting them needs strace.
     all_calls: Option<f64>,
     switches: f64,
     cpu_us: f64,

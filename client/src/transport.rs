@@ -17,7 +17,7 @@ use tokio::time::Instant;
 /// Room for one read, in bytes.
 const RECEIVE_BYTES: usize = 64 << 10;
 
-/// What all connections of a client share.
+/// All connections of a client share this.
 #[derive(Clone)]
 pub(crate) struct Dialer {
     pub lookups: Lookups,

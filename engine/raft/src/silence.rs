@@ -23,7 +23,7 @@ const DELAY_FACTOR: u64 = 3;
 /// Delays stay in memory for one or two of these periods.
 const PERIOD_MS: u64 = 30_000;
 
-/// What a replica has seen of its leaders.
+/// The recent delays of this replica's leaders.
 #[derive(Debug, Default)]
 pub(crate) struct Delays {
     /// The present period, and the one before it.

@@ -23,7 +23,7 @@ pub struct RaftService {
     stages: Arc<ReplicationStages>,
 }
 
-/// What is known of the node behind a connection.
+/// The facts about the node behind a connection.
 #[derive(Default)]
 pub(crate) struct Sender {
     /// Present if it introduced itself.

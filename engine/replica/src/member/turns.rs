@@ -10,7 +10,7 @@ use quorate_raft::Instant;
 /// The longest time from one full turn to the next, if short ones lie between them.
 const FULL_EVERY_MS: u64 = 50;
 
-/// What the last full turn has left for the short ones.
+/// The state that the last full turn has left for the short ones.
 #[derive(Default)]
 pub(super) struct Turns {
     was_short: bool,

@@ -9,7 +9,7 @@ const SHORT_BYTES: usize = 128;
 /// The polynomial, with its bits reversed.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// What a number of zero bytes makes of each byte of the CRC's state.
+/// The effect of a run of zeros on each byte of the CRC's state.
 struct Zeros([[u32; 256]; 4]);
 
 impl Zeros {

@@ -13,7 +13,7 @@ use quorate_wire::ApiRequest;
 use quorate_wire::frame::LARGE_FRAME_BYTES;
 use std::sync::Arc;
 
-/// What one turn takes in of clients' requests, in bytes of Produce: bounds the time until its
+/// One turn's limit for clients' requests, in bytes of Produce: bounds the time until its
 /// sends and writes are submitted.
 const TURN_BYTES: usize = 1024 * 1024;
 
