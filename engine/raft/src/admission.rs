@@ -153,9 +153,11 @@ impl Raft {
         let replica = sender.replica;
         // Only a vote and a Fetch that this leader serves make a process count. Copies ask
         // everybody.
+        let is_own = replica == self.identities.as_ref()?.own.replica;
         let counts = match request {
             Request::Vote(vote) => !vote.pre_vote,
-            Request::Fetch(fetch) if self.check_fetch(fetch).is_some() => return None,
+            // A copy of the leader never gets beyond its search for a leader.
+            Request::Fetch(fetch) if !is_own && self.check_fetch(fetch).is_some() => return None,
             Request::Fetch(_) => true,
             Request::BeginQuorumEpoch(_)
             | Request::EndQuorumEpoch(_)
@@ -186,7 +188,7 @@ impl Raft {
         let (hears_copies, is_voter) = (self.is_mutant(Mutant::CopyHeard), self.is_voter());
         let identities = self.identities.as_mut().filter(|_| !hears_copies)?;
         let copy = Some((RefusalReason::CopiedDirectory, replica));
-        if replica == identities.own.replica {
+        if is_own {
             return copy.filter(|_| sender.start != identities.own.start);
         }
         let known = identities.held.get(&replica.id).map(|held| held.holder);

@@ -536,8 +536,21 @@ fn change_of_rules_fails_while_a_node_has_the_id_of_the_leader() -> TestResult {
 
 #[test]
 fn change_of_rules_fails_while_a_fixed_leader_refuses_its_namesake() -> TestResult {
+    change_rules_beside_a_refused_node(false)
+}
+
+#[test]
+fn change_of_rules_fails_while_an_upgraded_leader_refuses_its_copy() -> TestResult {
+    change_rules_beside_a_refused_node(true)
+}
+
+fn change_rules_beside_a_refused_node(is_copy: bool) -> TestResult {
     let mut secured = Secured::of(voters(2).observers(1))?;
     let voters = &mut secured.voters;
+    if is_copy {
+        run(voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+        voters.wait_until_caught_up(3)?;
+    }
     let leader = voters.leader()?.leader_id;
     voters.stop(3)?;
     let (meta, setting) = (
@@ -548,6 +561,13 @@ fn change_of_rules_fails_while_a_fixed_leader_refuses_its_namesake() -> TestResu
         &meta,
         fs::read_to_string(&meta)?.replace("node.id=3", &setting),
     )?;
+    if is_copy {
+        let mut copy = std::process::Command::new("cp");
+        fs::remove_dir_all(voters.data_dir(3))?;
+        copy.arg("-a")
+            .args([leader, 3].map(|id| voters.data_dir(id)));
+        run(copy, "", s(60)).expect_success();
+    }
     voters.set(3, &setting)?;
     voters.start(3)?;
     wait_for("the leader refuses it", s(60), || {
