@@ -203,7 +203,8 @@ impl Voters {
         self.node(id).config.with_extension("log")
     }
 
-    /// What a voter has said since the beginning.
+    /// All that a voter has logged. A thread writes the lines, so a test must wait for a line
+    /// while the voter runs.
     #[must_use]
     pub fn log(&self, id: NodeId) -> String {
         let log = fs::read(self.messages(id)).unwrap_or_default();

@@ -4,7 +4,7 @@
 
 use crate::common::{
     Kind, LoopDisk, RawClient, TestResult, batch, get, quorate, read_all, s, scrape, scratch_dir,
-    server, skip, voters, wait_for,
+    server, skip, voters, wait_for, wait_for_log,
 };
 use quorate_testbed::Voters;
 use std::time::Instant;
@@ -94,8 +94,7 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     assert_eq!(ready.status, 503);
     assert!(ready.body.contains("[-]disk: FULL"), "{}", ready.body);
     assert_eq!(scrape(&admin)["quorate_disk_full"], 1.0);
-    let log = voter.log(1);
-    assert!(log.contains("the disk is full"), "{log}");
+    wait_for_log(&voter, 1, &["the disk is full"]);
     assert_eq!(read_all(&bootstrap).len(), taken, "what it took, it has");
     assert!(voter.is_running(1)?);
 
@@ -105,8 +104,7 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
         (error == 0).then_some(())
     });
     taken += waiting + 1;
-    let log = voter.log(1);
-    assert!(log.contains("has free space again"), "{log}");
+    wait_for_log(&voter, 1, &["has free space again"]);
     for _ in 0..30 {
         assert_eq!(client.produce(&batch(&VALUE))?.error, 0);
         taken += 1;
@@ -293,7 +291,7 @@ pub fn a_leader_with_a_full_disk_hands_over_votes_and_catches_up() -> TestResult
         assert!(round < 39, "{}", voters.log(full));
     }
     let second = voters.leader_after(first.leader_epoch)?;
-    assert!(voters.log(full).contains("the disk is full"));
+    wait_for_log(&voters, full, &["the disk is full"]);
     voters.append(&format!("{line}\n"))?;
 
     // Its vote counts: without the second leader there are the full one and a third.

@@ -5,7 +5,7 @@
 use crate::common::{
     Filter, Kind, LoopDisk, QUORATE, REFUSAL_LIMIT, RawClient, TestResult, assert_refused, batch,
     limit_file_size, limit_locked_memory, read_all, run, s, scratch_dir, server_command, skip,
-    succeeds, voter, voters,
+    succeeds, voter, voters, wait_for_log,
 };
 use quorate_storage::check_data_dir;
 use quorate_testbed::Voters;
@@ -103,6 +103,7 @@ pub fn a_node_that_may_lock_too_little_memory_runs_on_threads_and_names_the_limi
             lacks_memory.apply_to(command);
         })
         .start()?;
+    wait_for_log(&voter, 1, &["io.engine=threads"]);
     let log = voter.log(1);
     let mut warnings = log
         .lines()

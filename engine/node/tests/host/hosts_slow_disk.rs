@@ -5,7 +5,9 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{Kind, Load, LoopDisk, TestResult, read_all, scratch_dir, skip, voters};
+use crate::common::{
+    Kind, Load, LoopDisk, TestResult, read_all, scratch_dir, skip, voters, wait_for_log,
+};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -60,8 +62,11 @@ pub fn a_leader_whose_disk_falls_behind_hands_over() -> TestResult {
     let slowed = Slowed::new(&disks[slow.leader_id as usize - 1], 20)?;
     let next = voters.leader_after(slow.leader_epoch)?;
     assert_ne!(next.leader_id, slow.leader_id);
-    let log = voters.log(slow.leader_id);
-    assert!(log.contains("the disks of the others are faster"), "{log}");
+    wait_for_log(
+        &voters,
+        slow.leader_id,
+        &["the disks of the others are faster"],
+    );
     drop(slowed);
     load.wait_for_acks(100);
     load.finish()

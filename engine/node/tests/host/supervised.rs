@@ -2,7 +2,7 @@
 
 use crate::common::{
     QUORATE, Running, TestResult, s, scratch_dir, skip, succeeds, voter, voters, wait_for,
-    write_program,
+    wait_for_log, write_program,
 };
 use rustix::process::Signal;
 use std::net::TcpStream;
@@ -86,7 +86,7 @@ pub fn sigterm_ends_a_node_that_opens_its_log_also_as_process_1() -> TestResult 
         terminate(voter.process(1));
         let status = voter.wait_for_end(1)?;
         assert_eq!((status.code(), status.signal()), expected);
-        assert!(voter.log(1).contains("before its log is open"));
+        wait_for_log(&voter, 1, &["before its log is open"]);
 
         fs::remove_file(state)?;
         voter.start_all()?;
@@ -123,6 +123,7 @@ pub fn idle_loops_do_not_count_as_iowait() -> TestResult {
     let voter = voter()
         .setting(format!("quorate.client.loops={LOOPS}"))
         .start()?;
+    wait_for_log(&voter, 1, &["state changed"]);
     if voter.log(1).contains("io.engine=threads") {
         return skip("io_uring and locked memory for all loops");
     }

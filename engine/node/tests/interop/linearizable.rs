@@ -1,7 +1,7 @@
 //! Porcupine judges histories of put, get, list, delete and compare-and-set on real nodes.
 
 use crate::common::keys::{client_with, set_policy, with_conditions};
-use crate::common::{TestResult, kill_while_alone, run, s, voter, voters, wait_for};
+use crate::common::{TestResult, kill_while_alone, run, s, voter, voters, wait_for, wait_for_log};
 use crate::toolchain::Toolchain;
 use quorate_client::{Client, ClientOptions, Condition, Entry, KeyError, Write};
 use quorate_testbed::{Network, Voters};
@@ -219,7 +219,7 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
     }
     assert_eq!(history.verdict(clients).await, "Ok");
     assert!(history.count("refused") > 100 && history.count("read") > 100);
-    assert!(voters.log(2).contains("made a snapshot"));
+    wait_for_log(&voters, 2, &["made a snapshot"]);
     Ok(())
 }
 

@@ -5,7 +5,7 @@
 
 use crate::common::{
     Answered, RawClient, Samples, TestResult, assert_refused, batch, exchange, get, s, scrape,
-    server, voter, voters, wait_for,
+    server, voter, voters, wait_for, wait_for_log,
 };
 use rustix::process::Signal;
 use std::fs;
@@ -243,6 +243,7 @@ fn port_zero_is_named_in_the_log_and_none_is_nowhere() -> TestResult {
     let named = |address: &str| -> TestResult<Option<String>> {
         let setting = format!("admin.listener={address}");
         let mut voter = voter().setting(setting).start()?;
+        wait_for_log(&voter, 1, &["state changed"]);
         let log = voter.log(1);
         let rest = log.split_once("admin listener on http://");
         let named = rest.and_then(|(_, rest)| rest.split('/').next());

@@ -5,6 +5,7 @@
 
 use crate::common::{
     RawClient, TestResult, batch, get, read_all, run, s, scrape, voter, voters, wait_for,
+    wait_for_log,
 };
 
 /// Kafka's code for what the operator's bounds do not allow: clients tell their users.
@@ -45,15 +46,13 @@ fn log_at_its_size_limit_rejects_appends_until_the_limit_is_raised() -> TestResu
         assert!(taken < MAX_BYTES / 900, "it takes more than it may");
         if taken == MAX_BYTES / 970 * 95 / 100 {
             expect_ready(&admin, "ALARM");
-            let log = node.log(1);
-            assert!(log.contains("has nearly reached log.max.bytes"), "{log}");
+            wait_for_log(&node, 1, &["has nearly reached log.max.bytes"]);
         }
     }
     assert!(taken > MAX_BYTES / 1100, "{taken} records of 900 bytes");
     assert_eq!(produce().error, POLICY_VIOLATION);
     expect_ready(&admin, "READ-ONLY");
-    let log = node.log(1);
-    assert!(log.contains("has reached log.max.bytes"), "{log}");
+    wait_for_log(&node, 1, &["has reached log.max.bytes"]);
     let samples = scrape(&admin);
     assert_eq!(samples["quorate_log_read_only"], 1.0);
     assert!(samples["quorate_log_quota_percent"] >= 100.0);

@@ -3,7 +3,7 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    RawClient, TestResult, batch, get, run, s, stop_and_compare, voters, wait_for,
+    RawClient, TestResult, batch, get, run, s, stop_and_compare, voters, wait_for, wait_for_log,
 };
 use crate::damaged_snapshots::{expect_all_keys_at, files, put};
 use quorate_testbed::Voters;
@@ -50,7 +50,7 @@ fn records_that_rotted_on_two_voters_of_three_come_back_from_the_third() -> Test
             said.then_some(ready.body)
         });
         assert!(said.contains("[-]log: DAMAGED"), "{said}");
-        assert!(voters.log(id).contains(&range), "{}", voters.log(id));
+        wait_for_log(&voters, id, &[&range]);
     }
     wait_for("describe to name the damage", s(60), || {
         let said = run(voters.client(&["quorum", "describe"]), "", s(20)).expect_success();

@@ -2,7 +2,7 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{TestResult, get, run, s, scrape, voter_list, voters, wait_for};
+use crate::common::{TestResult, get, run, s, scrape, voter_list, voters, wait_for, wait_for_log};
 use quorate_testbed::Voters;
 use serde_json::Value;
 
@@ -56,6 +56,7 @@ fn a_voter_that_cannot_be_reached_or_resolved_is_named_until_it_is_there() -> Te
         "{}",
         ready.body
     );
+    wait_for_log(&voters, leader, &[&line]);
     let log = voters.log(leader);
     let warnings = log.lines().filter(|logged| logged.contains(&line));
     assert!(warnings.clone().all(|logged| logged.contains(" WARN ")));

@@ -4,7 +4,7 @@
 
 use crate::common::{
     Dev, Load, QUORATE, Secured, TestResult, Way, call, quorate, read_all, run, s, scrape,
-    scratch_dir, voters, wait_for,
+    scratch_dir, voters, wait_for, wait_for_log,
 };
 use quorate_client as client;
 use quorate_client::{Client, ClientOptions, Search};
@@ -164,7 +164,6 @@ fn who_is_refused_learns_why_and_nobody_else_notices() -> TestResult {
         assert!((s(9)..s(20)).contains(&lasted), "{lasted:?}");
     }
     load.finish();
-    let log = secured.voters.log(1);
     for part in [
         "has another password",
         "does not use TLS",
@@ -172,8 +171,9 @@ fn who_is_refused_learns_why_and_nobody_else_notices() -> TestResult {
         "did not finish the TLS handshake",
         "the bytes belong to TLS",
     ] {
-        assert!(log.contains(part), "the log does not say {part:?}:\n{log}");
+        wait_for_log(&secured.voters, 1, &[part]);
     }
+    let log = secured.voters.log(1);
     assert!(!log.contains("secret") && !log.contains("a guess"));
     Ok(())
 }
@@ -229,7 +229,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
         secured.voters.signal(id, rustix::process::Signal::HUP)?;
     }
     loaded(9);
-    assert!(secured.voters.log(1).contains("the certificate ends soon"));
+    wait_for_log(&secured.voters, 1, &["the certificate ends soon"]);
 
     let servers = secured.voters.bootstrap();
     let add = ["user", "add", "bob", "--bootstrap-server", &servers];
