@@ -18,6 +18,7 @@
 //! | 57 | 4 | count of records | |
 //! | 61 | | records | |
 
+use crate::crc::crc32c;
 use quorate_raft::{BatchMeta, Epoch, ErrorCode, Offset};
 use std::fmt;
 use std::ops::Range;
@@ -390,12 +391,6 @@ pub(crate) fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     let mut out = [0; N];
     out.copy_from_slice(&bytes[at..at + N]);
     out
-}
-
-/// CRC-32C (Castagnoli), as in every batch.
-#[must_use]
-pub fn crc32c(bytes: &[u8]) -> u32 {
-    crc_fast::crc32_iscsi(bytes)
 }
 
 /// Gives a batch its place in the log. Both fields lie outside the CRC, so nothing else changes.

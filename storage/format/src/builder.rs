@@ -1,6 +1,7 @@
 //! Builds batches, uncompressed, in Kafka's layout. Decides neither offset nor epoch: `stamp` does.
 
-use crate::batch::{BATCH_HEADER_BYTES, crc32c, stamp};
+use crate::batch::{BATCH_HEADER_BYTES, stamp};
+use crate::crc::crc32c;
 use crate::varint::{put_signed, put_unsigned};
 use quorate_raft::{Epoch, Offset};
 

@@ -4,8 +4,9 @@
 //! with a key or a header, without a value, or with another timestamp than its batch. It also takes
 //! what a decompressor gives it in one go for the whole record, so compressed batches end it too.
 
-use crate::batch::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, Codec, crc32c};
+use crate::batch::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, Codec};
 use crate::compressed::Decompressor;
+use crate::crc::crc32c;
 use crate::produced::check_produced;
 use crate::varint::take_i64;
 

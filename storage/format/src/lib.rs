@@ -9,6 +9,7 @@ mod compressed;
 mod condition_settings;
 mod conditions;
 mod control;
+mod crc;
 mod epoch_checkpoint;
 mod group_members;
 mod group_offset;
@@ -33,7 +34,7 @@ mod voters;
 
 pub use batch::{
     BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Batches,
-    Codec, batches, crc32c, stamp,
+    Codec, batches, stamp,
 };
 pub use builder::{BatchBuilder, Header, NewRecord};
 pub use compressed::Decompressor;
@@ -47,6 +48,7 @@ pub use control::{
     leader_change_batch, leader_change_keeping_members, snapshot_footer_batch,
     snapshot_header_batch,
 };
+pub use crc::crc32c;
 pub use epoch_checkpoint::{decode_epoch_checkpoint, encode_epoch_checkpoint};
 pub use group_members::group_members_batch;
 #[doc(hidden)]

@@ -38,7 +38,8 @@
 
 mod seal;
 
-use crate::batch::{BATCH_BYTES_LIMIT, array, crc32c};
+use crate::batch::{BATCH_BYTES_LIMIT, array};
+use crate::crc::crc32c;
 use crate::log_identity::LogIdentity;
 use quorate_raft::{Epoch, Offset};
 use seal::seal;

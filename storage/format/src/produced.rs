@@ -2,9 +2,10 @@
 //! committed and stop every reader. Nothing behind this gate looks at a producer's bytes again.
 
 use crate::batch::{
-    BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, TIMESTAMP_TYPE, crc32c,
+    BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, TIMESTAMP_TYPE,
 };
 use crate::compressed::Decompressor;
+use crate::crc::crc32c;
 use crate::record_check::{RecordsFault, check_records};
 
 /// A batch that may be appended.

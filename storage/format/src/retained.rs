@@ -2,10 +2,11 @@
 //! last offset and producer fields are those of the whole batch, and the records are unchanged.
 
 use crate::batch::{
-    BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, crc32c,
+    BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec,
 };
 use crate::compress::compress;
 use crate::compressed::Decompressor;
+use crate::crc::crc32c;
 use crate::record::take_nullable;
 use crate::varint::{put_signed, take_i32, take_i64};
 use quorate_raft::Offset;

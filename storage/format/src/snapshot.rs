@@ -26,9 +26,10 @@
 //!
 //! The size is found by its position, so its tag must be the last. In older files it is 10002.
 
-use crate::batch::{BATCH_HEADER_BYTES, crc32c};
+use crate::batch::BATCH_HEADER_BYTES;
 use crate::builder::{BatchBuilder, NewRecord};
 use crate::control::first_value;
+use crate::crc::crc32c;
 use crate::policy::CleanupPolicy;
 use crate::record::records;
 use crate::stored_states::{HAS_CONDITIONS, join_states, split_states};

@@ -9,7 +9,7 @@
 //! the second part, then the first one. That begins with a checksum and the version 0
 //! ```
 
-use crate::batch::crc32c;
+use crate::crc::crc32c;
 use bytes::{Buf, BufMut};
 
 const VERSION: i16 = 1;

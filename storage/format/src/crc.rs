@@ -1,0 +1,67 @@
+//! CRC-32C, and the arithmetic that joins the CRCs of two parts.
+
+/// The library needs no set-up up to this size. A few such pieces cost less than the set-up.
+const PIECE_BYTES: usize = 256;
+
+static PIECE: Zeros = Zeros::new(PIECE_BYTES);
+
+/// CRC-32C (Castagnoli), as in every batch.
+#[must_use]
+pub fn crc32c(bytes: &[u8]) -> u32 {
+    if bytes.len() > 3 * PIECE_BYTES {
+        return crc_fast::crc32_iscsi(bytes);
+    }
+    let (first, pieces) = bytes.as_rchunks::<PIECE_BYTES>();
+    pieces
+        .iter()
+        .fold(crc_fast::crc32_iscsi(first), |crc, piece| {
+            PIECE.after(crc) ^ crc_fast::crc32_iscsi(piece)
+        })
+}
+
+/// The polynomial, with its bits reversed.
+const POLYNOMIAL: u32 = 0x82f6_3b78;
+
+/// The effect of a run of zeros on each byte of the CRC's state.
+pub(crate) struct Zeros([[u32; 256]; 4]);
+
+impl Zeros {
+    pub(crate) const fn new(bytes: usize) -> Self {
+        let mut table = [[0; 256]; 4];
+        let (mut state, mut bit) = (1 << 31, 8 * bytes + 31);
+        while bit > 0 {
+            state = (state >> 1) ^ ((state & 1) * POLYNOMIAL);
+            bit -= 1;
+            let mut byte = 0;
+            while bit < 32 && byte < 256 {
+                table[bit / 8][byte] ^= state * (byte as u32 >> (bit % 8) & 1);
+                byte += 1;
+            }
+        }
+        Self(table)
+    }
+
+    pub(crate) fn after(&self, state: u32) -> u32 {
+        let bytes = self.0.iter().zip(state.to_le_bytes());
+        bytes.fold(0, |sum, (table, byte)| sum ^ table[usize::from(byte)])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn joined_pieces_have_the_crc_of_the_whole() {
+        let bytes: Vec<u8> = (0..4 * PIECE_BYTES)
+            .map(|at| (at * at % 251) as u8)
+            .collect();
+        for length in 0..bytes.len() {
+            assert_eq!(
+                crc32c(&bytes[..length]),
+                crc_fast::crc32_iscsi(&bytes[..length]),
+                "{length}"
+            );
+        }
+    }
+}
