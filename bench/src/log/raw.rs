@@ -66,7 +66,7 @@ impl Raw {
         let mark = self.bare.take_mark();
         let mark_at = self.data_bytes + self.groups % 2 * BLOCK;
         self.groups += 1;
-        let is_chain = matches!(self.method, FlushMethod::Linked | FlushMethod::Thread);
+        let is_chain = self.method == FlushMethod::Thread;
         let ring = &mut self.bare.ring;
         for (user, position, buf) in [(DATA, first, data), (MARK, mark_at, mark)] {
             match self.method {
@@ -76,12 +76,12 @@ impl Raw {
         }
         match self.method {
             FlushMethod::Dsync => self.bare.wait_for(2),
-            FlushMethod::Parallel => {
+            FlushMethod::Parallel | FlushMethod::Linked => {
                 self.bare.wait_for(2)?;
                 self.bare.ring.fdatasync(&self.file, FLUSH);
                 self.bare.wait_for(1)
             }
-            FlushMethod::Linked | FlushMethod::Thread => {
+            FlushMethod::Thread => {
                 self.bare.ring.fdatasync(&self.file, FLUSH);
                 self.bare.wait_for(3)
             }

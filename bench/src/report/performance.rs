@@ -37,7 +37,6 @@ const SETTINGS: &[&str] = &[
     "io.uring.without=defer-taskrun",
     "io.uring.without=registered-buffers",
     "log.flush.method=parallel",
-    "log.flush.method=linked",
     "log.flush.method=dsync",
     "log.flush.method=thread",
     "quorate.cores=split",

@@ -382,7 +382,7 @@ keys! {
     FLUSH_METHOD = "log.flush.method",
         Kind::OneOf(&["auto", "parallel", "linked", "dsync", "thread"]), Value("auto"),
         "The way in which a group becomes durable. parallel: writes side by side, then an \
-         fdatasync. linked: both in one submission, as a chain. dsync: synchronous writes. \
+         fdatasync. linked: another name of parallel. dsync: synchronous writes. \
          thread: plain system calls on a thread. auto: the method that `quorate format` measured \
          as best on this disk and stored in the file `flush-method`, else parallel.";
     UNFLUSHED_BYTES_MAX = "log.unflushed.max.bytes", bytes(MIB, 1024 * MIB), Value("16777216"),

@@ -66,11 +66,7 @@ fn write(log: &mut LoneLog, batches: Vec<bytes::Bytes>, of: usize) -> u64 {
 
 #[test]
 fn a_group_allocates_nothing_and_takes_three_operations() {
-    for method in [
-        FlushMethod::Parallel,
-        FlushMethod::Linked,
-        FlushMethod::Dsync,
-    ] {
+    for method in [FlushMethod::Parallel, FlushMethod::Dsync] {
         for of in [1, 16] {
             let dir = scratch_dir();
             let mut config = LogConfig::new(dir.path().join("log-0"), [1; 16]);

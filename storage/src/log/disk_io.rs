@@ -26,7 +26,7 @@ pub enum FlushMethod {
     /// Both writes side by side; when they are complete, fdatasync. Two submissions.
     #[default]
     Parallel,
-    /// A chain of write, write and fdatasync: one submission, and the writes wait for each other.
+    /// Another name of [`Self::Parallel`].
     Linked,
     /// Both writes side by side, each durable by itself (RWF_DSYNC): one submission, two flushes.
     Dsync,
@@ -37,6 +37,9 @@ pub enum FlushMethod {
 impl FlushMethod {
     /// All of them.
     pub const ALL: [Self; 4] = [Self::Parallel, Self::Linked, Self::Dsync, Self::Thread];
+
+    /// Those that differ from each other.
+    pub const DISTINCT: [Self; 3] = [Self::Parallel, Self::Dsync, Self::Thread];
 
     /// Its name in the configuration.
     #[must_use]
@@ -62,7 +65,7 @@ impl FlushMethod {
     }
 
     fn is_chain(self) -> bool {
-        matches!(self, Self::Linked | Self::Thread)
+        self == Self::Thread
     }
 }
 

@@ -209,7 +209,7 @@ fn best(rows: &[Row]) -> FlushMethod {
     let usual = FlushMethod::default();
     // Both factors of the product must be better, on average.
     let to_beat = score_of(usual) * BETTER_BY * BETTER_BY;
-    let others = FlushMethod::ALL
+    let others = FlushMethod::DISTINCT
         .into_iter()
         .filter(|method| *method != usual);
     let better = others.filter(|method| score_of(*method) < to_beat);
@@ -236,7 +236,7 @@ fn scratch_in(dir: &Path) -> Result<tempfile::TempDir, ProbeError> {
 
 fn measure(dir: &Path, engine: Engine, measured: Duration) -> Result<Vec<Tried>, LoneLogError> {
     let mut tried = Vec::new();
-    for method in FlushMethod::ALL {
+    for method in FlushMethod::DISTINCT {
         tried.push(Tried::open(engine, method, dir.join(method.name()))?);
     }
     run(&mut tried, measured, |tried| &mut tried.idle)?;
@@ -394,17 +394,17 @@ mod tests {
 
     #[test]
     fn another_method_must_be_clearly_better() {
-        use FlushMethod::{Dsync, Linked, Parallel, Thread};
+        use FlushMethod::{Dsync, Parallel, Thread};
         let usual = row(Parallel, 100.0, 1000.0);
         for (other, expected) in [
-            (row(Linked, 95.0, 950.0), Parallel),
-            (row(Linked, 80.0, 900.0), Linked),
+            (row(Thread, 95.0, 950.0), Parallel),
+            (row(Thread, 80.0, 900.0), Thread),
             (row(Dsync, 50.0, 4000.0), Parallel),
             (row(Thread, 150.0, 300.0), Thread),
         ] {
             assert_eq!(best(&[usual.clone(), other.clone()]), expected, "{other:?}");
         }
-        let two = [row(Linked, 50.0, 500.0), row(Dsync, 40.0, 500.0)];
+        let two = [row(Thread, 50.0, 500.0), row(Dsync, 40.0, 500.0)];
         assert_eq!(best(&[usual, two[0].clone(), two[1].clone()]), Dsync);
     }
 

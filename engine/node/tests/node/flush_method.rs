@@ -23,7 +23,7 @@ fn format_tries_the_methods_once_for_a_device_and_stores_the_table() -> TestResu
     let said = format(config, &[]).expect_success();
     let stored = fs::read(data_dir.join("flush-method"))?;
     let choice: Value = serde_json::from_slice(&stored).expect("JSON");
-    for method in FlushMethod::ALL.map(FlushMethod::name) {
+    for method in FlushMethod::DISTINCT.map(FlushMethod::name) {
         assert!(said.lines().any(|line| line.contains(method)), "{said}");
         let rows = choice["rows"].as_array().expect("rows");
         let row = rows

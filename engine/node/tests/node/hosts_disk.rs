@@ -364,28 +364,27 @@ fn every_method_makes_a_group_durable_by_its_own_operations() {
 #[test]
 fn a_broken_chain_is_written_again_whole_before_it_counts() {
     // What a kernel answers when the first write falls short: the rest is cancelled.
-    for method in [FlushMethod::Linked, FlushMethod::Thread] {
-        both(|engine| {
-            for first in [|| Ok(512), || errno(libc::EINTR), || errno(libc::EAGAIN)] {
-                let mut bench = Bench::by(engine, method);
-                let mut left = 3;
-                let (heard, result) = bench.run(|done| {
-                    if left > 0 {
-                        left -= 1;
-                        let to = if done.user == OPS.data {
-                            first()
-                        } else {
-                            errno(libc::ECANCELED)
-                        };
-                        set(done, to);
-                    }
-                });
-                result.expect("a durable group");
-                assert_eq!(heard.len(), 6, "a second chain, and no third: {heard:?}");
-                assert_eq!(heard.last(), Some(&OPS.flush));
-            }
-        });
-    }
+    let method = FlushMethod::Thread;
+    both(|engine| {
+        for first in [|| Ok(512), || errno(libc::EINTR), || errno(libc::EAGAIN)] {
+            let mut bench = Bench::by(engine, method);
+            let mut left = 3;
+            let (heard, result) = bench.run(|done| {
+                if left > 0 {
+                    left -= 1;
+                    let to = if done.user == OPS.data {
+                        first()
+                    } else {
+                        errno(libc::ECANCELED)
+                    };
+                    set(done, to);
+                }
+            });
+            result.expect("a durable group");
+            assert_eq!(heard.len(), 6, "a second chain, and no third: {heard:?}");
+            assert_eq!(heard.last(), Some(&OPS.flush));
+        }
+    });
 }
 
 #[test]
@@ -409,16 +408,15 @@ fn a_failure_anywhere_is_final_by_every_method() {
 
 #[test]
 fn an_operation_that_is_cancelled_for_no_reason_is_a_failure() {
-    for method in [FlushMethod::Linked, FlushMethod::Thread] {
-        both(|engine| {
-            let mut bench = Bench::by(engine, method);
-            let (_, result) = bench.run(|done| {
-                if done.user == OPS.flush {
-                    set(done, errno(libc::ECANCELED));
-                }
-            });
-            let error = result.expect_err("no success").raw_os_error();
-            assert_eq!(error, Some(libc::ECANCELED), "{method}");
+    let method = FlushMethod::Thread;
+    both(|engine| {
+        let mut bench = Bench::by(engine, method);
+        let (_, result) = bench.run(|done| {
+            if done.user == OPS.flush {
+                set(done, errno(libc::ECANCELED));
+            }
         });
-    }
+        let error = result.expect_err("no success").raw_os_error();
+        assert_eq!(error, Some(libc::ECANCELED), "{method}");
+    });
 }
