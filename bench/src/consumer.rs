@@ -22,6 +22,8 @@ pub(crate) struct Consumer {
     fetch_bytes: i32,
     /// The next offset to read.
     pub(crate) next: Offset,
+    /// The longest that the leader holds a Fetch without records.
+    pub(crate) wait_ms: i32,
 }
 
 impl Consumer {
@@ -35,6 +37,7 @@ impl Consumer {
             stream: BufReader::with_capacity(buffer, stream),
             fetch_bytes,
             next: Offset(0),
+            wait_ms: 500,
         })
     }
 
@@ -55,7 +58,7 @@ impl Consumer {
             ..Default::default()
         };
         let request = FetchRequest {
-            max_wait_ms: 500,
+            max_wait_ms: self.wait_ms,
             min_bytes: 1,
             topics: vec![topic],
             ..Default::default()

@@ -51,6 +51,9 @@ pub(crate) struct Arguments {
     /// Consumers that wait at the end of the log. Each of them gets each commit alone
     #[arg(long, default_value_t = 0)]
     consumers: usize,
+    /// Requests that the client sends at once
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
+    in_flight: u16,
     /// Additional setting for the voters. Can be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,

@@ -133,7 +133,9 @@ fn measure(arguments: &Arguments, work: Work, size: u32) -> Result<Row, Box<dyn 
             .map(|_| {
                 // The response proves that the node has accepted the connection.
                 let mut consumer = Consumer::connect(&leader.address, 1 << 20)?;
+                let wait_ms = std::mem::take(&mut consumer.wait_ms);
                 consumer.request()?;
+                consumer.wait_ms = wait_ms;
                 consumer.receive().map(|_| consumer)
             })
             .collect::<io::Result<Vec<_>>>()

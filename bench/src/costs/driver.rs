@@ -1,4 +1,4 @@
-//! The load whose costs are counted: one commit at a time, which each consumer then reads.
+//! The load whose costs are counted: commits of one client, which each consumer then reads.
 
 use super::Arguments;
 use crate::commit::load::batch;
@@ -16,6 +16,7 @@ pub(super) struct Load {
     session: Session,
     consumers: Vec<Consumer>,
     seconds: f64,
+    in_flight: u16,
 }
 
 impl Load {
@@ -29,6 +30,7 @@ impl Load {
             session,
             consumers: consumers.collect::<Result<_, _>>()?,
             seconds: arguments.seconds,
+            in_flight: arguments.in_flight,
         };
         (0..3).try_for_each(|_| load.commit())?;
         Ok(load)
@@ -39,16 +41,21 @@ impl Load {
         let (start, mut commits) = (Instant::now(), 0.0);
         while start.elapsed().as_secs_f64() < self.seconds {
             self.commit()?;
-            commits += 1.0;
+            commits += f64::from(self.in_flight);
         }
         Ok(commits)
     }
 
     fn commit(&mut self) -> Result<(), Box<dyn Error>> {
         self.consumers.iter_mut().try_for_each(Consumer::request)?;
-        self.session.produce(0)?;
-        let offset =
-            committed(&mut self.stream, &mut self.session)?.ok_or("the leader has changed")?;
+        for _ in 0..self.in_flight {
+            self.session.produce(0)?;
+        }
+        let mut offset = 0;
+        for _ in 0..self.in_flight {
+            offset =
+                committed(&mut self.stream, &mut self.session)?.ok_or("the leader has changed")?;
+        }
         for consumer in &mut self.consumers {
             consumer.receive()?;
             while consumer.next.0 <= offset {

@@ -78,7 +78,10 @@ pub(super) fn run(
     topic: &str,
     plan: &Plan,
 ) -> Result<Latencies, Box<dyn Error>> {
-    let mut load = Load::new(config(servers), topic, plan.record_size)?;
+    let mut config = config(servers);
+    // Java's limit. Without one, each record leaves in a batch of its own as its predecessor ends.
+    config.set("max.in.flight", "5");
+    let mut load = Load::new(config, topic, plan.record_size)?;
     // Until then it looks for the servers and for the leader.
     load.send()?;
     load.delivered()?;

@@ -14,11 +14,21 @@ calls of all threads. The other columns are for the raft thread, whose waits are
 Timers and new buffers add the fractions.\n\n";
 
 /// The name of each row, and its arguments.
-const SET_UPS: [(&str, &[&str]); 4] = [
+const SET_UPS: [(&str, &[&str]); 6] = [
     ("one loop", &[]),
+    ("128 in flight", &["--in-flight", "128"]),
     ("100 consumers", &["--consumers", "100"]),
     ("split loops", &["--set", "quorate.cores=split"]),
     ("threads", &["--set", "io.engine=threads"]),
+    (
+        "threads with `log.flush.method=thread`",
+        &[
+            "--set",
+            "io.engine=threads",
+            "--set",
+            "log.flush.method=thread",
+        ],
+    ),
 ];
 
 const SCALE: &str = "
