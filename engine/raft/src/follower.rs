@@ -208,7 +208,7 @@ impl Raft {
         }
         self.on_vouched(now);
         self.on_leader_stamp(response);
-        self.was_sent_back = false;
+        (self.was_sent_back, self.is_cut_off) = (false, false);
         if !self.join_epoch() {
             self.end_session();
             self.requests.failed(now, from, &mut self.rng);

@@ -690,6 +690,7 @@ impl Raft {
             return;
         };
         if leader.check_quorum_deadline.is_some_and(|due| due <= now) {
+            self.is_cut_off = true;
             self.resign(now, "no majority of the voters fetches", out);
             return;
         }

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 
 /// A request that one replica sends another.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[repr(u8)] // a plain tag is quicker to test
 pub enum Request {
     /// A candidate or prospective candidate asks for a vote.
     Vote(VoteRequest),
@@ -38,6 +39,7 @@ impl Request {
 
 /// The response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[repr(u8)] // a plain tag is quicker to test
 pub enum Response {
     /// To a Vote.
     Vote(VoteResponse),

@@ -163,7 +163,7 @@ impl Raft {
     pub fn mutate(&mut self, mutant: Mutant) {
         self.mutation.mutant = Some(mutant);
         if mutant == Mutant::StartForgetsVoters {
-            self.voters = Voters::new(self.config.voters.clone(), Vec::new());
+            self.voters = Voters::new(self.config.local, self.config.voters.clone(), Vec::new());
         }
     }
 

@@ -41,6 +41,8 @@ pub(crate) struct Progress {
     pub(crate) last_caught_up: Option<Instant>,
     /// The leader's log end at the last Fetch.
     leader_end: Offset,
+    /// The same at an earlier Fetch, with its time, until the replica has reached it.
+    pursued: Option<(Offset, Instant)>,
     /// Voters only: is to be told of this epoch by BeginQuorumEpoch.
     pub(crate) is_silent: bool,
     /// Voters only: the version of the holders that it has stored, and the one it was last sent.
@@ -82,6 +84,7 @@ impl Progress {
             accepted_round: 0,
             last_caught_up: None,
             leader_end: Offset(0),
+            pursued: None,
             is_silent: false,
             told: 0,
             telling: 0,
@@ -110,13 +113,18 @@ impl Progress {
     }
 
     /// Takes a valid Fetch at `offset`. The replica had caught up now if it has all of `log_end`,
-    /// and at its last Fetch if it has what the leader had then.
+    /// and at an earlier Fetch if it has what the leader had then.
     pub(crate) fn on_fetch(&mut self, now: Instant, offset: Offset, log_end: Offset) {
         if offset >= log_end {
             self.last_caught_up = Some(now);
         } else if self.last_fetch.is_some() && offset >= self.leader_end {
             self.last_caught_up = self.last_caught_up.max(self.last_fetch);
         }
+        // Under a steady load, a replica can always be several responses behind.
+        if let Some((_, at)) = self.pursued.take_if(|(end, _)| offset >= *end) {
+            self.last_caught_up = self.last_caught_up.max(Some(at));
+        }
+        self.pursued.get_or_insert((log_end, now));
         self.end = Some(offset);
         self.last_fetch = Some(now);
         self.leader_end = log_end;
@@ -268,6 +276,15 @@ mod tests {
         progress.on_fetch(ms(4), Offset(14), Offset(14));
         assert_eq!(progress.last_caught_up, Some(ms(4)));
         assert_eq!(progress.last_fetch, Some(ms(4)));
+    }
+
+    #[test]
+    fn replica_that_always_trails_by_three_responses_keeps_catching_up() {
+        let mut progress = Progress::new(ReplicaKey::of(2));
+        for step in 0..=30_i64 {
+            progress.on_fetch(ms(step.unsigned_abs()), Offset(step), Offset(step + 3));
+        }
+        assert_eq!(progress.last_caught_up, Some(ms(27)));
     }
 
     /// Conformance 135.

@@ -39,6 +39,7 @@ pub(crate) const EPOCH_LIMIT: Epoch = Epoch(i32::MAX - 1);
 
 /// What a replica is, and what it has only while it is that.
 #[derive(Debug)]
+#[repr(u8)] // a plain tag is quicker to test
 pub(crate) enum State {
     Unattached(Unattached),
     Prospective(Prospective),
@@ -111,6 +112,8 @@ pub struct Raft {
     pub(crate) heir: Option<NodeId>,
     /// It asked for pre-votes in vain and follows its leader again; no Fetch got a response since.
     pub(crate) was_sent_back: bool,
+    /// It has missed a majority as a leader or in a pre-vote, and has met no leader since.
+    pub(crate) is_cut_off: bool,
     /// The response to a Fetch of this replica that is arriving.
     pub(crate) arriving: Arrival,
     /// `None`: only the fetch timeout ends the wait for a silent leader.
@@ -238,8 +241,12 @@ impl Raft {
     /// If this replica does not lead, its leadership is not durable yet, or its disk failed.
     /// # Panics
     /// If `record_count` is 0.
-    pub fn append(&mut self, _now: Instant, record_count: u32) -> Result<Appended, NotLeader> {
-        self.append_records(record_count)
+    pub fn append(&mut self, now: Instant, record_count: u32) -> Result<Appended, NotLeader> {
+        let appended = self.append_records(record_count)?;
+        if let State::Leader(leader) = &mut self.state {
+            leader.race.on_append(now, appended.base_offset);
+        }
+        Ok(appended)
     }
 
     /// Once per turn, after all its inputs: responds to parked Fetches for which there is news, and
@@ -290,6 +297,12 @@ impl Raft {
     #[must_use]
     pub fn leader_id(&self) -> Option<NodeId> {
         self.election().leader_id
+    }
+
+    /// Whether this voter reaches no majority. The others may have a leader that it cannot know.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        self.is_cut_off
     }
 
     /// Epoch and leader, with the leader's endpoint if known.
@@ -356,7 +369,10 @@ impl Raft {
     /// Whether this replica is a voter.
     #[must_use]
     pub fn is_voter(&self) -> bool {
-        self.voters().contains(self.config.local)
+        match self.is_mutant(Mutant::VotersCountLate) {
+            true => self.voters().contains(self.config.local),
+            false => self.voters.has_local(),
+        }
     }
 
     /// The id of this replica.

@@ -134,7 +134,7 @@ impl Raft {
             state: State::Unattached(Unattached {
                 election_deadline: None,
             }),
-            voters: Voters::new(config.voters.clone(), voters),
+            voters: Voters::new(config.local, config.voters.clone(), voters),
             fetched_voters: Vec::new(),
             config,
             log,
@@ -160,6 +160,7 @@ impl Raft {
             damaged: None,
             has_led_ailing: false,
             was_sent_back: false,
+            is_cut_off: false,
             identities: None,
             history: History::default(),
             formats: Formats::default(),

@@ -4,6 +4,9 @@
 //! Commits do not wait for the leader's disk, so nobody notices until another voter is missing.
 //! Then every commit waits for it. Only the difference counts: if all disks are slow at the same
 //! time, no other leader would be better.
+//!
+//! Among equal disks at their limit, one always trails. So a group's wait behind earlier groups
+//! does not count, and it must be late by at least the time that a commit takes.
 
 use crate::types::{Instant, Offset};
 use alloc::collections::VecDeque;
@@ -41,6 +44,11 @@ pub(crate) struct FlushRace {
     ahead: VecDeque<(Offset, Instant)>,
     /// One bit for each group, the newest lowest: whether it was late.
     late: u64,
+    flushed_at: Instant,
+    /// The start and the time of the one append that is being timed.
+    timed: Option<(Offset, Instant)>,
+    /// The time from the last such append to its commit.
+    commit_ms: u64,
 }
 
 impl FlushRace {
@@ -48,11 +56,21 @@ impl FlushRace {
         Self {
             ahead: VecDeque::with_capacity(AHEAD_MAX),
             late: 0,
+            flushed_at: Instant::default(),
+            timed: None,
+            commit_ms: 0,
         }
+    }
+
+    pub(crate) fn on_append(&mut self, now: Instant, offset: Offset) {
+        self.timed.get_or_insert((offset, now));
     }
 
     /// Everything below `end` is committed; the leader has flushed up to `flushed`.
     pub(crate) fn on_commit(&mut self, now: Instant, end: Offset, flushed: Offset) {
+        if let Some((_, at)) = self.timed.take_if(|(offset, _)| *offset < end) {
+            self.commit_ms = now.ms_since(at);
+        }
         if end <= flushed {
             return;
         }
@@ -74,8 +92,12 @@ impl FlushRace {
         while self.ahead.front().is_some_and(|(ahead, _)| *ahead < end) {
             self.ahead.pop_front();
         }
-        let committed_ms = self.ahead.front().map(|(_, at)| now.ms_since(*at));
-        let is_late = limits.late_ms > 0 && committed_ms.is_some_and(|ms| ms >= limits.late_ms);
+        let begun = core::mem::replace(&mut self.flushed_at, now);
+        let late_ms = self
+            .ahead
+            .front()
+            .map(|(_, at)| now.ms_since(begun.max(*at)));
+        let is_late = limits.late_ms > 0 && late_ms >= Some(limits.late_ms.max(self.commit_ms));
         self.late = self.late << 1 | u64::from(is_late);
     }
 
@@ -145,6 +167,23 @@ mod tests {
             race.on_flush(ms(500), Offset(end), &LIMITS);
         }
         assert!(!race.is_lost(&LIMITS));
+    }
+
+    #[test]
+    fn disk_that_trails_at_the_speed_of_the_others_is_not_slow() {
+        // Each step appends a group, commits one and flushes one. The leader trails by ten.
+        let is_lost = |commit_steps: i64| {
+            let mut race = FlushRace::new();
+            for step in 20..60_i64 {
+                let (now, committed) = (ms(30 * step.unsigned_abs()), step + 1 - commit_steps);
+                race.on_append(now, Offset(step));
+                race.on_commit(now, Offset(committed), Offset(committed - 11));
+                race.on_flush(now, Offset(committed - 10), &LIMITS);
+            }
+            race.is_lost(&LIMITS)
+        };
+        assert!(!is_lost(3));
+        assert!(is_lost(0), "the others are idle and wait for the leader");
     }
 
     #[test]

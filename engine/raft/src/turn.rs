@@ -76,6 +76,7 @@ impl Raft {
                 self.become_candidate(now, "a voter does not know pre-votes", out);
             }
             State::Prospective(_) => {
+                self.is_cut_off = true;
                 self.leave_prospective(now, "no majority answered in time", out);
             }
             State::Candidate(_) => self.become_prospective(now, "the election was not won", out),
@@ -126,6 +127,7 @@ impl Raft {
             _ => (Vec::new(), None),
         };
         self.was_sent_back &= to.1 == from.1;
+        self.is_cut_off &= to.0 != Role::Leader;
         self.state = state;
         self.leader_endpoint = leader_endpoint;
         self.requests.reset();

@@ -39,18 +39,34 @@ pub(crate) struct Voters {
     configured: VoterSet,
     /// Ascending by offset: the last one that is committed, and those after it.
     records: Vec<VotersRecord>,
+    local: ReplicaKey,
+    /// Each commit asks this many times.
+    has_local: bool,
 }
 
 impl Voters {
     /// # Panics
     /// If the records are out of order.
-    pub(crate) fn new(configured: VoterSet, records: Vec<VotersRecord>) -> Self {
+    pub(crate) fn new(local: ReplicaKey, configured: VoterSet, records: Vec<VotersRecord>) -> Self {
         let is_ascending = |pair: &[VotersRecord]| pair[0].offset < pair[1].offset;
         assert!(records.windows(2).all(is_ascending), "{records:?}");
-        Self {
+        let mut voters = Self {
             configured,
             records,
-        }
+            local,
+            has_local: false,
+        };
+        voters.find_local();
+        voters
+    }
+
+    fn find_local(&mut self) {
+        self.has_local = self.current().contains(self.local);
+    }
+
+    /// Whether this replica is among the voters that count.
+    pub(crate) fn has_local(&self) -> bool {
+        self.has_local
     }
 
     /// The voters that count.
@@ -81,17 +97,20 @@ impl Voters {
         let last = self.records.last().map(|last| last.offset);
         assert!(last < Some(record.offset), "{record:?} after {last:?}");
         self.records.push(record);
+        self.find_local();
     }
 
     /// A snapshot with this record has replaced the log.
     pub(crate) fn replace(&mut self, record: VotersRecord) {
         self.records = [record].into();
+        self.find_local();
     }
 
     /// The log now ends at `end` (exclusive).
     pub(crate) fn truncate_to(&mut self, end: Offset) {
         let kept = self.records.partition_point(|record| record.offset < end);
         self.records.truncate(kept);
+        self.find_local();
     }
 
     /// Everything below `high_watermark` stays. Records that a committed one follows are forgotten.
@@ -147,7 +166,7 @@ mod tests {
     /// Conformance 260, 261, 263.
     #[test]
     fn newest_record_counts_until_a_truncation_takes_it() {
-        let mut voters = Voters::new(set(&[1]), Vec::new());
+        let mut voters = Voters::new(ReplicaKey::of(1), set(&[1]), Vec::new());
         assert_eq!(voters.current(), &set(&[1]));
         voters.push(record(4, &[1, 2]));
         voters.push(record(9, &[1, 2, 3]));
@@ -162,7 +181,7 @@ mod tests {
     fn record_is_forgotten_once_a_later_one_is_committed() {
         let records = [(1, &[1][..]), (5, &[1, 2]), (8, &[1, 2, 3])];
         let records = records.map(|(offset, ids)| record(offset, ids)).to_vec();
-        let mut voters = Voters::new(set(&[9]), records);
+        let mut voters = Voters::new(ReplicaKey::of(1), set(&[9]), records);
         voters.on_committed(Offset(5));
         assert_eq!(voters.records.len(), 3);
         voters.on_committed(Offset(6));

@@ -1,9 +1,12 @@
 //! A leader that hangs sends no reset. Voters and our client must leave it, and no other one.
 
 use crate::common::keys::client_with;
-use crate::common::{TestResult, pause, s, voters, wait_for_log};
+use crate::common::{
+    TOPIC, TestResult, client_config, pause, read_all, s, voters, wait_for, wait_for_log,
+};
 use quorate_client::{ClientOptions, batch};
 use quorate_testbed::{Network, Voters, Way};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use std::time::Duration;
 
 fn quorum() -> TestResult<Voters> {
@@ -77,5 +80,28 @@ fn jitter_and_one_follower_without_its_link_cause_no_election() -> TestResult {
     voters.append("later\n")?;
     voters.wait_until_caught_up(followers[0])?;
     assert_eq!(voters.leader()?.leader_epoch, before.leader_epoch);
+    Ok(())
+}
+
+#[test]
+fn librdkafka_leaves_a_leader_that_only_clients_reach() -> TestResult {
+    let voters = quorum()?;
+    let leader = voters.leader()?.leader_id;
+    // Clients learn of a voter once the leader knows its client listener.
+    let producer: BaseProducer = client_config(&voters.address(leader)).create()?;
+    wait_for("the leader lists all voters", s(30), || {
+        let metadata = producer.client().fetch_metadata(None, s(5)).ok()?;
+        (metadata.brokers().len() == 3).then_some(())
+    });
+    let commit = || {
+        let sent = producer.send(BaseRecord::<(), _>::to(TOPIC).payload("value"));
+        sent.map_err(|(error, _)| error)?;
+        producer.flush(s(60))
+    };
+    commit()?;
+    voters.network().cut_off(leader, voters.others(leader));
+    commit()?;
+    let other = voters.address(voters.others(leader)[0]);
+    assert!(read_all(&other).len() >= 2);
     Ok(())
 }

@@ -186,6 +186,17 @@ impl Broker {
         {
             nodes.clear();
         }
+        // librdkafka asks the same node for as long as that one lists itself. Each majority has
+        // one of the other voters, so the client loses nothing.
+        let own = self.identity.node_id;
+        let is_listed = |voter: &NodeId| nodes.iter().any(|(id, _)| id == voter);
+        if raft.is_cut_off()
+            && leader.leader_id.is_none_or(|id| id == own)
+            && Self::shown_voters(replica).iter().all(is_listed)
+        {
+            nodes.retain(|(id, _)| *id != own);
+            leader.leader_id = None;
+        }
         let brokers = nodes.into_iter().map(|(node_id, endpoint)| MetadataBroker {
             node_id,
             host: endpoint.host.to_string(),
