@@ -214,6 +214,11 @@ impl Replica {
         self.tail.unflushed_bytes()
     }
 
+    /// An empty list for the records of a response.
+    pub(crate) fn spare_records(&mut self) -> Vec<Bytes> {
+        self.tail.take_spare()
+    }
+
     /// Takes back the list of a response's records, for the next response.
     #[doc(hidden)]
     pub fn recycle(&mut self, records: Vec<Bytes>) {

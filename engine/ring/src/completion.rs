@@ -17,6 +17,7 @@ pub struct Completion {
 /// The end of an operation, by the function that started it. Errors are the operation's own
 /// (`ECANCELED` after [`cancel_all_of`](crate::Ring::cancel_all_of) or a broken link).
 #[derive(Debug)]
+#[repr(u8)] // a plain tag is quicker to test
 pub enum CompletionKind {
     /// `accept`: a new connection. The accept goes on.
     Accepted {

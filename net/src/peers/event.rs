@@ -5,6 +5,7 @@ use quorate_raft::{Endpoint, NodeId, RequestFailure, RequestId, Response};
 
 /// What came of a request, or was learnt on the way.
 #[derive(Debug)]
+#[repr(u8)] // a plain tag is quicker to test
 pub enum PeerEvent {
     /// The peer responded.
     Response {

@@ -6,6 +6,7 @@ use quorate_raft::{Epoch, Generation, Offset, OffsetAndEpoch};
 
 /// A command to the log writer. Its driver passes it on.
 #[derive(Debug)]
+#[repr(u8)] // a plain tag is quicker to test
 pub enum LogCommand {
     /// Append a batch.
     Append(StampedBatch),

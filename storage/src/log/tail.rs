@@ -208,9 +208,15 @@ impl Tail {
     /// As [`Self::read`], for a caller that passes the list to [`Self::recycle`].
     #[doc(hidden)]
     pub fn lend(&mut self, from: Offset, bytes_max: usize, below: Offset) -> Option<Vec<Bytes>> {
+        let parts = self.take_spare();
+        self.read_into(parts, from, bytes_max, below)
+    }
+
+    #[doc(hidden)]
+    pub fn take_spare(&mut self) -> Vec<Bytes> {
         let parts = self.spare.pop().unwrap_or_default();
         self.spare_parts -= parts.capacity();
-        self.read_into(parts, from, bytes_max, below)
+        parts
     }
 
     #[doc(hidden)]

@@ -57,10 +57,20 @@ impl Reader {
     /// The end of the log for this reader. Repairs, on controller listeners, need all records.
     pub(super) fn end(&self, replica: &Replica) -> Option<Offset> {
         let committed = replica.raft().high_watermark()?;
-        match self.requester.lane {
-            Lane::Controllers => Some(committed),
-            _ => Some(replica.visible_end()?.max(self.asked.min(committed))),
+        match self.requester.lane == Lane::Controllers || self.asked >= committed {
+            true => Some(committed),
+            false => Some(replica.visible_end()?.max(self.asked)),
         }
+    }
+
+    /// All that decides the next read, if the reader takes any records as they are.
+    pub(super) fn plain_read(&self) -> Option<(Offset, usize)> {
+        let is_plain = self.requester.lane != Lane::Controllers
+            && !self.hides_control
+            && self.lacking <= 1
+            && self.next == self.asked
+            && self.tombstones_from < Offset(0);
+        is_plain.then_some((self.asked, self.bytes_max))
     }
 
     /// Stops waiting for `fetch.min.bytes`. Returns whether counted records must be read again.

@@ -336,10 +336,38 @@ impl Readers {
             return;
         }
         let mut woken = std::mem::replace(&mut self.parked, std::mem::take(&mut self.woken));
-        for reader in woken.drain(..) {
-            self.read(cx, reader);
+        // The read that the last response came from.
+        let mut last = None;
+        for mut reader in woken.drain(..) {
+            let (read, responses) = (reader.plain_read(), cx.responses.len());
+            if read.is_some() && read == last && self.copy_last_response(cx, &mut reader) {
+                cx.respond(reader.requester, reader.response);
+            } else {
+                self.read(cx, reader);
+                last = read.filter(|_| cx.responses.len() > responses);
+            }
         }
         self.woken = woken;
+    }
+
+    /// Fills the reader's response like the last one, if that has records and there is memory.
+    fn copy_last_response(&mut self, cx: &mut Context, reader: &mut Reader) -> bool {
+        if let Some(ApiResponse::Fetch(last)) = cx.responses.last().and_then(Answer::response)
+            && let [topic] = &last.responses[..]
+            && let [from] = &topic.partitions[..]
+            && let bytes @ 1.. = from.records.iter().map(Bytes::len).sum()
+            && bytes <= SHARE_BYTES.min(self.room.last)
+        {
+            self.room.take(bytes);
+            let to = reader.partition_mut();
+            to.records = cx.replica.spare_records();
+            to.records.extend_from_slice(&from.records);
+            to.log_start_offset = from.log_start_offset;
+            to.high_watermark = from.high_watermark;
+            to.last_stable_offset = from.last_stable_offset;
+            return true;
+        }
+        false
     }
 
     /// Responds to the readers that have waited long enough, and reads for those that the disk had
