@@ -15,6 +15,8 @@ use std::time::Duration;
 pub(crate) struct Cluster {
     pub(crate) log: LogId,
     pub(crate) leader_id: NodeId,
+    /// The reason why Metadata names no leader.
+    error: ErrorCode,
     /// Controller listeners do not tell it.
     pub(crate) epoch: Option<Epoch>,
     pub(crate) nodes: Vec<(NodeId, Address)>,
@@ -72,6 +74,17 @@ impl LogId {
 }
 
 impl Cluster {
+    pub(crate) fn check(&self, address: &Address) -> Result<(), ClientError> {
+        check(address, ApiKey::Metadata, self.error, None)
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<Address> {
+        self.nodes
+            .iter()
+            .map(|(_, address)| address.clone())
+            .collect()
+    }
+
     pub(crate) fn leader(&self) -> Option<&Address> {
         let leader = self.nodes.iter().find(|(id, _)| *id == self.leader_id);
         leader.map(|(_, address)| address)
@@ -90,7 +103,10 @@ pub(crate) async fn ask(
             let response = transport.call(metadata_request(topic), limit).await?;
             let mut cluster = from_metadata(transport.address(), response)?;
             // Nodes with this API also name their history.
-            if transport.serves(ApiKey::GetKey) && !cluster.log.cluster.is_empty() {
+            if cluster.error.is_none()
+                && transport.serves(ApiKey::GetKey)
+                && !cluster.log.cluster.is_empty()
+            {
                 cluster.log = LogId::of(&transport.call(cluster_request(kind), limit).await?);
             }
             Ok(cluster)
@@ -153,17 +169,16 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
     };
     check(address, api, response.error_code, None)?;
     let topic = response.topics.first().ok_or_else(incomplete)?;
-    let leader_id = if topic.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
+    let (leader_id, error) = if topic.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
         // Administrators need no rights on the topic. The leader is the controller, too.
-        response.controller_id
+        (response.controller_id, ErrorCode::NONE)
     } else {
         check(address, api, topic.error_code, None)?;
         let mut partitions = topic.partitions.iter();
         let partition = partitions
             .find(|p| p.partition_index == 0)
             .ok_or_else(incomplete)?;
-        check(address, api, partition.error_code, None)?;
-        partition.leader_id
+        (partition.leader_id, partition.error_code)
     };
     let nodes = response.brokers.into_iter();
     Ok(Cluster {
@@ -172,6 +187,7 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
             ..LogId::default()
         },
         leader_id,
+        error,
         epoch: topic.partitions.first().map(|one| one.leader_epoch),
         nodes: nodes
             .filter_map(|node| known(node.node_id, node.host, node.port))
@@ -195,6 +211,7 @@ fn from_cluster(
     Ok(Cluster {
         log,
         leader_id: response.controller_id,
+        error: ErrorCode::NONE,
         epoch: None,
         nodes: nodes
             .filter_map(|node| known(node.broker_id, node.host, node.port))

@@ -108,13 +108,14 @@ impl Client {
         }
         let topic = &self.options.topic;
         let cluster = leader::ask(&mut transport, kind, topic, limit).await?;
+        // A node that is cut off knows no leader, but it may be the only way to the others.
+        if self.log.cluster.is_empty() {
+            self.known = cluster.addresses();
+        }
+        cluster.check(address)?;
         self.log
             .meet(&cluster.log, address, self.bootstrap.contains(address))?;
-        self.known = cluster
-            .nodes
-            .iter()
-            .map(|(_, address)| address.clone())
-            .collect();
+        self.known = cluster.addresses();
         let Some(leader) = cluster.leader().cloned() else {
             return Err(ClientError::NoLeader {
                 address: address.clone(),
@@ -130,6 +131,7 @@ impl Client {
                 // The address may be old.
                 if names_cluster {
                     let found = leader::ask(&mut transport, kind, topic, limit).await?;
+                    found.check(&leader)?;
                     self.log.meet(&found.log, &leader, false)?;
                 }
                 Ok(transport)

@@ -2,7 +2,7 @@
 
 use crate::common::keys::client_with;
 use crate::common::{
-    TOPIC, TestResult, client_config, pause, read_all, s, voters, wait_for, wait_for_log,
+    TOPIC, TestResult, client_config, pause, quorate, read_all, s, voters, wait_for, wait_for_log,
 };
 use quorate_client::{ClientOptions, batch};
 use quorate_testbed::{Network, Voters, Way};
@@ -84,7 +84,7 @@ fn jitter_and_one_follower_without_its_link_cause_no_election() -> TestResult {
 }
 
 #[test]
-fn librdkafka_leaves_a_leader_that_only_clients_reach() -> TestResult {
+fn librdkafka_and_commands_leave_a_leader_that_only_clients_reach() -> TestResult {
     let voters = quorum()?;
     let leader = voters.leader()?.leader_id;
     // Clients learn of a voter once the leader knows its client listener.
@@ -103,5 +103,7 @@ fn librdkafka_leaves_a_leader_that_only_clients_reach() -> TestResult {
     commit()?;
     let other = voters.address(voters.others(leader)[0]);
     assert!(read_all(&other).len() >= 2);
+    let append = ["append", "--bootstrap-server", &voters.address(leader)];
+    quorate(&append, "later\n", s(60)).expect_success();
     Ok(())
 }
