@@ -199,14 +199,22 @@ impl ConnectionSet {
 
     /// When [`Self::on_tick`] has something to do next.
     #[must_use]
+    #[inline(always)]
     pub fn next_deadline(&self) -> Option<Instant> {
-        let accept = self.silent_listeners.iter().map(|(_, at)| *at).min();
         let sweep = (self.open > 0).then_some(self.next_sweep);
+        let timers = [
+            self.pauses.end,
+            self.waits.due,
+            self.leaving.next_deadline(),
+        ];
         // Another loop may make the room that these wait for.
         let waits = self.waits_for_answers() || !self.starved.is_empty();
+        if !waits && timers == [None; 3] && self.silent_listeners.is_empty() {
+            return sweep;
+        }
+        let accept = self.silent_listeners.iter().map(|(_, at)| *at).min();
         let retry = waits.then(|| self.now.plus_ms(EXHAUSTED_RETRY_MS));
-        let pause = Instant::earliest([self.pauses.end, self.waits.due]);
-        Instant::earliest([accept, sweep, retry, pause, self.leaving.next_deadline()])
+        Instant::earliest([accept, sweep, retry, Instant::earliest(timers)])
     }
 
     /// Accepts on listeners that are silent, closes idle connections.

@@ -218,12 +218,12 @@ impl Raft {
     pub(crate) fn has_other_voters(&self, process: &Introduction) -> bool {
         let id = process.replica.id;
         let own = self.voters().voters().iter().map(|voter| voter.key.id);
-        let counts = process.voters.contains(&id) || self.voters().get(id).is_some();
+        let counts = || process.voters.contains(&id) || self.voters().get(id).is_some();
         let knows = !process.voters.is_empty() && !self.voters().is_empty();
         knows
             && !self.has_voters_in_log()
-            && counts
             && !own.eq(process.voters.iter().copied())
+            && counts()
             && !self.is_mutant(Mutant::OtherVotersHeard)
     }
 

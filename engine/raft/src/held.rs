@@ -92,6 +92,7 @@ impl Election {
     }
 
     /// Gives a response, at once or as soon as the election is durable.
+    #[inline(always)]
     pub(crate) fn answer(&mut self, token: RequestToken, output: Output, out: &mut Outputs) {
         if self.is_durable() {
             assert!(self.held.is_empty(), "an answer would overtake another");

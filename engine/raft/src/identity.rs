@@ -224,8 +224,8 @@ impl Identities {
         if let Some(held) = self.held.get_mut(&id) {
             held.seen_at = now;
             held.left_at = None;
-            if held.endpoint.as_ref() != endpoint && endpoint.is_some() {
-                held.endpoint = endpoint.cloned();
+            if let Some(endpoint) = endpoint {
+                endpoint.store_in(&mut held.endpoint);
             }
         }
     }

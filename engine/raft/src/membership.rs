@@ -360,9 +360,7 @@ impl Raft {
         if sender.kraft_version < 1 {
             return;
         }
-        if progress.endpoint.as_ref() != Some(&sender.endpoint) {
-            progress.endpoint = Some(sender.endpoint.clone());
-        }
+        sender.endpoint.store_in(&mut progress.endpoint);
         let is_moved =
             |voter: &Voter| voter.key == sender.replica && voter.endpoint != sender.endpoint;
         if self.has_voters_in_log() && self.voters().get(sender.replica.id).is_some_and(is_moved) {

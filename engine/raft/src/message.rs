@@ -12,7 +12,6 @@ use alloc::vec::Vec;
 
 /// A request that one replica sends another.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[repr(u8)] // a plain tag is quicker to test
 pub enum Request {
     /// A candidate or prospective candidate asks for a vote.
     Vote(VoteRequest),
@@ -39,7 +38,6 @@ impl Request {
 
 /// The response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[repr(u8)] // a plain tag is quicker to test
 pub enum Response {
     /// To a Vote.
     Vote(VoteResponse),

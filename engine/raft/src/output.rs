@@ -55,7 +55,6 @@ pub enum Role {
 
 /// One thing to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[repr(u8)] // a plain tag is quicker to test
 pub enum Output {
     /// Send a request. A request that is still in flight to the same peer is obsolete: its
     /// connection may be dropped.

@@ -129,6 +129,14 @@ impl DirectoryId {
 }
 
 impl Endpoint {
+    /// Makes `place` equal to this one. That is quick for a clone.
+    pub(crate) fn store_in(&self, place: &mut Option<Self>) {
+        let is_clone = |old: &Self| Arc::ptr_eq(&old.host, &self.host) && old.port == self.port;
+        if !place.as_ref().is_some_and(is_clone) {
+            *place = Some(self.clone());
+        }
+    }
+
     /// The address `host:port`.
     #[must_use]
     pub fn new(host: &str, port: u16) -> Self {

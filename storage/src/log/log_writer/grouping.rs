@@ -29,8 +29,7 @@ pub(super) struct Active<D: Disk> {
     pub(super) durable_position: u64,
     /// The bytes of the last, partly filled block: written again with the next group.
     tail: Vec<u8>,
-    /// The address of a buffer that has this tail with its zeros, and the position of that block.
-    tail_in: Option<(usize, usize)>,
+    tail_in: Option<KeptTail>,
     /// Number of the next group.
     sequence: u64,
     pub(super) indexes: IndexBuilder,
@@ -40,8 +39,8 @@ pub(super) struct Active<D: Disk> {
 #[derive(Debug, Default)]
 pub(super) struct Filling {
     buf: Option<AlignedBuf>,
-    /// Its first block has only zeros after the batches.
-    is_clean: bool,
+    /// It has only zeros from the end of the batches up to here.
+    zeros_end: usize,
     batches: usize,
     /// Of these batches.
     bytes: usize,
@@ -109,13 +108,36 @@ impl GroupBuffers {
     }
 }
 
+/// The place of the segment's tail in the buffer of the last group.
+#[derive(Debug)]
+struct KeptTail {
+    address: usize,
+    block: usize,
+    /// Only zeros follow the tail up to here.
+    zeros_end: usize,
+}
+
+impl KeptTail {
+    /// Moves the tail, which has `bytes`. Returns the end of the zeros after it.
+    fn move_to_front(&self, buf: &mut [u8], bytes: usize) -> usize {
+        if self.block > 0 {
+            buf.copy_within(self.block..self.block + BLOCK_BYTES, 0);
+            buf[self.block..self.block + bytes].fill(0);
+        }
+        match self.block <= BLOCK_BYTES {
+            true => self.zeros_end,
+            false => BLOCK_BYTES,
+        }
+    }
+}
+
 impl<D: Disk> LogWriter<D> {
     /// Takes the group that filled, and every batch that still fits.
     pub(super) fn form_group(&mut self) -> GroupIo<D> {
         self.fill();
         let Filling {
             buf,
-            is_clean,
+            zeros_end,
             batches,
             bytes,
         } = mem::take(&mut self.filling);
@@ -123,7 +145,7 @@ impl<D: Disk> LogWriter<D> {
         let start = self.active.position;
         let prefix = self.active.tail.len();
         data.set_len(prefix + bytes);
-        if !is_clean || data.len() > BLOCK_BYTES {
+        if data.len() > zeros_end {
             data[prefix + bytes..].fill(0);
         }
         self.usual_group_bytes = (7 * self.usual_group_bytes + bytes) / 8;
@@ -131,7 +153,7 @@ impl<D: Disk> LogWriter<D> {
         let mark = self.mark(&data[..prefix + bytes], end);
         let sequence = self.active.sequence;
         let end_position = start + bytes as u64;
-        self.active.advance(end_position, &data);
+        self.active.advance(end_position, &data, zeros_end);
         if data.len() > self.buffers.buffer_bytes {
             // This buffer will be freed, and another one may get its address.
             self.active.tail_in = None;
@@ -196,11 +218,9 @@ impl<D: Disk> LogWriter<D> {
                     .active
                     .tail_in
                     .take()
-                    .filter(|(address, _)| *address == buf.as_ptr().addr());
-                self.filling.is_clean = kept.is_some();
+                    .filter(|kept| kept.address == buf.as_ptr().addr());
                 match kept {
-                    Some((_, 0)) => {}
-                    Some((_, block)) => buf.copy_within(block..block + BLOCK_BYTES, 0),
+                    Some(kept) => self.filling.zeros_end = kept.move_to_front(&mut buf, at),
                     None => buf[..at].copy_from_slice(&self.active.tail),
                 }
                 buf
@@ -299,12 +319,16 @@ impl<D: Disk> Active<D> {
     }
 
     /// A group of these blocks, that ends there, is on its way.
-    fn advance(&mut self, end_position: u64, data: &[u8]) {
+    fn advance(&mut self, end_position: u64, data: &[u8], zeros_end: usize) {
         self.position = end_position;
         self.sequence += 1;
         let rest = (end_position - block_floor(end_position)) as usize;
         let block = data.len() - BLOCK_BYTES;
-        self.tail_in = (rest > 0).then(|| (data.as_ptr().addr(), block));
+        self.tail_in = (rest > 0).then(|| KeptTail {
+            address: data.as_ptr().addr(),
+            block,
+            zeros_end: zeros_end.max(data.len()),
+        });
         if block > 0 || rest == 0 {
             self.tail.clear();
         }

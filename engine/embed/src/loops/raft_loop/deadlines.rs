@@ -19,7 +19,7 @@ impl RaftLoop {
         let (of_member, wakes) = (self.member.plan_turn(), self.ring.counters().wakes);
         loop {
             self.submit(now, worked);
-            let deadline = Instant::earliest([of_member, self.deadline_of_io()]);
+            let deadline = self.next_deadline(of_member);
             let wait = match self.member.stage() == Stage::Done || self.has_more_work() {
                 true => Wait::No,
                 false => self.wait.until(deadline.map(|at| at.since(worked))),
@@ -41,14 +41,19 @@ impl RaftLoop {
         }
     }
 
-    fn deadline_of_io(&self) -> Option<Instant> {
+    fn next_deadline(&self, of_member: Option<Instant>) -> Option<Instant> {
         let of_log = match &self.log {
             // Nothing is tried again on a disk that failed.
             Log::Fused(driver) if self.failure.is_none() => driver.next_deadline(),
             _ => None,
         };
         let of_clients = self.clients.as_ref().and_then(ConnectionSet::next_deadline);
-        Instant::earliest([of_log, self.controllers.next_deadline(), of_clients])
+        Instant::earliest([
+            of_member,
+            of_log,
+            self.controllers.next_deadline(),
+            of_clients,
+        ])
     }
 }
 

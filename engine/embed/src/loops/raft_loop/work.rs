@@ -36,7 +36,7 @@ impl RaftLoop {
     #[inline(never)]
     fn carry_out_some(&mut self, now: Now, taken: &mut Taken) {
         if self.member.swap_emitted(&mut taken.emitted) {
-            for emitted in &mut taken.emitted {
+            for emitted in taken.emitted.make_contiguous() {
                 self.member.on_emitted(now, emitted);
                 if let Emitted::Work(work) = emitted {
                     self.carry_out_one(now, work);
