@@ -6,6 +6,7 @@
 //! `connection_set.rs` has the sockets. The raft loop of the node takes the requests.
 
 mod login;
+mod software;
 mod streaming;
 mod too_large;
 
@@ -21,6 +22,7 @@ use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, EncodeError, ListenerKind, Reader, RequestHeader,
     ResponseHeader, Writer, apis,
 };
+use software::Software;
 use std::collections::VecDeque;
 
 /// How many output buffers are kept for reuse.
@@ -71,7 +73,7 @@ pub struct Slot {
     api: ApiKey,
     version: i16,
     correlation_id: i32,
-    is_kafka_python: bool,
+    software: Software,
     is_discarded: bool,
     pub(crate) access: Access,
 }
@@ -84,7 +86,7 @@ impl Slot {
             api,
             version,
             correlation_id: 0,
-            is_kafka_python: false,
+            software: Software::Other,
             is_discarded: false,
             access: Access::default(),
         }
@@ -106,7 +108,14 @@ impl Slot {
     #[doc(hidden)]
     #[must_use]
     pub fn is_kafka_python(&self) -> bool {
-        self.is_kafka_python
+        self.software == Software::KafkaPython
+    }
+
+    /// The same for librdkafka and its bindings.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_librdkafka(&self) -> bool {
+        self.software == Software::Librdkafka
     }
 
     /// The listener and the rights of the connection.
@@ -220,7 +229,7 @@ pub struct Connection {
     login_slot: Option<Slot>,
     /// The request that is being discarded.
     too_large: Option<Box<too_large::Discarded>>,
-    is_kafka_python: bool,
+    software: Software,
 }
 
 impl Connection {
@@ -243,7 +252,7 @@ impl Connection {
             hashes_elsewhere: false,
             login_slot: None,
             too_large: None,
-            is_kafka_python: false,
+            software: Software::Other,
         }
     }
 
@@ -410,7 +419,7 @@ impl Connection {
                 return self.on_login_message(Some(slot), message).map(|()| false);
             }
             ApiRequest::ApiVersions(request) => {
-                self.is_kafka_python |= request.client_software_name == "kafka-python";
+                self.software.learn(&request.client_software_name);
             }
             _ => {}
         }
@@ -440,7 +449,7 @@ impl Connection {
             api,
             version,
             correlation_id,
-            is_kafka_python: self.is_kafka_python,
+            software: self.software,
             is_discarded: false,
             access: Access::default(),
         }

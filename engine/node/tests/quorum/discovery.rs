@@ -7,6 +7,7 @@ use crate::common::stranger::Stranger;
 use crate::common::{TestResult, get, run, s, voter_list, voters, wait_for};
 use quorate_raft::Offset;
 use quorate_testbed::Voters;
+use quorate_wire::api_versions::ApiVersionsRequest;
 use quorate_wire::metadata::MetadataRequest;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -187,7 +188,7 @@ fn leader_host(address: &str) -> Option<String> {
 }
 
 #[test]
-fn voter_that_starts_alone_gives_clients_no_list_with_only_itself() -> TestResult {
+fn voter_that_starts_alone_lists_itself_only_to_librdkafka() -> TestResult {
     let mut voters = voters(3).start()?;
     voters.leader()?;
     voters.kill_all(&[1, 2, 3])?;
@@ -198,5 +199,17 @@ fn voter_that_starts_alone_gives_clients_no_list_with_only_itself() -> TestResul
     });
     let is_empty = matches!(&response, ApiResponse::Metadata(said) if said.brokers.is_empty());
     assert!(is_empty, "{response:?}");
+    for name in ["librdkafka", "confluent-kafka-python"] {
+        let mut client = Stranger::try_connect(&voters.address(1))?;
+        let named = ApiVersionsRequest {
+            client_software_name: name.to_owned(),
+            client_software_version: "2".to_owned(),
+            ..Default::default()
+        };
+        client.ask(3, &named.into())?;
+        let response = client.ask(12, &MetadataRequest::default().into())?;
+        let has_one = matches!(&response, ApiResponse::Metadata(said) if said.brokers.len() == 1);
+        assert!(has_one, "{name}: {response:?}");
+    }
     Ok(())
 }

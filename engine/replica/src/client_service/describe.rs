@@ -180,7 +180,9 @@ impl Broker {
         let raft = replica.raft();
         let has_met_leader = raft.role() == Role::Leader || raft.high_watermark().is_some();
         // Python's clients would forget all other addresses. They ignore an empty list.
+        // librdkafka obeys one, and may then never connect again.
         if let [(only, _)] = nodes[..]
+            && !origin.slot.is_librdkafka()
             && (!has_met_leader || self.host(&leader).is_none())
             && Self::shown_voters(replica).iter().any(|id| *id != only)
         {
