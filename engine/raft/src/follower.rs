@@ -278,6 +278,9 @@ impl Raft {
         if is_not_accepted.contains(&error) {
             self.on_leader_contact(now);
         }
+        if let State::Follower(follower) = &mut self.state {
+            follower.watch.was_refused = true;
+        }
         if !gave_up.contains(&error) {
             return;
         }

@@ -62,6 +62,8 @@ pub(crate) struct Watch {
     /// The leader has counted as gone in this wait.
     pub(crate) is_silent: bool,
     since: Option<Instant>,
+    /// The wait holds pauses after errors, so it says nothing about delays.
+    pub(crate) was_refused: bool,
     is_overdue: bool,
     pub(crate) deadline: Option<Instant>,
 }
@@ -81,7 +83,9 @@ impl Raft {
             && let Some(since) = follower.watch.since
         {
             let longest_ms = &mut delays.at(now).longest_ms;
-            *longest_ms = now.ms_since(since.plus_ms(WAIT_MS.into())).max(*longest_ms);
+            if !follower.watch.was_refused {
+                *longest_ms = now.ms_since(since.plus_ms(WAIT_MS.into())).max(*longest_ms);
+            }
             follower.watch = Watch {
                 is_on: follower.watch.is_on,
                 ..Watch::default()

@@ -112,3 +112,26 @@ fn own_slow_disk_is_no_silence() {
     respond(&mut replica, Some(Stamp::default()), &[batch(2, 3, 3)]);
     assert_stands_after(&mut replica, 2_000);
 }
+
+#[test]
+fn pause_after_a_refusal_is_no_delay() {
+    let mut replica = usual();
+    let (from, id, _) = replica.take_sent().pop().unwrap();
+    let refusal = Response::Fetch(FetchResponse {
+        error: ErrorCode::INVALID_VOTER_KEY,
+        ..fetched(2, 3, None)
+    });
+    replica.act(|raft, now, out| {
+        raft.on_stamped_response(
+            now,
+            (from, id),
+            Some(Stamp::default()),
+            &refusal,
+            &[],
+            Vec::new(),
+            out,
+        )
+    });
+    respond_after(&mut replica, 600);
+    assert_stands_after(&mut replica, 350);
+}
