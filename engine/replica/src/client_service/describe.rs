@@ -181,12 +181,16 @@ impl Broker {
         let has_met_leader = raft.role() == Role::Leader || raft.high_watermark().is_some();
         // Python's clients would forget all other addresses. They ignore an empty list.
         // librdkafka obeys one, and may then never connect again.
+        let mut error_code = ErrorCode::NONE;
         if let [(only, _)] = nodes[..]
-            && !origin.slot.is_librdkafka()
             && (!has_met_leader || self.host(&leader).is_none())
             && Self::shown_voters(replica).iter().any(|id| *id != only)
         {
-            nodes.clear();
+            if !origin.slot.is_librdkafka() {
+                nodes.clear();
+            } else if raft.is_cut_off() {
+                error_code = REBOOTSTRAP_REQUIRED;
+            }
         }
         // librdkafka asks the same node for as long as that one lists itself. Each majority has
         // one of the other voters, so the client loses nothing.
@@ -226,6 +230,7 @@ impl Broker {
             }
         };
         MetadataResponse {
+            error_code,
             brokers: brokers.collect(),
             cluster_id: Some(self.cluster_id(replica)),
             controller_id: self.host(&leader).unwrap_or(-1),
