@@ -40,7 +40,7 @@ pub(crate) struct Session {
 
 impl Session {
     /// A call that the next leader can take over. This one may hold it for `wait`.
-    async fn read<R: TryFrom<ApiResponse>>(
+    pub(crate) async fn read<R: TryFrom<ApiResponse>>(
         &mut self,
         request: impl Into<ApiRequest>,
         wait: Duration,

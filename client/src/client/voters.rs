@@ -10,6 +10,9 @@ use quorate_wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignedPartition,
     ReassignedTopic,
 };
+use quorate_wire::list_partition_reassignments::{
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+};
 use quorate_wire::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use quorate_wire::update_features::{FeatureUpdate, UpdateFeaturesRequest, UpdateFeaturesResponse};
 use quorate_wire::{ApiKey, KRAFT_VERSION_FEATURE};
@@ -85,6 +88,15 @@ impl Client {
         at_leader!(self, |session| session.reassign_voters(target))
     }
 
+    /// Finds a leader that a majority confirms.
+    ///
+    /// # Errors
+    /// If no such leader responds before the deadline.
+    #[doc(hidden)]
+    pub async fn confirm_leader(&mut self) -> Result<(), ClientError> {
+        at_leader!(self, |session| session.confirm_leader())
+    }
+
     fn refuse(&self, api: ApiKey, error: ErrorCode, message: &str) -> ClientError {
         let address = self.leader_address().or(self.bootstrap.first());
         ClientError::Server {
@@ -115,6 +127,17 @@ impl Session {
         let partition = topic.and_then(|topic| topic.partitions.first());
         let partition = partition.ok_or_else(|| self.incomplete(ApiKey::DescribeQuorum))?;
         Ok(QuorumInfo::of(partition))
+    }
+
+    async fn confirm_leader(&mut self) -> Result<(), ClientError> {
+        let api = ApiKey::ListPartitionReassignments;
+        if !self.transport.serves(api) {
+            return Ok(());
+        }
+        let request = ListPartitionReassignmentsRequest::default();
+        let response: ListPartitionReassignmentsResponse =
+            self.read(request, Duration::ZERO).await?;
+        self.check(api, response.error_code, response.error_message)
     }
 
     /// Makes the observer `id` a voter. The leader also remembers data directories that the node

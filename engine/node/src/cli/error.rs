@@ -73,7 +73,8 @@ pub enum CliError {
     /// A hand-over to a voter that has not got everything.
     #[error(
         "voter {id} does not respond or does not catch up in time, is locked, or has a damaged \
-         log or a full disk. So the leader stays. Check that voter's /readyz, then try again"
+         log or a full disk. So the leader stays. Check /readyz there and on the leader, \
+         then try again"
     )]
     NotCaughtUp {
         /// Its id.

@@ -6,11 +6,21 @@ use crate::common::{
 };
 use quorate_raft::{ErrorCode, NodeId};
 use quorate_testbed::{Network, Voters, Way};
+use quorate_wire::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, TOPIC_RESOURCE,
+};
 use quorate_wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use quorate_wire::incremental_alter_configs::{
+    AlteredConfig, AlteredResource, DELETE, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse,
+};
 use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupRequest, JoinGroupResponse};
 use quorate_wire::list_offsets::{
     LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopic, MAX_TIMESTAMP,
+};
+use quorate_wire::list_partition_reassignments::{
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 use quorate_wire::offset_fetch::{OffsetFetchGroup, OffsetFetchRequest, OffsetFetchResponse};
 use std::thread;
@@ -43,6 +53,41 @@ fn fetch_offset(port: u16) -> ErrorCode {
         ..Default::default()
     };
     call::<OffsetFetchResponse>(port, request).groups[0].error_code
+}
+
+/// Sets a key to the default, which it has.
+fn repeat_policy(port: u16) -> ErrorCode {
+    let config = AlteredConfig {
+        name: "retention.ms".into(),
+        config_operation: DELETE,
+        value: None,
+    };
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![AlteredResource {
+            resource_type: TOPIC_RESOURCE,
+            resource_name: TOPIC.into(),
+            configs: vec![config],
+        }],
+        ..Default::default()
+    };
+    call::<IncrementalAlterConfigsResponse>(port, request).responses[0].error_code
+}
+
+fn read_policy(port: u16) -> ErrorCode {
+    let request = DescribeConfigsRequest {
+        resources: vec![DescribeConfigsResource {
+            resource_type: TOPIC_RESOURCE,
+            resource_name: TOPIC.into(),
+            configuration_keys: None,
+        }],
+        ..Default::default()
+    };
+    call::<DescribeConfigsResponse>(port, request).results[0].error_code
+}
+
+fn list_reassignments(port: u16) -> ErrorCode {
+    call::<ListPartitionReassignmentsResponse>(port, ListPartitionReassignmentsRequest::default())
+        .error_code
 }
 
 /// Joins a group. Returns the heartbeat of the new member.
@@ -137,6 +182,13 @@ fn replaced_leader_reports_nothing_old_within_its_lease() -> TestResult {
     assert_eq!(errors[..4], [ErrorCode::NOT_LEADER_OR_FOLLOWER; 4]);
     assert_eq!(errors[4..], [ErrorCode::NOT_COORDINATOR; 3]);
     assert_eq!(committed_offset(&voters, "g"), Some(2));
+    let errors = thread::scope(|scope| {
+        [repeat_policy, read_policy, list_reassignments]
+            .map(|ask| scope.spawn(move || ask(port)))
+            .map(|one| one.join().expect("no panic"))
+    });
+    assert_eq!(errors, [ErrorCode::NOT_CONTROLLER; 3]);
+    assert_eq!(repeat_policy(voters.port(new)), ErrorCode::NONE);
     Ok(())
 }
 

@@ -156,10 +156,10 @@ pub(super) fn policy_change(
             return None;
         }
     };
-    // The newest policy may be uncommitted, or replaced under another leader.
+    // The newest policy may be uncommitted. A leader comes here only after its confirmation.
     let raft = cx.replica.raft();
-    let is_current = raft.leads_for_sure(cx.now.instant) && raft.high_watermark().is_some()
-        || !raft.has_voters_in_log();
+    let is_current = raft.role() == Role::Leader
+        && (raft.high_watermark().is_some() || !raft.has_voters_in_log());
     let is_set = policy == cx.replica.cleanup_policy()
         && policy == cx.replica.committed_policy()
         && !sets_conditions(cx.replica, &request.resources[place].configs);
@@ -172,7 +172,7 @@ pub(super) fn policy_change(
     Some((changes, response))
 }
 impl Broker {
-    fn is_log(&self, resource_type: i8, name: &str) -> bool {
+    pub(super) fn is_log(&self, resource_type: i8, name: &str) -> bool {
         resource_type == TOPIC_RESOURCE && name == self.identity.topic_name
     }
 
@@ -180,6 +180,20 @@ impl Broker {
     pub(super) fn changes_policy(&self, request: &IncrementalAlterConfigsRequest) -> bool {
         let mut resources = request.resources.iter();
         resources.any(|one| self.is_log(one.resource_type, &one.resource_name) && is_policy(one))
+    }
+
+    /// Whether a request sets the policy that this node has.
+    pub(super) fn repeats_policy(
+        &self,
+        replica: &Replica,
+        request: &IncrementalAlterConfigsRequest,
+    ) -> bool {
+        request.resources.iter().any(|one| {
+            self.is_log(one.resource_type, &one.resource_name)
+                && is_policy(one)
+                && with_changes(replica, &one.configs)
+                    .is_ok_and(|(policy, _)| policy == replica.cleanup_policy())
+        })
     }
 
     /// The policy with these changes, if it may be so.

@@ -54,6 +54,9 @@ fn refusal(requester: Requester, request: &ApiRequest) -> Answer {
         | ApiRequest::OffsetForLeaderEpoch(_)
         | ApiRequest::Fetch(_)
         | ApiRequest::GetKey(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ApiRequest::IncrementalAlterConfigs(_)
+        | ApiRequest::DescribeConfigs(_)
+        | ApiRequest::ListPartitionReassignments(_) => ErrorCode::NOT_CONTROLLER,
         _ => ErrorCode::NOT_COORDINATOR,
     };
     let text = "no majority of the voters confirms that this node leads. Look for the leader";
@@ -68,7 +71,13 @@ pub(super) fn is_needed(cx: &Context, request: &ApiRequest) -> bool {
             super::list_offsets::depends_on_end(request) && broker.serves_reads(replica)
         }
         ApiRequest::OffsetForLeaderEpoch(_) => broker.serves_reads(replica),
-        ApiRequest::GetKey(_) => true,
+        ApiRequest::GetKey(_) | ApiRequest::ListPartitionReassignments(_) => true,
+        // A setting that seems to be in force already gets no record.
+        ApiRequest::IncrementalAlterConfigs(request) => broker.repeats_policy(replica, request),
+        ApiRequest::DescribeConfigs(request) => request
+            .resources
+            .iter()
+            .any(|one| broker.is_log(one.resource_type, &one.resource_name)),
         // OFFSET_OUT_OF_RANGE would reset a consumer that has read from a newer leader.
         ApiRequest::Fetch(request) => {
             let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);
