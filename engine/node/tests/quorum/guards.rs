@@ -562,7 +562,7 @@ fn change_rules_beside_a_refused_node(is_copy: bool) -> TestResult {
         fs::read_to_string(&meta)?.replace("node.id=3", &setting),
     )?;
     if is_copy {
-        let mut copy = std::process::Command::new("cp");
+        let mut copy = Command::new("cp");
         fs::remove_dir_all(voters.data_dir(3))?;
         copy.arg("-a")
             .args([leader, 3].map(|id| voters.data_dir(id)));
