@@ -204,9 +204,9 @@ impl Nodes {
     }
 }
 
-/// With `awaits_observers`, a new leader first gets the time to hear all observers.
+/// For a change, a majority confirms the leader, and a new one gets the time to hear all observers.
 #[allow(clippy::disallowed_methods)] // a command that waits
-fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
+fn nodes(place: &Place, is_for_change: bool) -> Result<Nodes, CliError> {
     let (Addresses(ref addresses), kind) = place.bootstrap.addresses()?;
     run_on_quorum(async |search| {
         let mut client = connect(
@@ -216,10 +216,15 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
             search,
         )
         .await?;
+        // A replaced leader lacks the nodes that have joined its successor.
+        let confirmed = match is_for_change {
+            true => client.confirm_leader().await,
+            false => Ok(()),
+        };
         let mut cluster = client.describe_cluster().await?;
         for _ in 0..ELECTIONS_MAX {
             match u64::try_from(cluster.observers_known_in_ms) {
-                Ok(ms @ 1..) if awaits_observers => {
+                Ok(ms @ 1..) if is_for_change => {
                     logging::say("waiting until the new leader has heard its observers\n");
                     std::thread::sleep(Duration::from_millis(ms));
                 }
@@ -258,9 +263,9 @@ fn nodes(place: &Place, awaits_observers: bool) -> Result<Nodes, CliError> {
             addresses: nodes,
             shared_ids,
             refused,
-            unlisted: match quorum {
+            unlisted: match quorum.and(confirmed) {
                 Err(error) => Some(error.to_string()),
-                Ok(_) => (cluster.observers_known_in_ms > 0)
+                Ok(()) => (cluster.observers_known_in_ms > 0)
                     .then(|| "the leader changes again and again".to_owned()),
             },
             cluster,

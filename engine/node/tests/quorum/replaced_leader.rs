@@ -2,7 +2,8 @@
 //! responds as usual.
 
 use crate::common::{
-    RawClient, TOPIC, TestResult, batch, call, commit_offset, committed_offset, s, voters, wait_for,
+    RawClient, Secured, TOPIC, TestResult, batch, call, commit_offset, committed_offset, run, s,
+    voters, wait_for,
 };
 use quorate_raft::{ErrorCode, NodeId};
 use quorate_testbed::{Network, Voters, Way};
@@ -206,6 +207,26 @@ fn idle_leader_reports_the_latest_offset_while_one_follower_hangs() -> TestResul
         voters.leader()?.high_watermark.0,
         end,
         "reads write nothing"
+    );
+    Ok(())
+}
+
+#[test]
+fn change_of_rules_trusts_no_list_of_an_unconfirmed_leader() -> TestResult {
+    let mut secured =
+        Secured::of(voters(2).setting("controller.quorum.progress.timeout.ms=120000"))?;
+    let voters = &mut secured.voters;
+    voters.append("first\n")?;
+    voters.kill(3 - voters.leader()?.leader_id)?;
+    let added = run(
+        voters.client(&["acl", "add", "allow READ topic * bob"]),
+        "",
+        s(90),
+    );
+    assert_eq!(added.status.code(), Some(1));
+    assert!(
+        added.stderr.contains("only the leader can list"),
+        "{added:?}"
     );
     Ok(())
 }
