@@ -161,7 +161,9 @@ impl World {
         let commits_wanted = COMMITS_PER_S_MIN * self.now / S;
         let is_short = self.now < self.scenario.ends_at;
         // Only a shortened run ends before the operator has switched conditions on.
+        // A node without peers gets no repair, so damage stops its index.
         let lacks_keys = self.scenario.ends_at >= 60 * S
+            && !matches!(self.own_nodes(), [only] if only.is_damaged())
             && self.stats.conditions_failed.min(self.stats.conditions_met) == 0;
         let is_idle =
             self.scenario.ends_at > 0 && (self.stats.acknowledged < commits_wanted || lacks_keys);

@@ -12,7 +12,7 @@ use crate::setup::{id_of, log_dir};
 use crate::voters::place_of_id;
 use crate::world::{Sequel, World};
 use quorate_format::LoggedVoters;
-use quorate_storage::{Disk, read_log_version};
+use quorate_storage::{Disk, read_history, read_log_version};
 
 /// The log version of a release that knows only fixed voters.
 pub(crate) const FIXED_VOTERS_ONLY: u8 = 0;
@@ -58,6 +58,23 @@ impl World {
         let what = "runs an older release, of log version {a}";
         self.trace.note(self.now, node, what, readable.into(), 0);
         self.stats.older_releases += 1;
+    }
+
+    /// This release takes the first batch of an older one for committed, and an empty voter beside
+    /// it for an emptied one. So the operator waits for a first commit on all voters
+    /// (docs/upgrade.md).
+    pub(crate) fn may_upgrade(&self, node: usize) -> bool {
+        let has_commit = |place: usize| {
+            let running = self.nodes[place].running.as_ref();
+            running.is_some_and(|running| running.member.replica.raft().known_committed().0 > 0)
+        };
+        let stored = read_history(&self.nodes[node].disk.durable_only(), &log_dir());
+        stored.is_ok_and(|stored| stored != Default::default())
+            || self
+                .voters_of_leader()
+                .into_iter()
+                .map(place_of_id)
+                .all(has_commit)
     }
 
     /// A node that runs an older release restarts with this one.

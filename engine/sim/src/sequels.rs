@@ -21,6 +21,7 @@ impl World {
                 self.later(S, sequel)
             }
             _ if self.phase != Phase::Faults => {}
+            Sequel::NewRelease(node) if !self.may_upgrade(node) => self.later(S, sequel),
             Sequel::NewRelease(node) => self.install_new_release(node),
             Sequel::Lull => self.begin_lull(),
             Sequel::Change(change) => self.ask(change),

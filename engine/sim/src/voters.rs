@@ -68,7 +68,7 @@ impl World {
             (place == node || !is_changing)
                 && (!raft.has_voters_in_log() || has_majority(&keys_of(raft)))
         };
-        let has_first = !self.voters.are_logged || self.checkers.committed.log().end().0 == 0;
+        let has_first = !self.voters.are_logged || self.is_nothing_committed();
         let sets = self.sets_that_may_count();
         self.own_nodes().iter().enumerate().all(core_can)
             && sets.iter().all(|set| has_majority(&set.voters))
@@ -79,6 +79,11 @@ impl World {
     pub(crate) fn is_some_voter(&self, key: ReplicaKey) -> bool {
         let sets = self.sets_that_may_count();
         sets.iter().any(|set| set.voters.contains(&key))
+            || self.is_nothing_committed() && self.voters.first.contains(&key)
+    }
+
+    fn is_nothing_committed(&self) -> bool {
+        self.checkers.committed.log().end().0 == 0
     }
 
     /// The core of the newest leader.

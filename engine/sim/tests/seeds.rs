@@ -228,3 +228,18 @@ fn mistakes_made_on_purpose_are_found() {
         println!("{mutant:?}: seed {}", found.unwrap_or_default());
     }
 }
+
+/// In these seeds a fault comes before the first commit, or damages a node without peers.
+#[test]
+fn operator_follows_the_manual_in_rare_cases() {
+    for seed in [
+        400_004_858,
+        400_006_739,
+        400_007_061,
+        400_007_478,
+        400_009_341,
+    ] {
+        let violation = run(Scenario::of(seed), false).violation;
+        assert!(violation.is_none(), "seed {seed}: {violation:?}");
+    }
+}
