@@ -175,12 +175,15 @@ impl Layout {
             is_fixed: false,
             is_secure: self.is_secure(),
         };
+        let path = properties_path(&self.dir, id);
+        let config = ServerConfig::from_text(&path, &plan.properties(id)?, "localhost")?;
+        let shared = || secure::AccessFiles::shared_by(&self.voters, &config.security);
+        let files = plan.is_secure.then(shared).transpose()?;
         make_dir(&self.dir, id)?;
-        if plan.is_secure {
-            secure::equip(&self.dir, &voter_dir(&self.dir, id))?;
+        if let Some(files) = files {
+            files.install(&config.security)?;
         }
         write_properties(&plan, id)?;
-        let config = read_config(&self.dir, id)?;
         let request = FormatRequest {
             cluster_id: Some(&self.cluster_id),
             ignore_formatted: false,
