@@ -20,12 +20,11 @@ pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
         .await?;
         // Only controller listeners take the order.
         client.switch_to_controllers().await?;
-        // A replaced leader would find that it has nothing to do.
-        if leader_of(&mut client).await?.0 == args.to {
-            client.confirm_leader().await?;
-        }
+        // A replaced leader can neither hand over nor tell the result.
+        client.confirm_leader().await?;
         let ordered = client.end_epoch(args.to).await;
         ordered.map_err(|error| refusal(error, args.to))?;
+        client.confirm_leader().await?;
         leader_of(&mut client).await
     })?;
     if leader != args.to {
