@@ -253,7 +253,7 @@ impl Client {
     ///
     /// # Errors
     /// If the leader refuses a batch, or no leader takes it before the deadline, which counts from
-    /// the last acknowledgement.
+    /// the last acknowledgement. A denied retry gives `GaveUp`: the first attempt may be committed.
     pub async fn produce_many(
         &mut self,
         batches: &[Bytes],
@@ -263,17 +263,23 @@ impl Client {
         let in_flight_max = self.options.batches_in_flight_max.max(1);
         let numbers = numbers_for(&mut self.producers, batches, in_flight_max);
         let mut open: VecDeque<usize> = (0..batches.len()).collect();
+        let (began, mut may_be_stored) = (tokio::time::Instant::now(), false);
         while !open.is_empty() {
             let open_before = open.len();
-            let outcome = at_leader!(self, |session| session.produce_all(
-                (batches, &numbers),
-                &mut open,
-                in_flight_max,
-                &mut on_ack
-            ));
+            let outcome = at_leader!(self, |session| async {
+                let numbered = (batches, &numbers[..]);
+                let sent = session.produce_all(numbered, &mut open, in_flight_max, &mut on_ack);
+                let done = sent.await;
+                may_be_stored |= done.as_ref().is_err_and(ClientError::is_retriable);
+                done
+            });
             // A call that got something done may begin anew: the deadline is for standing still.
             match outcome {
                 Err(ClientError::GaveUp { .. }) if open.len() < open_before => {}
+                Err(error) if may_be_stored && error.is_denial() => {
+                    let (after, last) = (began.elapsed(), Box::new(error));
+                    return Err(ClientError::GaveUp { after, last });
+                }
                 other => other?,
             }
         }

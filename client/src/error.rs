@@ -144,6 +144,17 @@ impl ClientError {
         }
     }
 
+    /// Whether the client was refused before any leader looked at its batches.
+    pub(crate) fn is_denial(&self) -> bool {
+        match self {
+            Self::Server { error, .. } => matches!(
+                *error,
+                ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::UNKNOWN_TOPIC_ID
+            ),
+            other => matches!(other, Self::Connect { .. } | Self::Protocol { .. }),
+        }
+    }
+
     /// The server that it is about, also of the last try before giving up.
     #[must_use]
     pub fn address(&self) -> Option<&Address> {

@@ -22,8 +22,8 @@ impl Client {
         self.bootstrap.iter().chain(others).cloned().collect()
     }
 
-    /// Asks one node after the other, until each has failed once. A wrong certificate or a refused
-    /// login ends the search only if no other node responds.
+    /// Asks one node after the other, until each has failed once. A wrong port, a wrong certificate
+    /// or a refused login ends the search only if no other node responds.
     pub(super) async fn find_leader(&mut self, limit: Duration) -> Result<Session, ClientError> {
         let (candidates, first, began) = (self.candidates(), self.next_candidate, Instant::now());
         let ask = |mut client: Self, index: usize, pause: Option<Duration>| {
@@ -74,7 +74,11 @@ impl Client {
                     }
                     last = error;
                 }
-                Err(error @ ClientError::Connect { .. }) => refusal = refusal.or(Some(error)),
+                Err(
+                    error @ (ClientError::Connect { .. }
+                    | ClientError::Protocol { .. }
+                    | ClientError::Unsupported { .. }),
+                ) => refusal = refusal.or(Some(error)),
                 Err(error) => return Err(error),
             }
         }
@@ -121,7 +125,7 @@ impl Client {
                 address: address.clone(),
             });
         };
-        let (topic_id, names_cluster) = (cluster.topic_id, !cluster.log.cluster.is_empty());
+        let (mut topic_id, names_cluster) = (cluster.topic_id, !cluster.log.cluster.is_empty());
         let mut successor =
             Successor::of(leader.clone(), cluster, dialer.clone(), kind, topic.clone());
         if leader != *address {
@@ -133,6 +137,8 @@ impl Client {
                     let found = leader::ask(&mut transport, kind, topic, limit).await?;
                     found.check(&leader)?;
                     self.log.meet(&found.log, &leader, false)?;
+                    // The rules of the first node may hide it.
+                    topic_id = found.topic_id;
                 }
                 Ok(transport)
             };

@@ -32,7 +32,7 @@ pub(super) fn run<T>(work: impl AsyncFnOnce(Search) -> Result<T, CliError>) -> R
     done.map_err(|error| match error {
         CliError::Client(ClientError::GaveUp { after, last }) => {
             let mut answers = search.answers();
-            if answers.is_empty() {
+            if answers.is_empty() || !last.is_retriable() && !answers.contains(&last.to_string()) {
                 answers.push(last.to_string());
             }
             CliError::NoAnswer {

@@ -194,7 +194,8 @@ impl Nodes {
     /// The address of a node, if that node responds there.
     fn locate(&self, id: NodeId) -> Result<&(String, u16), SecurityError> {
         let unknown = "the leader does not hear it, or it has no listener for this command. Start \
-                       it, or use --file there. --bootstrap-controller reaches no observers";
+                       it, or use --file there. A removed node stays listed for five minutes. \
+                       --bootstrap-controller reaches no observers";
         let address = self.addresses[&id].as_ref();
         let address = address.ok_or_else(|| SecurityError::new(unknown))?;
         check_node(address, &self.cluster, id, &security()).map_err(|error| {

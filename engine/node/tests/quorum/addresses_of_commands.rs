@@ -32,6 +32,10 @@ fn commands_take_the_address_from_the_environment() -> TestResult {
     let said = done.expect("a transfer").expect_success();
     assert!(said.starts_with(&format!("leader {to} ")), "{said}");
 
+    for first in [voters.admin_address(1), voters.peer_address(1)] {
+        run(command(&format!("{first},{server}"), &["tail"]), "", s(30)).expect_success();
+    }
+
     let wrong = "host:no-port";
     let refused = run(command(wrong, &["tail"]), "", s(30));
     assert_refused(&refused, &["$QUORATE_BOOTSTRAP_SERVER"]);

@@ -7,7 +7,7 @@ use crate::common::{
     scratch_dir, voters, wait_for, wait_for_log,
 };
 use quorate_client as client;
-use quorate_client::{Client, ClientOptions, Search};
+use quorate_client::{Client, ClientError, ClientOptions, Search};
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_raft::ErrorCode;
 use quorate_wire::ListenerKind;
@@ -435,10 +435,38 @@ fn a_secured_quorum_of_one_machine_can_grow() -> TestResult {
         run(client, input, s(30)).expect_success()
     };
     client("append", "secured\n");
-    let mut add = Command::new(QUORATE);
-    add.args(["dev", "--add-voter", "--dir"])
-        .arg(dir.path().join("data"));
-    run(add, "", s(60)).expect_success();
+    client("user add bob", "secret\n");
+    let file = |id: u8, name: &str| dir.path().join(format!("data/voter-{id}/{name}"));
+    let add = || {
+        let mut add = Command::new(QUORATE);
+        add.args(["dev", "--add-voter", "--dir"])
+            .arg(dir.path().join("data"));
+        run(add, "", s(60))
+    };
+    for id in 1..=3 {
+        fs::write(file(id, "acls.txt"), "allow READ topic * User:bob\n")?;
+    }
+    for (name, line, words) in [
+        ("acls.txt", "deny READ topic * User:bob\n", "differ"),
+        (
+            "server.properties",
+            "sasl.enabled.mechanisms=SCRAM-SHA-256\n",
+            "were edited",
+        ),
+    ] {
+        let text = fs::read_to_string(file(2, name))?;
+        fs::write(file(2, name), text.clone() + line)?;
+        let refused = add();
+        assert!(
+            refused.stderr.contains(words) && !file(4, "").exists(),
+            "{refused:?}"
+        );
+        fs::write(file(2, name), text)?;
+    }
+    add().expect_success();
+    for name in ["users.txt", "acls.txt"] {
+        assert_eq!(fs::read(file(4, name))?, fs::read(file(1, name))?, "{name}");
+    }
     let quorum = client("quorum describe", "");
     assert!(quorum.contains("\n    4  "), "{quorum}");
     assert!(client("tail", "").contains("secured"));
@@ -506,5 +534,63 @@ fn failed_handshake_with_one_bootstrap_server_ends_no_command() -> TestResult {
     tail.arg(secured.file("alice"));
     run(tail, "", s(30)).expect_success();
     let _ = server.join().expect("it was asked");
+    Ok(())
+}
+
+#[test]
+fn follower_that_lacks_a_rule_or_a_user_ends_no_command() -> TestResult {
+    let mut secured = Secured::start(3)?;
+    let leader = secured.voters.leader()?.leader_id;
+    let follower = leader % 3 + 1;
+    let servers = [follower, leader].map(|id| secured.voters.listener(id, SCRAM.listener()));
+    for name in ["acls.txt", "users.txt"] {
+        secured.voters.stop(follower)?;
+        fs::write(secured.voters.data_dir(follower).join(name), "")?;
+        secured.voters.restart(follower)?;
+        secured.voters.wait_until_caught_up(follower)?;
+        let mut append = Command::new(QUORATE);
+        append.args(["append", "--bootstrap-server", &servers.join(",")]);
+        append
+            .arg("--command-config")
+            .arg(secured.settings_file(SCRAM)?);
+        run(append, "line\n", s(30)).expect_success();
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn denied_retry_leaves_the_result_of_an_append_open() -> TestResult {
+    let mut secured = Secured::start(1)?;
+    let bootstrap = [address(&secured.bootstrap(SCRAM))];
+    let client = Client::builder(&bootstrap, ListenerKind::Client);
+    let mut client = client.security(secured.security(SCRAM)?).connect().await?;
+    let voters = &mut secured.voters;
+    let mut append = async || {
+        let mut batch = BatchBuilder::produced();
+        batch.push(NewRecord::value(1, b"line"));
+        let error = client
+            .produce(batch.build().into())
+            .await
+            .expect_err("it is denied");
+        assert_eq!(
+            error.error_code(),
+            Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+        );
+        error
+    };
+    voters.pause(1)?;
+    let revoke = async {
+        tokio::task::yield_now().await;
+        voters.kill(1)?;
+        fs::write(
+            voters.data_dir(1).join("acls.txt"),
+            "allow READ topic * alice\n",
+        )?;
+        TestResult::Ok(voters.restart(1)?)
+    };
+    let (retried, revoked) = tokio::join!(append(), revoke);
+    revoked?;
+    assert!(matches!(retried, ClientError::GaveUp { .. }), "{retried}");
+    assert!(matches!(append().await, ClientError::Server { .. }));
     Ok(())
 }
