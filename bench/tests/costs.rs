@@ -38,3 +38,10 @@ fn scale_has_a_row_for_each_size() {
     assert_eq!([&rows[0]["size"], &rows[1]["size"]], [1, 10]);
     assert!(rows[1]["memory_mb"].as_f64().unwrap() > 1.0, "{rows}");
 }
+
+/// Large groups put off the next segment, and this measurement waits for that segment.
+#[test]
+fn snapshot_of_a_log_with_large_groups_is_measured() {
+    let rows = bench("snapshot --keys 400000 --rounds 1");
+    assert_eq!(rows[0]["keys"], 400_000);
+}

@@ -414,6 +414,12 @@ impl<D: Disk> LogWriter<D> {
         self.queue.bytes() - self.filling.bytes()
     }
 
+    /// Resumes the preparation of the next segment, which large groups have put off.
+    #[doc(hidden)]
+    pub fn resume_preparation(&mut self) {
+        self.usual_group_bytes = 0;
+    }
+
     /// Whether it is certain that [`Self::poll`] has nothing.
     #[doc(hidden)]
     #[must_use]

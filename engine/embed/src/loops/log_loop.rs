@@ -81,6 +81,10 @@ impl LogDriver {
         self.writer.has_spare()
     }
 
+    pub(crate) fn resume_preparation(&mut self) {
+        self.writer.resume_preparation();
+    }
+
     /// What the writer counts.
     #[must_use]
     pub fn stats(&self) -> &WriterStats {

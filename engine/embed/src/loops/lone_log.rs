@@ -173,6 +173,7 @@ impl LoneLog {
     /// As [`Self::turn`].
     pub fn prepare(&mut self) -> Result<(), LoneLogError> {
         while !self.driver.has_spare() {
+            self.driver.resume_preparation();
             self.turn(Wait::Until { timeout: None })?;
         }
         Ok(())
