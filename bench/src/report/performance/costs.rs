@@ -11,7 +11,8 @@ const COUNTS: &str = "
 One client commits records of 256 bytes, with `log.flush.method=parallel`. strace counts the system
 calls of all threads. The other columns are for the raft thread, whose waits are calls of
 `io_uring_enter` or `epoll_wait`. Callgrind counts allocations and instructions in user space.
-Timers and new buffers add the fractions.\n\n";
+Timers and new buffers add the fractions. strace has a run of its own. It slows the node, so more
+events share a wait there.\n\n";
 
 /// The name of each row, and its arguments.
 const SET_UPS: [(&str, &[&str]); 6] = [
