@@ -241,7 +241,7 @@ impl Cell {
         let meter = Meter::new(one.processes.clone(), &arguments.dir)?;
         let before = meter.read()?;
         let latencies = (one.run)(plan).map_err(|error| format!("{}: {error}", one.name))?;
-        // What it left in the page cache is its own, and not to be written beside the next one.
+        // Its dirty pages count for it, and must not slow down the next one.
         syncfs(File::open(&arguments.dir)?)?;
         // The warm-up is in the usage, so its part is taken off.
         let part = plan.duration.div_duration_f64(plan.warm_up + plan.duration);

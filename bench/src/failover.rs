@@ -36,7 +36,7 @@ pub(crate) struct Arguments {
     /// Number of rounds for each fault
     #[arg(long, default_value_t = 50)]
     rounds: usize,
-    /// Who commits. Real clients take only the faults kill, stop and partition
+    /// The client that commits. Real clients take only the faults kill, stop and partition
     #[arg(long, default_value = "each")]
     client: Caller,
     /// Additional setting of librdkafka. Can be repeated

@@ -133,7 +133,7 @@ impl ConnectionSet {
             let is_piece = open.protocol.is_streaming();
             let must_wait = open.sending || (is_piece && open.is_paused);
             if !must_wait && let Some(bytes) = open.send(ring, user | SEND << OP_SHIFT) {
-                // What lay unread before was read: the time for this one begins.
+                // The peer has read the earlier bytes, so the time for these begins.
                 (open.sending, open.sent, open.sent_at) = (true, 0, self.now);
                 if self.kind == ListenerKind::Controller && bytes >= SHARE_BYTES {
                     large.push(index);

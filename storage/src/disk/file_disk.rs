@@ -141,7 +141,7 @@ impl DiskFile for LogFile {
     }
 
     fn map(&self, start: u64, bytes: usize) -> Option<Mapped> {
-        // Whoever opened it for direct reads wants to know what the disk has.
+        // A file for direct reads must show the bytes of the disk.
         if fcntl_getfl(&*self.fd).ok()?.contains(OFlags::DIRECT) {
             fadvise(&*self.fd, start, None, Advice::DontNeed).ok()?;
         }
