@@ -51,6 +51,11 @@ pub(crate) struct Successor {
 }
 
 impl Successor {
+    /// The id of the node that it would replace.
+    pub(crate) fn leader_id(&self) -> quorate_raft::NodeId {
+        self.cluster.leader_id
+    }
+
     pub(crate) fn of(
         leader: Address,
         cluster: Cluster,

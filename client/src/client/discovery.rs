@@ -6,6 +6,7 @@ use crate::leader;
 use crate::session::Session;
 use crate::successor::{PATIENCE, Successor, poll_any};
 use crate::transport::Transport;
+use quorate_raft::ErrorCode;
 use std::future::poll_fn;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -74,11 +75,7 @@ impl Client {
                     }
                     last = error;
                 }
-                Err(
-                    error @ (ClientError::Connect { .. }
-                    | ClientError::Protocol { .. }
-                    | ClientError::Unsupported { .. }),
-                ) => refusal = refusal.or(Some(error)),
+                Err(error) if concerns_one_node(&error) => refusal = refusal.or(Some(error)),
                 Err(error) => return Err(error),
             }
         }
@@ -152,4 +149,11 @@ impl Client {
             limit,
         })
     }
+}
+
+/// Whether another address may work after this final error.
+fn concerns_one_node(error: &ClientError) -> bool {
+    use ClientError::{Connect, Protocol, Unsupported};
+    matches!(error, Connect { .. } | Protocol { .. } | Unsupported { .. })
+        || error.error_code() == Some(ErrorCode::MISMATCHED_ENDPOINT_TYPE)
 }

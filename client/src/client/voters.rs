@@ -137,7 +137,12 @@ impl Session {
         let request = ListPartitionReassignmentsRequest::default();
         let response: ListPartitionReassignmentsResponse =
             self.read(request, Duration::ZERO).await?;
-        self.check(api, response.error_code, response.error_message)
+        self.check(api, response.error_code, response.error_message)?;
+        // A node that has stopped leading responds without asking a majority.
+        match self.quorum_info().await?.leader_id == self.successor.leader_id() {
+            true => Ok(()),
+            false => self.check(api, ErrorCode::NOT_CONTROLLER, None),
+        }
     }
 
     /// Makes the observer `id` a voter. The leader also remembers data directories that the node

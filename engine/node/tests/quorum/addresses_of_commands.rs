@@ -36,6 +36,10 @@ fn commands_take_the_address_from_the_environment() -> TestResult {
         run(command(&format!("{first},{server}"), &["tail"]), "", s(30)).expect_success();
     }
 
+    let mixed = format!("{server},{}", voters.peer_address(1));
+    let describe = ["quorum", "describe", "--bootstrap-controller", &mixed];
+    run(command(&server, &describe), "", s(30)).expect_success();
+
     let wrong = "host:no-port";
     let refused = run(command(wrong, &["tail"]), "", s(30));
     assert_refused(&refused, &["$QUORATE_BOOTSTRAP_SERVER"]);

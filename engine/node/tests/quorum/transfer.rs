@@ -215,3 +215,17 @@ fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
     });
     Ok(())
 }
+
+#[tokio::test]
+async fn former_leader_passes_no_confirmation() -> TestResult {
+    let voters = voters(3).start()?;
+    let mut client = common::keys::client_with(&voters, Default::default()).await?;
+    client.switch_to_controllers().await?;
+    client.confirm_leader().await?;
+    let next = voters.leader()?.leader_id % 3 + 1;
+    transfer_at_last(&voters, next);
+    client.confirm_leader().await?;
+    let found = client.leader_address().map(ToString::to_string);
+    assert_eq!(found, Some(voters.peer_address(next)));
+    Ok(())
+}
