@@ -307,6 +307,19 @@ impl RunningQuorum {
         self.layout.make_next(now_s).map(|voter| voter.id)
     }
 
+    /// Checks that all nodes have the same users and rules.
+    ///
+    /// # Errors
+    /// They differ, or cannot be read.
+    #[doc(hidden)]
+    pub fn check_access(&self) -> Result<(), DevError> {
+        let voters = &self.layout.voters;
+        if self.layout.is_secure() {
+            secure::AccessFiles::shared_by(voters, &voters[0].config.security)?;
+        }
+        Ok(())
+    }
+
     /// Notes that the quorum has removed a voter. A running `quorate dev` stops it. Its data stays.
     ///
     /// # Errors

@@ -106,7 +106,9 @@ impl AccessFiles {
         let mut shared: Option<Self> = None;
         for voter in voters {
             let refuse = |text: String| {
-                DevError::io("add a voter beside", &voter.dir)(std::io::Error::other(text))
+                DevError::io("share the users and rules of", &voter.dir)(std::io::Error::other(
+                    text,
+                ))
             };
             let own = &voter.config.security;
             if guards(own) != guards(new) {
@@ -124,7 +126,7 @@ impl AccessFiles {
             {
                 return Err(refuse(format!(
                     "its users or rules differ from those of voter {}. Copy the right users.txt \
-                     and acls.txt to all voters first",
+                     and acls.txt to all voters",
                     voters[0].id
                 )));
             }

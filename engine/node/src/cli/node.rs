@@ -244,7 +244,9 @@ fn add_dev_voter(options: &DevOptions) -> Result<(), CliError> {
             let added = client.add_voter(id).await;
             if !is_missing(&added) {
                 added?;
-                return print_voters(client).await;
+                print_voters(client).await?;
+                // A change of users or rules may have missed the node during its start.
+                return Ok(RunningQuorum::find(options)?.check_access()?);
             }
             if tries == 0 {
                 let dir = options.dir.clone();
