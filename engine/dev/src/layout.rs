@@ -5,6 +5,7 @@
 //! that are still as they were made are made anew, for another base port or after a move of the
 //! directory.
 
+use super::access_files::AccessFiles;
 use super::plan::{ID_MAX, Plan, check_ports, voter_dir};
 use super::{DevError, DevOptions, secure};
 use quorate_config::format::{self, FirstVoters, FormatError, FormatRequest};
@@ -158,6 +159,16 @@ impl Layout {
         Ok(next)
     }
 
+    /// The users and rules of a secured quorum, for a node with this configuration.
+    pub(super) fn access_files(
+        &self,
+        node: &ServerConfig,
+    ) -> Result<Option<AccessFiles>, DevError> {
+        let voters: Vec<_> = self.voters.iter().map(|voter| &voter.config).collect();
+        let shared = || AccessFiles::shared_by(&voters, &node.security);
+        self.is_secure().then(shared).transpose()
+    }
+
     /// Makes the directory of one more node. It is no voter before the quorum adds it.
     pub(super) fn make_next(&self, now_s: u64) -> Result<VoterPlan, DevError> {
         let id = self.next_id()?;
@@ -177,8 +188,7 @@ impl Layout {
         };
         let path = properties_path(&self.dir, id);
         let config = ServerConfig::from_text(&path, &plan.properties(id)?, "localhost")?;
-        let shared = || secure::AccessFiles::shared_by(&self.voters, &config.security);
-        let files = plan.is_secure.then(shared).transpose()?;
+        let files = self.access_files(&config)?;
         make_dir(&self.dir, id)?;
         if let Some(files) = files {
             files.install(&config.security)?;

@@ -7,6 +7,7 @@
 //! (the loop).
 #![forbid(unsafe_code)]
 
+mod access_files;
 pub mod certs;
 mod layout;
 mod plan;
@@ -313,11 +314,8 @@ impl RunningQuorum {
     /// They differ, or cannot be read.
     #[doc(hidden)]
     pub fn check_access(&self) -> Result<(), DevError> {
-        let voters = &self.layout.voters;
-        if self.layout.is_secure() {
-            secure::AccessFiles::shared_by(voters, &voters[0].config.security)?;
-        }
-        Ok(())
+        let first = &self.layout.voters[0].config;
+        self.layout.access_files(first).map(drop)
     }
 
     /// Notes that the quorum has removed a voter. A running `quorate dev` stops it. Its data stays.

@@ -1,0 +1,90 @@
+//! The users and rules that a new voter takes over. They may have changed since the first start.
+
+use super::DevError;
+use quorate_config::ServerConfig;
+use quorate_properties::text_of;
+use quorate_security::{NodeSettings, install_file};
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+/// The texts of both files. A missing file is `None`.
+pub(super) struct AccessFiles([Option<String>; 2]);
+
+impl AccessFiles {
+    /// Reads the files of `voters`. Each must have the same entries, and the settings `new`.
+    pub(super) fn shared_by(
+        voters: &[&ServerConfig],
+        new: &NodeSettings,
+    ) -> Result<Self, DevError> {
+        let mut shared: Option<Self> = None;
+        for voter in voters {
+            let refuse = |text: String| {
+                DevError::io("share the users and rules of", &voter.log_dir)(std::io::Error::other(
+                    text,
+                ))
+            };
+            let own = &voter.security;
+            if guards(own) != guards(new) {
+                return Err(refuse(
+                    "its security settings were edited, and a new voter would lack these changes. \
+                     Set the node up by hand, and run `quorate quorum add-voter`"
+                        .to_owned(),
+                ));
+            }
+            let [users, rules] = paths(own).map(|path| path.map_or(Ok(None), read));
+            let files = Self([users?, rules?]);
+            if shared
+                .as_ref()
+                .is_some_and(|first| first.entries() != files.entries())
+            {
+                return Err(refuse(format!(
+                    "its users or rules differ from those of voter {}. Copy the right users.txt \
+                     and acls.txt to all voters",
+                    voters[0].security.node_id
+                )));
+            }
+            shared = Some(files);
+        }
+        Ok(shared.expect("a quorum has a voter"))
+    }
+
+    /// Writes the files of the node with these settings.
+    pub(super) fn install(&self, settings: &NodeSettings) -> Result<(), DevError> {
+        for (path, text) in paths(settings).into_iter().zip(&self.0) {
+            if let (Some(path), Some(text)) = (path, text) {
+                install_file(path, text, true)
+                    .map_err(|error| DevError::io("write", path)(std::io::Error::other(error)))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn entries(&self) -> [BTreeSet<&str>; 2] {
+        self.0.each_ref().map(|text| {
+            let lines = text.iter().flat_map(|text| text.lines()).map(str::trim);
+            lines
+                .filter(|line| !line.is_empty() && !line.starts_with('#'))
+                .collect()
+        })
+    }
+}
+
+/// The settings that decide on logins and rights.
+fn guards(settings: &NodeSettings) -> impl PartialEq {
+    let protocols: Vec<_> = settings.listeners.iter().map(|one| one.protocol).collect();
+    let rules = (settings.rules_file.is_some(), settings.allows_without_rule);
+    (protocols, rules, &settings.values, &settings.super_users)
+}
+
+fn paths(settings: &NodeSettings) -> [Option<&Path>; 2] {
+    [Some(&settings.users_file), settings.rules_file.as_deref()]
+}
+
+fn read(path: &Path) -> Result<Option<String>, DevError> {
+    match fs::read(path) {
+        Ok(bytes) => Ok(Some(text_of(&bytes))),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(DevError::io("read", path)(error)),
+    }
+}
