@@ -201,6 +201,9 @@ fn detail(error: &ErrorCode, message: &Option<String>) -> String {
     if *error == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
         return ": the server has no such topic. Check the topic name (--topic)".to_owned();
     }
+    if *error == ErrorCode::TOPIC_AUTHORIZATION_FAILED && message.is_none() {
+        return ": the user lacks the right. Check `quorate acl list`".to_owned();
+    }
     if *error == ErrorCode::LEADER_NOT_AVAILABLE && message.is_none() {
         return ": the server knows no leader with this listener. Check that a majority of the \
                 voters runs. If the leader lacks the listener, \

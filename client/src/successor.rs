@@ -40,7 +40,7 @@ pub(crate) fn poll_any<F: Future>(
 pub(crate) struct Successor {
     dialer: Dialer,
     kind: ListenerKind,
-    topic: String,
+    pub(crate) topic: String,
     /// The description that named the leader.
     cluster: Cluster,
     leader: Address,

@@ -57,6 +57,7 @@ impl Client {
             match self.learn(asking, candidate).and(found) {
                 Ok(session) => {
                     self.next_candidate = index;
+                    self.options.topic.clone_from(&session.topic);
                     return Ok(session);
                 }
                 Err(error) if error.is_retriable() => {
@@ -84,9 +85,6 @@ impl Client {
 
     /// Takes what a clone has heard at `address`, unless another one has met another log meanwhile.
     fn learn(&mut self, asking: Self, address: &Address) -> Result<(), ClientError> {
-        if self.options.topic.is_empty() {
-            self.options.topic = asking.options.topic;
-        }
         if !asking.known.is_empty() {
             self.log
                 .meet(&asking.log, address, self.bootstrap.contains(address))?;
@@ -103,12 +101,13 @@ impl Client {
         self.known.clear();
         let (dialer, kind) = (&self.dialer, self.kind);
         let mut transport = Transport::connect(address, dialer, limit).await?;
-        if self.options.topic.is_empty() {
-            let named = leader::only_topic(&mut transport, kind, limit).await?;
-            self.options.topic = named.unwrap_or(ClientOptions::default().topic);
-        }
-        let topic = &self.options.topic;
-        let cluster = leader::ask(&mut transport, kind, topic, limit).await?;
+        let named = match self.options.topic.as_str() {
+            "" => leader::only_topic(&mut transport, kind, limit).await?,
+            given => Some(given.to_owned()),
+        };
+        let is_guessed = named.is_none();
+        let mut topic = named.unwrap_or(ClientOptions::default().topic);
+        let cluster = leader::ask(&mut transport, kind, &topic, limit).await?;
         // A node that is cut off knows no leader, but it may be the only way to the others.
         if self.log.cluster.is_empty() {
             self.known = cluster.addresses();
@@ -129,22 +128,28 @@ impl Client {
             self.search.on_named(address, &leader);
             let connect = async {
                 let mut transport = Transport::connect(&leader, dialer, limit).await?;
+                // The rules of the first node may hide the topic's name and id.
+                if is_guessed
+                    && let Some(name) = leader::only_topic(&mut transport, kind, limit).await?
+                {
+                    topic = name;
+                }
                 // The address may be old.
                 if names_cluster {
-                    let found = leader::ask(&mut transport, kind, topic, limit).await?;
+                    let found = leader::ask(&mut transport, kind, &topic, limit).await?;
                     found.check(&leader)?;
                     self.log.meet(&found.log, &leader, false)?;
-                    // The rules of the first node may hide it.
                     topic_id = found.topic_id;
                 }
                 Ok(transport)
             };
             transport = successor.unless_found(Duration::ZERO, connect).await?;
+            successor.topic.clone_from(&topic);
         }
         Ok(Session {
             transport,
             successor,
-            topic: topic.clone(),
+            topic,
             topic_id,
             limit,
         })

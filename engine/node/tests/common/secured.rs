@@ -56,6 +56,13 @@ impl Secured {
 
     /// Starts these.
     pub fn of(voters: VotersBuilder) -> TestResult<Self> {
+        let mut secured = Self::format(voters)?;
+        secured.voters.start_all()?;
+        Ok(secured)
+    }
+
+    /// Sets these up, and starts none.
+    pub fn format(voters: VotersBuilder) -> TestResult<Self> {
         let dir = scratch_dir();
         let file = |name: &str| dir.path().join(name);
         let mut certs = Command::new(QUORATE);
@@ -93,7 +100,6 @@ impl Secured {
             let rules = format!("allow ALL topic * User:{USER}\nallow DESCRIBE cluster * {USER}\n");
             fs::write(voters.data_dir(id).join("acls.txt"), rules)?;
         }
-        voters.start_all()?;
         Ok(Self { voters, dir })
     }
 

@@ -543,6 +543,7 @@ fn follower_that_lacks_a_rule_or_a_user_ends_no_command() -> TestResult {
     let leader = secured.voters.leader()?.leader_id;
     let follower = leader % 3 + 1;
     let servers = [follower, leader].map(|id| secured.voters.listener(id, SCRAM.listener()));
+    secured.voters.wait_until_caught_up(follower)?;
     for name in ["acls.txt", "users.txt"] {
         secured.voters.stop(follower)?;
         fs::write(secured.voters.data_dir(follower).join(name), "")?;
@@ -592,5 +593,31 @@ async fn denied_retry_leaves_the_result_of_an_append_open() -> TestResult {
     revoked?;
     assert!(matches!(retried, ClientError::GaveUp { .. }), "{retried}");
     assert!(matches!(append().await, ClientError::Server { .. }));
+    Ok(())
+}
+
+#[test]
+fn command_gets_the_topic_from_the_leader_if_the_first_node_hides_it() -> TestResult {
+    let mut secured =
+        Secured::format(voters(1).observers(1).setting("quorum.topic.name=settings"))?;
+    fs::write(secured.voters.data_dir(2).join("acls.txt"), "")?;
+    for id in [1, 2] {
+        secured.voters.start(id)?;
+    }
+    let observer = secured.voters.listener(2, SCRAM.listener());
+    let settings = secured.settings_file(SCRAM)?;
+    // The observer must find its leader first.
+    wait_for("an append", s(30), || {
+        let mut append = Command::new(QUORATE);
+        append
+            .args([
+                "append",
+                "--bootstrap-server",
+                &observer,
+                "--command-config",
+            ])
+            .arg(&settings);
+        run(append, "line\n", s(30)).status.success().then_some(())
+    });
     Ok(())
 }
