@@ -115,7 +115,7 @@ impl Disk {
             ..RingConfig::default()
         })?;
         let file: Arc<OwnedFd> = Arc::new(zeroed(&dir.join("overlap"), FILE_BYTES)?.into());
-        let mut data = AlignedBuf::zeroed(bytes as usize);
+        let mut data = AlignedBuf::contiguous(bytes as usize);
         ring.register_file(&file)?;
         ring.register_buffers(&mut [&mut data])?;
         Ok(Self {

@@ -40,7 +40,7 @@ impl Raw {
             ..RingConfig::default()
         })?;
         let file: Arc<OwnedFd> = Arc::new(zeroed(path, file_bytes)?.into());
-        let mut data = AlignedBuf::zeroed((group_bytes_max + BLOCK) as usize);
+        let mut data = AlignedBuf::contiguous((group_bytes_max + BLOCK) as usize);
         data.fill(0x5a);
         ring.register_file(&file)?;
         ring.register_buffers(&mut [&mut data])?;
