@@ -35,7 +35,7 @@ ratio is the median over all pairs of blocks.\n\n";
 
 const REASONS: &str = "
 The ratio compares latencies, and bandwidths where groups follow each other without a pause. One
-at a time, a larger group has a higher ratio. The bare ring writes a buffer that is ready, while
+at a time, most larger groups have higher ratios. The bare ring writes a buffer that is ready, while
 the engine first copies all batches and computes the checksum of the group. Without a pause, the
 engine does that while the disk works on the group before.\n\n";
 
