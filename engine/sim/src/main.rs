@@ -65,8 +65,8 @@ struct Args {
     #[arg(long, requires = "healthy")]
     full_load: bool,
     /// Inject known bugs, and show how many seeds find each one. PART selects bugs by a part of
-    /// their names
-    #[arg(long, value_name = "PART", conflicts_with_all = ["seed", "trace"])]
+    /// their names. With --seed, that seed runs with the first of them
+    #[arg(long, value_name = "PART")]
     mutants: Option<Option<String>>,
     #[command(flatten)]
     cut: CutArgs,
@@ -127,8 +127,18 @@ fn main() -> ExitCode {
         jobs: jobs.map_or(1, NonZero::get),
         keep_going: args.keep_going,
     };
+    let mut mutant = None;
     if let Some(part) = &args.mutants {
-        return mutants::show(&batch, part.as_deref().unwrap_or_default());
+        let part = part.as_deref().unwrap_or_default();
+        let named = mutants::named(part);
+        mutant = named.first().copied();
+        if mutant.is_none() {
+            eprintln!("error: --mutants: no bug has {part:?} in its name");
+            return ExitCode::FAILURE;
+        }
+        if args.seed.is_none() {
+            return mutants::show(&batch, &named);
+        }
     }
     let cut = match args.cut.parse() {
         Ok(cut) => cut,
@@ -139,7 +149,7 @@ fn main() -> ExitCode {
     };
     let made = |seed| match args.healthy {
         true => Scenario::healthy(seed, args.minutes.max(1) * 60 * S, args.full_load),
-        false => Scenario::of(seed),
+        false => Scenario { mutant, ..Scenario::of(seed) },
     };
     match args.seed {
         Some(seed) => one(made(seed).cut_to(&cut), args.trace),

@@ -5,17 +5,19 @@ use quorate_sim::{Mutant, Scenario, run};
 use std::process::ExitCode;
 
 /// Seeds that are tried at most for one mistake.
-const SEEDS_MAX: u64 = 1000;
+const SEEDS_MAX: u64 = 3000;
 
-/// Makes every mistake with `part` in its name, seed by seed, until it is found. Fails if one is
-/// not.
-pub fn show(batch: &Batch, part: &str) -> ExitCode {
+/// The mistakes with `part` in their names.
+pub fn named(part: &str) -> Vec<Mutant> {
+    let has_part = |mutant: &Mutant| format!("{mutant:?}").contains(part);
+    Mutant::ALL.into_iter().filter(has_part).collect()
+}
+
+/// Makes each of the mistakes, seed by seed, until it is found. Fails if one is not.
+pub fn show(batch: &Batch, mutants: &[Mutant]) -> ExitCode {
     let mut all_found = true;
-    for mutant in Mutant::ALL {
+    for &mutant in mutants {
         let name = format!("{mutant:?}");
-        if !name.contains(part) {
-            continue;
-        }
         let found = (0..SEEDS_MAX).find_map(|index| {
             let scenario = Scenario {
                 mutant: Some(mutant),

@@ -390,6 +390,9 @@ impl World {
                 let number = u64::from(epoch.0.unsigned_abs());
                 self.trace
                     .note(self.now, node, "is in epoch {a}", number, role as u64);
+                if role == Role::Candidate && !self.is_stray(node) {
+                    self.checkers.votes.on_stranger(epoch);
+                }
                 if role == Role::Leader {
                     self.on_leader(node, epoch)?;
                 }

@@ -42,8 +42,9 @@ impl Votes {
         self.on_seen(node, election)
     }
 
-    /// Somebody from outside stood for election in `epoch`. Where the log names the voters, they
-    /// cannot tell whether it is a new voter that they have not heard of.
+    /// Somebody stood for election in `epoch`. Others may store it first: a response names it
+    /// while the candidate's disk is still at work. A stray counts too where the log names the
+    /// voters, because they cannot tell it from a new voter.
     pub fn on_stranger(&mut self, epoch: Epoch) {
         self.newest = self.newest.max(epoch);
     }
