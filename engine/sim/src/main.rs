@@ -149,7 +149,10 @@ fn main() -> ExitCode {
     };
     let made = |seed| match args.healthy {
         true => Scenario::healthy(seed, args.minutes.max(1) * 60 * S, args.full_load),
-        false => Scenario { mutant, ..Scenario::of(seed) },
+        false => Scenario {
+            mutant,
+            ..Scenario::of(seed)
+        },
     };
     match args.seed {
         Some(seed) => one(made(seed).cut_to(&cut), args.trace),
