@@ -360,7 +360,7 @@ impl World {
                     is_ok,
                 );
                 if self.is_stray(node) && self.voters.are_logged {
-                    self.checkers.votes.on_stranger(election.epoch);
+                    self.checkers.votes.on_candidate(election.epoch);
                 }
                 if result.is_ok() && !self.is_stray(node) {
                     self.checkers.votes.on_persisted(id_of(node), election)?;

@@ -391,7 +391,7 @@ impl World {
                 self.trace
                     .note(self.now, node, "is in epoch {a}", number, role as u64);
                 if role == Role::Candidate && !self.is_stray(node) {
-                    self.checkers.votes.on_stranger(epoch);
+                    self.checkers.votes.on_candidate(epoch);
                 }
                 if role == Role::Leader {
                     self.on_leader(node, epoch)?;

@@ -45,7 +45,7 @@ impl Votes {
     /// Somebody stood for election in `epoch`. Others may store it first: a response names it
     /// while the candidate's disk is still at work. A stray counts too where the log names the
     /// voters, because they cannot tell it from a new voter.
-    pub fn on_stranger(&mut self, epoch: Epoch) {
+    pub fn on_candidate(&mut self, epoch: Epoch) {
         self.newest = self.newest.max(epoch);
     }
 
