@@ -37,7 +37,7 @@ const WAITING_BYTES_MAX: usize = 64 << 10;
 pub struct Limits {
     /// Largest frame that is read, in bytes.
     pub frame_bytes_max: usize,
-    /// Largest frame of any request but Produce, in bytes. They are some hundred bytes long;
+    /// Largest frame of any request without batches, in bytes. They are some hundred bytes long;
     /// what they may cost beyond that only a stranger would use.
     pub question_bytes_max: usize,
     /// Requests that may wait for their responses; then reading stops.
@@ -361,7 +361,7 @@ impl Connection {
             return Err(not_logged_in(api));
         }
         let bytes_max = self.limits.question_bytes_max;
-        if api == Some(ApiKey::Produce) || start.length <= bytes_max {
+        if matches!(api, Some(ApiKey::Produce | ApiKey::Propose)) || start.length <= bytes_max {
             return Ok(());
         }
         Err(FrameError::TooLarge {

@@ -5,6 +5,7 @@
 //! each sector of an unflushed write is old or new, and all other sectors are untouched.
 
 pub(crate) mod data_dir;
+pub(crate) mod dir_mutex;
 pub(crate) mod file_disk;
 pub(crate) mod replace;
 pub(crate) mod reserve;

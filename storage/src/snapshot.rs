@@ -17,5 +17,6 @@ pub(crate) mod mutant;
 pub(crate) mod read;
 pub(crate) mod room;
 mod scan;
+pub(crate) mod state;
 pub(crate) mod times;
 pub(crate) mod write;

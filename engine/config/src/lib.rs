@@ -209,9 +209,14 @@ impl ServerConfig {
             path: path.to_owned(),
             source,
         };
-        let text = text_of(&fs::read(path).map_err(read)?);
+        Self::on_this_host(path, &text_of(&fs::read(path).map_err(read)?))
+    }
+
+    /// The same for a text. `path` is for messages.
+    #[doc(hidden)]
+    pub fn on_this_host(path: &Path, text: &str) -> Result<(Self, Vec<String>), ConfigError> {
         let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        Self::read(path, &text, host_name.trim())
+        Self::read(path, text, host_name.trim())
     }
 
     /// The configuration that `text` says. `path` is for messages; `host_name` is advertised for

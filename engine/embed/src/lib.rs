@@ -1,9 +1,16 @@
-//! A running node: [`start`] makes it from a configuration, and [`loops`] has its threads.
+//! A replicated, durable state inside a Rust program.
 //!
-//! It takes no signal, panic hook, logger or limit of the process. It asks its [`Process`] for
-//! them.
+//! Implement [`StateMachine`], and start a [`Node`] in each of three processes. A proposal on any
+//! of them is applied once on all of them. `examples/counter.rs` is a whole program, and
+//! docs/embedding.md leads through the steps.
+//!
+//! A node takes no signal, panic hook, logger or limit of the process. It logs through `tracing`.
+
 #![forbid(unsafe_code)]
 
+mod crew;
+mod embedded;
+mod link;
 #[doc(hidden)]
 pub mod loops;
 #[doc(hidden)]
@@ -13,5 +20,11 @@ mod released;
 #[doc(hidden)]
 pub mod start;
 
+pub use embedded::config::Config;
+pub use embedded::node::Node;
 #[doc(hidden)]
 pub use process::{Controls, Process, StopRequest};
+#[doc(inline)]
+pub use quorate_state::{
+    Applied, Committed, Error, Pending, Proposal, Record, Save, Snapshot, StateMachine, Status,
+};

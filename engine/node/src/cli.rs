@@ -9,6 +9,7 @@ mod args;
 mod checkpoint;
 mod connect;
 mod copy;
+mod copy_state;
 mod describe;
 mod error;
 mod group;

@@ -21,6 +21,7 @@ mod http;
 pub mod inquiry;
 mod leader_view;
 mod log_metrics;
+mod machine;
 mod process;
 mod prometheus;
 mod status;
@@ -48,7 +49,7 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{fmt, io, thread};
+use std::{fmt, io};
 
 /// How long a request waits for the raft loop. A turn takes well under a millisecond; more than
 /// this is worth telling, and other requests wait meanwhile.
@@ -137,17 +138,19 @@ pub fn bind(endpoint: &Endpoint) -> io::Result<TcpListener> {
     Ok(quorate_ring::bind_all(&endpoint.host, endpoint.port)?.swap_remove(0))
 }
 
-/// Starts the thread. It ends with the process. `traffic` has the counts of the links to peers.
+/// The work of the thread, which ends once `is_over`.
+/// `traffic` has the counts of the links to peers.
 ///
 /// # Errors
 /// If it cannot be started.
 #[doc(hidden)]
-pub fn serve(
+pub fn prepare(
     sockets: Vec<TcpListener>,
     admin: Admin,
     traffic: Arc<Traffic>,
     log_queue: fn() -> LogQueue,
-) -> io::Result<()> {
+    is_over: fn() -> bool,
+) -> io::Result<impl FnOnce() + Send> {
     let connections = Connections::new(sockets)?;
     let listener = Listener {
         files: FileCounter::start(admin.facts.log_dir.clone())?,
@@ -157,8 +160,7 @@ pub fn serve(
         history: History::default(),
         asked: None,
     };
-    let thread = thread::Builder::new().name("admin".into());
-    thread.spawn(move || listener.run(connections)).map(drop)
+    Ok(move || listener.run(connections, is_over))
 }
 
 /// The thread.
@@ -175,11 +177,11 @@ struct Listener {
 
 impl Listener {
     #[allow(clippy::disallowed_methods)] // this loop is where its time comes in
-    fn run(mut self, mut connections: Connections) {
+    fn run(mut self, mut connections: Connections, is_over: fn() -> bool) {
         // Scrapes can wait; commits cannot.
         quorate_ring::give_way_to_loops();
         let mut next_sample = Instant::now();
-        loop {
+        while !is_over() {
             let begun = Instant::now();
             if begun >= next_sample {
                 let wall_ms = self.admin.clock.read().wall_ms;
@@ -262,6 +264,7 @@ impl Listener {
     fn readiness(&self, now: Now) -> Vec<Check> {
         let mut checks = health::readiness(now.instant, self.known());
         checks.extend(health::snapshots(self.admin.inquirer.snapshot_failures()));
+        checks.extend(self.admin.inquirer.machine().map(machine::check));
         checks.extend(health::security(self.admin.shared.guard.as_deref()));
         checks
     }
@@ -279,6 +282,7 @@ impl Listener {
             last: self.admin.inquirer.last(),
             groups: self.admin.inquirer.groups(),
             keys: self.admin.inquirer.keys(),
+            machine: self.admin.inquirer.machine(),
             snapshot_failures: self.admin.inquirer.snapshot_failures(),
             files,
         }

@@ -400,6 +400,7 @@ impl Observer {
             status,
             Details {
                 keys: replica.key_report(),
+                machine: replica.machine_report(),
                 failures,
                 groups,
                 leader_view: self.leader_view.clone(),

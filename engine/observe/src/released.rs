@@ -17,7 +17,7 @@ pub mod logging {
 
 #[allow(missing_docs)] // hidden where they are exported
 pub(crate) mod admin_start {
-    use crate::admin::{Admin, serve};
+    use crate::admin::{Admin, prepare};
     use crate::metrics::LogQueue;
     use quorate_net::peers::Traffic;
     use quorate_terminal::logging::{dropped_lines, waiting_lines};
@@ -38,7 +38,11 @@ pub(crate) mod admin_start {
             waiting: waiting_lines(),
             dropped: dropped_lines(),
         };
-        serve(sockets, admin, traffic, log_queue)
+        let serve = prepare(sockets, admin, traffic, log_queue, || false)?;
+        std::thread::Builder::new()
+            .name("admin".into())
+            .spawn(serve)
+            .map(drop)
     }
 }
 

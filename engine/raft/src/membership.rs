@@ -382,6 +382,17 @@ impl Raft {
         leader.known(key)?.endpoint.clone()
     }
 
+    /// The replica whose process has this start id, if it fetches from this leader.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn replica_with_start(&self, now: Instant, id: NodeId, start: u64) -> Option<ReplicaKey> {
+        let State::Leader(leader) = &self.state else {
+            return None;
+        };
+        let mut all = leader.voters.values().chain(leader.observers.active(now));
+        Some(all.find(|one| (one.key.id, one.start) == (id, start))?.key)
+    }
+
     /// The replica that a node id stands for, if this replica leads: the voter, or the one that
     /// fetches if the voter is silent or there is none.
     #[must_use]

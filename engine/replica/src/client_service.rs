@@ -383,6 +383,13 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
         | ApiRequest::CreatePartitions(_)
         | ApiRequest::AlterConfigs(_)
         | ApiRequest::ElectLeaders(_) => broker.refuse_unsupported(requester, request),
+        // A node with a state machine has served these before.
+        ApiRequest::Propose(_) | ApiRequest::AskState(_) | ApiRequest::FetchState(_) => requester
+            .refusal(
+                &request,
+                ErrorCode::INVALID_REQUEST,
+                "the node has no state machine",
+            ),
         // On a node with users or rules, the guard has responded before.
         ApiRequest::DescribeAcls(_)
         | ApiRequest::CreateAcls(_)

@@ -17,6 +17,7 @@ mod group_records;
 mod history;
 mod indexing;
 mod loading;
+mod machine;
 mod options;
 mod outputs;
 mod producers;
@@ -34,6 +35,8 @@ mod voters;
 use crate::now::Now;
 #[doc(hidden)]
 pub use crate::released::Effect;
+#[doc(hidden)]
+pub use crate::work::batch_check::Admits;
 pub use crate::work::read_id::ReadId;
 pub use crate::work::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
 use crate::work::{Emitted, Work};
@@ -51,6 +54,7 @@ pub use group_records::GroupReport;
 pub use indexing::KeyReport;
 pub(crate) use indexing::KeyState;
 use loading::Loading;
+pub use machine::MachineReport;
 pub use options::{ReplicaOptions, StoredLog};
 pub use producers::{ProduceError, Produced};
 use quorate_format::{BatchHeader, ConditionSettings, batches};
@@ -111,6 +115,7 @@ pub struct Replica {
     last_election: LastElection,
     pub(crate) catch_up: CatchUp,
     loading: Loading,
+    pub(crate) machine: machine::Machine,
     pub(crate) snapshots: Snapshots,
     cleaner: Cleaner,
     damage: Damage,
@@ -164,6 +169,7 @@ impl Replica {
             last_election: LastElection::default(),
             catch_up: CatchUp::new(options.catch_up_bytes_per_s),
             loading: Loading::default(),
+            machine: machine::Machine::default(),
             snapshots: Snapshots::new(options.producer_limits, options.snapshot_interval_bytes),
             damage: Damage::default(),
             snapshot_check: SnapshotCheck::default(),

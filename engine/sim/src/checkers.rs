@@ -15,6 +15,7 @@ mod leaders;
 mod leadership;
 mod log_copy;
 mod maps;
+pub(crate) mod proposals;
 mod reads;
 mod states;
 mod violation;

@@ -56,6 +56,10 @@ impl World {
         if self.nodes[leader].running.is_none() {
             return;
         }
+        if self.program.is_some() {
+            let node = rng.index(self.scenario.nodes());
+            return (0..rng.between(50, 200)).for_each(|_| self.propose(node));
+        }
         let life = Some(self.nodes[leader].life);
         for _ in 0..rng.between(20, 60) {
             let produced = self.batches.next_large(self.nobody(), self.wall_ms());
@@ -68,6 +72,9 @@ impl World {
 
     /// A client sends one batch to `node`, and never sends it again.
     pub(crate) fn send_one_batch(&mut self, node: usize) {
+        if self.program.is_some() {
+            return self.propose(node);
+        }
         let produced = self.batches.next(self.nobody(), self.wall_ms());
         self.on_sent(&produced);
         self.give(node, Input::Produce(produced));

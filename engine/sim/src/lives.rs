@@ -6,11 +6,13 @@ use crate::disk::{arm_crash, cut_power};
 use crate::network::Crossing;
 use crate::node::{Input, Loss, Node, StartError};
 use crate::plan::Phase;
+use crate::program::AgentInput;
 use crate::queue::{MS, Nanos, S};
 use crate::rng::Rng;
 use crate::setup::{Claim, empty_disk, id_of};
 use crate::world::{Event, World};
 use quorate_raft::{ReplicaDescription, ReplicaKey, RequestFailure};
+use quorate_state::Error;
 use quorate_storage::Disk;
 use quorate_storage::sim_disk::SimDisk;
 use std::sync::Arc;
@@ -62,6 +64,7 @@ impl World {
                     epoch.0 as u64,
                 );
                 self.stats.starts += 1;
+                self.embed(node);
                 if node < self.scenario.voters || self.voters.are_logged {
                     self.break_leases();
                 }
@@ -137,6 +140,13 @@ impl World {
         };
         self.undo_damage(node);
         self.stats.rolls += running.writer.stats().rolls;
+        for input in running.inbox {
+            if let Input::Agent(input) = input
+                && let AgentInput::Call(call) = *input
+            {
+                call.refuse(Error::Stopped("its process has ended".to_owned()));
+            }
+        }
         self.checkers.committed.on_stopped(id_of(node));
         self.checkers.leaderships.on_stopped(id_of(node));
         self.break_connections(node);

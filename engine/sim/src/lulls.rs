@@ -35,6 +35,7 @@ impl World {
         }
         self.trace.note(self.now, Who::World, "a lull begins", 0, 0);
         self.end_passing_faults();
+        self.newest_acknowledged = None;
         self.phase = Phase::Lull {
             since: self.now,
             first: self.batches.next_op(),

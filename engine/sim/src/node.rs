@@ -8,6 +8,7 @@ use crate::checkers::{LogCopy, OpId, Violation, entries_in_checked};
 use crate::clocks::Clocks;
 use crate::mutant::Mutant;
 use crate::network::{Exchange, ExchangeId};
+use crate::program::{AgentInput, Embedded};
 use crate::queue::Nanos;
 use crate::scenario::Scenario;
 use crate::setup::{Claim, LISTENER, client_service, log_config, log_dir, raft_config};
@@ -130,6 +131,7 @@ pub(crate) enum Loss {
 /// What lives only while a node runs.
 pub(crate) struct Running {
     pub(crate) member: Member,
+    pub(crate) embedded: Option<Embedded>,
     pub(crate) writer: LogWriter<SimDisk>,
     pub(crate) inbox: VecDeque<Input>,
     /// When something of it is due, whatever comes. `None`: at once, if at all.
@@ -298,6 +300,7 @@ pub(crate) enum Input {
         number: u64,
     },
     Shutdown,
+    Agent(Box<AgentInput>),
 }
 
 /// Why a node did not start.
@@ -585,6 +588,7 @@ impl Running {
         Self {
             member,
             writer,
+            embedded: None,
             inbox: VecDeque::new(),
             deadline: None,
             group: None,

@@ -162,7 +162,8 @@ impl World {
         let is_short = self.now < self.scenario.ends_at;
         // Only a shortened run ends before the operator has switched conditions on.
         // A node without peers gets no repair, so damage stops its index.
-        let lacks_keys = self.scenario.ends_at >= 60 * S
+        let lacks_keys = self.program.is_none()
+            && self.scenario.ends_at >= 60 * S
             && !matches!(self.own_nodes(), [only] if only.is_damaged())
             && self.stats.conditions_failed.min(self.stats.conditions_met) == 0;
         let is_idle =
@@ -268,6 +269,7 @@ impl World {
     fn is_settled(&self) -> bool {
         let end = self.checkers.committed.log().end();
         self.leader().is_some()
+            && self.are_states_settled()
             && self.clients.iter().all(|client| client.waits_for.is_none())
             && self.idempotent.iter().all(Idempotent::is_at_rest)
             && self.own_nodes().iter().all(|node| {
@@ -284,6 +286,10 @@ impl World {
 
     /// After everything: what do the disks say?
     pub(crate) fn check_final_logs(&mut self) -> Result<(), Violation> {
+        let is_plain = self.program.is_none();
+        if !is_plain {
+            self.check_final_states()?;
+        }
         let checkers = &mut self.checkers;
         checkers.states.follow(checkers.committed.log());
         checkers.keys.on_final(
@@ -301,7 +307,9 @@ impl World {
             let committed = self.checkers.committed.log();
             match self.nodes[node].start(self.now, &self.scenario, 0, nothing, committed) {
                 Ok(found) => {
-                    self.check_final_state(node)?;
+                    if is_plain {
+                        self.check_final_state(node)?;
+                    }
                     self.check_producers(node, producers.as_ref())?;
                     self.checkers.committed.on_final(id_of(node), &found.log)?;
                     self.checkers.logs[node].on_recovered(found.log)?;
@@ -310,7 +318,9 @@ impl World {
             }
         }
         let log = self.checkers.committed.log();
-        self.checkers.acknowledged.on_final(log)?;
+        if is_plain {
+            self.checkers.acknowledged.on_final(log)?;
+        }
         self.checkers.history.on_final(log)
     }
 

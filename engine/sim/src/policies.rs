@@ -15,7 +15,10 @@ const CLOCK_TOLERANCE_MS: i64 = 2_000;
 impl World {
     pub(crate) fn some_policy(&mut self) -> CleanupPolicy {
         use Cleanup::{Compact, Delete, Keep};
-        let cleanup = self.rng.pick(&[Compact, Compact, Compact, Delete, Keep]);
+        let cleanup = match &self.program {
+            Some(program) if program.subject.is_compacted() => Compact,
+            _ => self.rng.pick(&[Compact, Compact, Compact, Delete, Keep]),
+        };
         self.policy(cleanup)
     }
 

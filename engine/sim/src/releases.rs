@@ -23,6 +23,10 @@ impl World {
     /// A node restarts with the oldest release that could have written its log. The operator may
     /// ask for the next format at once.
     pub(crate) fn roll_back(&mut self, node: usize, rng: &mut Rng) -> bool {
+        // No older release has state machines.
+        if self.program.is_some() {
+            return true;
+        }
         // An older release has no defence against emptied disks.
         let is_usual = |other: &Node| other.older_release.is_none() && other.loss == Loss::Nothing;
         if !self.own_nodes().iter().all(is_usual) || !self.nodes[node].is_up() {

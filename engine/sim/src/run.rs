@@ -1,11 +1,19 @@
 //! One seed from beginning to end.
 
 use crate::checkers::Violation;
+use crate::machines::{Chain, Latest, command};
+use crate::program::Program;
 use crate::scenario::Scenario;
 use crate::stats::Stats;
+use crate::subject::{Subject, Typed};
 use crate::trace::Who;
 use crate::world::World;
+use quorate_state::driver::panic_text;
+use quorate_state::{Proposal, StateMachine};
+use std::fmt::Debug;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 
 /// What came of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,17 +28,82 @@ pub struct Outcome {
     pub trace_hash: u64,
 }
 
-/// Runs a scenario; `tell` prints its story.
+/// Runs a scenario with Kafka's clients, and its faults again with a state machine. `tell` prints
+/// both stories.
 ///
 /// A failed assertion in the code under test is a violation like any other.
 #[must_use]
 pub fn run(scenario: Scenario, tell: bool) -> Outcome {
+    let mut outcome = run_once(scenario.clone(), None, tell);
+    if outcome.violation.is_some() || scenario.mutant.is_some() || scenario.faults.is_empty() {
+        return outcome;
+    }
+    let subject: Box<dyn Subject> = match scenario.seed % 3 {
+        0 => Box::new(Typed::new(Rc::new(Latest::default), Rc::new(command))),
+        _ => Box::new(Typed::new(Rc::new(Chain::default), Rc::new(command))),
+    };
+    let Outcome {
+        violation,
+        stats,
+        trace_hash,
+        ..
+    } = run_with_state(scenario, subject, tell);
+    outcome.stats += Stats { seeds: 0, ..stats };
+    Outcome {
+        violation,
+        trace_hash: outcome.trace_hash ^ trace_hash,
+        ..outcome
+    }
+}
+
+/// Tests a state machine on simulated quorums, one for each seed.
+///
+/// Each run has a minute of crashes, partitions, lost disks and changes of the voters, with
+/// frequent snapshots. `new` makes an empty state. `command` makes a proposal from a random number,
+/// and the run chooses its timeout and its epoch. All outputs and snapshots of all nodes must equal
+/// those of a reference state, which applies the committed log without any fault.
+///
+/// # Panics
+/// At the first difference, error or panic. The message names the seed and the offset. That seed
+/// gives the same run again, as far as the state is deterministic.
+#[track_caller]
+pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
+    seeds: Range<u64>,
+    new: impl Fn() -> S + 'static,
+    command: impl Fn(u64) -> Proposal<'static> + 'static,
+) {
+    assert!(!seeds.is_empty(), "the range {seeds:?} has no seed");
+    let (new, command) = (Rc::new(new), Rc::new(command));
+    for seed in seeds {
+        let subject = Box::new(Typed::new(new.clone(), command.clone()));
+        if let Some(violation) = run_with_state(Scenario::of(seed), subject, false).violation {
+            panic!(
+                "seed {seed} failed: {violation}. The seeds {seed}..{} repeat it",
+                seed + 1
+            );
+        }
+    }
+}
+
+fn run_with_state(scenario: Scenario, subject: Box<dyn Subject>, tell: bool) -> Outcome {
+    // The leader moves the voters into the log by itself, which a lone voter could not follow.
+    run_once(
+        Scenario {
+            lone_voter: None,
+            ..scenario
+        },
+        Some(Program::new(subject)),
+        tell,
+    )
+}
+
+fn run_once(scenario: Scenario, program: Option<Program>, tell: bool) -> Outcome {
     let seed = scenario.seed;
-    let mut world = World::new(scenario, tell);
+    let mut world = World::new(scenario, program, tell);
     let result = catch_unwind(AssertUnwindSafe(|| world.run()));
     let violation = match result {
         Ok(result) => result.err(),
-        Err(panic) => Some(Violation::Panicked(message_of(&*panic))),
+        Err(panic) => Some(Violation::Panicked(panic_text(&*panic).to_owned())),
     };
     if let Some(violation) = &violation {
         world
@@ -43,11 +116,4 @@ pub fn run(scenario: Scenario, tell: bool) -> Outcome {
         stats: world.stats,
         trace_hash: world.trace.hash(),
     }
-}
-
-fn message_of(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    text.or(panic.downcast_ref::<&str>().copied())
-        .unwrap_or("(no message)")
-        .to_owned()
 }

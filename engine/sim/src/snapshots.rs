@@ -44,6 +44,10 @@ impl World {
             };
             let end = info.id.offset.0.unsigned_abs();
             self.trace.note(self.now, node, what, end, info.bytes);
+            if self.program.is_some() {
+                // The states that restore it are checked.
+                return Ok(Input::SnapshotDone(Box::new(done)));
+            }
             self.checkers.states.follow(self.checkers.committed.log());
             if is_made {
                 self.stats.snapshots += 1;

@@ -81,6 +81,16 @@ counts! {
     lulls: "commits after faults",
     /// Latest offsets that were reported and checked.
     latest_offsets: "latest offsets",
+    /// Proposals whose outputs reached their callers.
+    proposals: "proposals applied",
+    /// Those with an unknown outcome.
+    unknown_proposals: "proposals of unknown fate",
+    /// Those that were surely not committed.
+    refused_proposals: "proposals not committed",
+    /// Linearizable reads of a state and requests to the leader's state that were checked.
+    state_reads: "reads of states",
+    /// Snapshots that a state has restored.
+    state_restores: "restored states",
     /// Reads by key that were checked.
     key_reads: "reads by key",
     /// Conditional writes that were stored.

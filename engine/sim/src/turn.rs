@@ -54,6 +54,7 @@ impl World {
                     | Input::Answer(_)
                     | Input::GroupDone { .. }
                     | Input::Produce(_)
+                    | Input::Agent(_)
                     | Input::Consume { .. }
                     | Input::Arriving { .. }
                     | Input::Leaving { .. }
@@ -63,6 +64,7 @@ impl World {
             }
             self.take_input(node, running, input)?;
         }
+        self.turn_agent(node, running)?;
         // These scenarios stand for a depth that follows the round trip.
         if self.scenario.fetch_pipeline_depth == 2 && self.scenario.mutant.is_none() {
             let round_trip_us = [100, 1_000, 3_000, 900][(self.now / (300 * MS) % 4) as usize];
@@ -131,7 +133,11 @@ impl World {
     }
 
     fn next_deadline(&self, node: usize, running: &mut Running) -> Option<Nanos> {
-        let member = running.member.plan_turn();
+        let agent = running
+            .embedded
+            .as_ref()
+            .and_then(|own| own.agent.deadline(&running.member.replica));
+        let member = quorate_raft::Instant::earliest([running.member.plan_turn(), agent]);
         // A deadline of the past was just handled; the next look is not at the same instant.
         let member = member.map(|at| self.nodes[node].time_of(at).max(self.now + 1));
         // A disk that failed is not tried again.
@@ -230,6 +236,7 @@ impl World {
             }
             Input::Change(number) => self.take_change(node, running, number),
             Input::HangUp { lane, number } => Self::hang_up(running, lane, number),
+            Input::Agent(input) => self.take_agent_input(node, running, *input),
             Input::Shutdown => {
                 if running.member.stage() == Stage::Running {
                     self.trace.note(self.now, node, "is asked to stop", 0, 0);
@@ -459,6 +466,12 @@ impl World {
         );
         if !self.is_stray(node) {
             self.checkers.contents.on_batch(id_of(node), entry)?;
+            if let Some(program) = &mut self.program {
+                program
+                    .batches
+                    .entry((entry.epoch, entry.base))
+                    .or_insert_with(|| batch.bytes.to_vec().into());
+            }
         } else if self.has_second_history && running.member.replica.raft().role() != Role::Leader {
             // It yielded before its first commit. As an emptied voter it could come to count.
             self.later(0, Sequel::EndSecondHistory);

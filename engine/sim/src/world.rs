@@ -15,6 +15,7 @@ use crate::key_clients::KeyClients;
 use crate::network::{ExchangeId, Network};
 use crate::node::{GroupStep, Input, Node};
 use crate::plan::{Phase, Planned};
+use crate::program::Program;
 use crate::queue::{MS, Nanos, Queue, S};
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
@@ -58,6 +59,10 @@ pub(crate) enum Event {
     Start(usize),
     /// A client's timer.
     Client(usize),
+    /// A program makes calls.
+    Call,
+    /// The state of this node takes its orders, in this life.
+    Apply(usize, u64),
     /// A reader's timer.
     Reader(usize),
     /// Somebody looks for clients that wait for ever.
@@ -126,6 +131,8 @@ pub(crate) struct Checkers {
 /// A run under way.
 pub(crate) struct World {
     pub(crate) scenario: Scenario,
+    /// It takes the place of Kafka's clients.
+    pub(crate) program: Option<Program>,
     pub(crate) now: Nanos,
     pub(crate) rng: Rng,
     pub(crate) queue: Queue<Event>,
@@ -178,7 +185,7 @@ const BUSY_PER_MILLE: u64 = 250;
 pub(crate) const NEVER: Nanos = Nanos::MAX;
 
 impl World {
-    pub(crate) fn new(scenario: Scenario, tell: bool) -> Self {
+    pub(crate) fn new(scenario: Scenario, program: Option<Program>, tell: bool) -> Self {
         let mut rng = Rng::new(scenario.seed ^ 0x5176_0000);
         let mut nodes: Vec<Node> = (0..scenario.nodes())
             .map(|index| new_node(index, &scenario, &mut rng))
@@ -204,6 +211,7 @@ impl World {
                 .collect(),
         };
         let mut world = Self {
+            program,
             now: 0,
             queue: Queue::new(),
             turns: vec![NEVER; scenario.nodes() + 1],
@@ -249,7 +257,10 @@ impl World {
             }
         }
         self.start_lone_voter();
-        self.begin_workload();
+        match self.program {
+            Some(_) => self.queue.push(0, Event::Call),
+            None => self.begin_workload(),
+        }
         for planned in &self.scenario.faults {
             self.queue.push(planned.at, Event::Fault(*planned));
         }
@@ -319,6 +330,8 @@ impl World {
             Event::Client(client) => self.on_client_timer(client),
             Event::Reader(reader) => self.on_reader_timer(reader),
             Event::Sweep => self.sweep(),
+            Event::Call => return self.call(),
+            Event::Apply(node, life) => return self.run_state(node, life),
             Event::EndStray(life) => self.end_stray(life),
             Event::MakeRoom(node) => self.nodes[node].disk.limit_room(None),
             Event::Operator(node) => return self.operate(node),

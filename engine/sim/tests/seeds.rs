@@ -1,5 +1,8 @@
 //! Seeds that must pass, and mistakes that must be found.
 
+#[path = "seeds/users.rs"]
+mod users;
+
 use quorate_sim::checkers::Violation;
 use quorate_sim::{
     COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, S, Scenario, Stats,
@@ -36,6 +39,10 @@ fn seeds_do_enough_and_break_no_promise() {
         assert!(stats.lulls > 0, "seed {seed}: {stats}");
         assert!(stats.latest_offsets > 0, "seed {seed}: {stats}");
         assert!(stats.conditions_failed > 0, "seed {seed}: {stats}");
+        assert!(
+            stats.proposals > 1000 && stats.state_reads > 100,
+            "seed {seed}: {stats}"
+        );
         totals += stats;
     }
     println!("{totals}");

@@ -2,7 +2,8 @@
 //! waiting for responses.
 //!
 //! Responses arrive in order, and the leader holds a change until it is committed. So nothing
-//! follows a change on its link, and the next request opens another one.
+//! follows a change on its link, and the next request opens another one. Other requests share
+//! a link only with those of their API.
 
 use super::Peers;
 use super::link::Forwards;
@@ -23,14 +24,15 @@ impl Peers {
         request: ApiRequest,
     ) {
         self.now = now;
-        let found = self.link_to_leader(now, &leader);
+        let found = self.link_to_leader(now, &leader, request.api());
         let Some(index) = found.or_else(|| self.open(now, leader, Some(Forwards::default())))
         else {
             return self.forwarded.push((id, None));
         };
         let link = self.links[index].as_mut().expect("it was found or opened");
         let forwards = link.forwards.as_mut().expect("it is for the leader");
-        forwards.is_held = request.api() != ApiKey::DescribeQuorum;
+        let shared = [ApiKey::DescribeQuorum, ApiKey::Propose, ApiKey::AskState];
+        forwards.takes = shared.into_iter().find(|api| *api == request.api());
         forwards.requests.push_back((id, deadline, Some(request)));
         match found {
             Some(_) => self.mark_dirty(index),
@@ -46,7 +48,7 @@ impl Peers {
 
 impl Peers {
     /// The link that takes a further request. Closes those that are of no more use.
-    fn link_to_leader(&mut self, now: Instant, leader: &Peer) -> Option<usize> {
+    fn link_to_leader(&mut self, now: Instant, leader: &Peer, api: ApiKey) -> Option<usize> {
         let mut found = None;
         for index in 0..self.links.len() {
             let link = self.links[index].as_ref().filter(|link| !link.closing);
@@ -54,12 +56,13 @@ impl Peers {
             else {
                 continue;
             };
-            let fits = link.peer == *leader && !link.has_ended(now) && !forwards.is_held;
+            let is_good = link.peer == *leader && !link.has_ended(now) && forwards.takes.is_some();
+            let fits = is_good && forwards.takes == Some(api);
             match forwards.requests.front() {
                 Some((_, deadline, _)) if *deadline > now => {
                     found = found.or(fits.then_some(index))
                 }
-                None if fits => found = Some(index),
+                None if is_good => found = fits.then_some(index).or(found),
                 _ => self.fail(index, RequestFailure::Disconnected),
             }
         }
@@ -100,7 +103,7 @@ impl Peers {
             .pop_front()
             .expect("the outbound side matches responses");
         self.forwarded.push((id, Some(response)));
-        let is_used_up = forwards.is_held && forwards.requests.is_empty();
+        let is_used_up = forwards.takes.is_none() && forwards.requests.is_empty();
         if is_used_up {
             self.drop_link(index);
         }

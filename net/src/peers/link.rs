@@ -59,8 +59,8 @@ pub(super) struct Link {
 pub(super) struct Forwards {
     /// The id of each, when it times out, and the request until it is sent.
     pub(super) requests: VecDeque<(u64, Instant, Option<ApiRequest>)>,
-    /// The leader may hold the last one, and with it all that would follow.
-    pub(super) is_held: bool,
+    /// The API of further requests. `None`: the leader may hold the last one for long.
+    pub(super) takes: Option<quorate_wire::ApiKey>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -403,6 +403,7 @@ impl ApiResponse {
         let fetch = match self {
             Self::Fetch(fetch) => fetch,
             Self::GetKey(found) => return found.value.as_ref().map_or(0, Bytes::len),
+            Self::FetchState(part) => return part.bytes.as_ref().map_or(0, Bytes::len),
             _ => return 0,
         };
         let partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);

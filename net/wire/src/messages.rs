@@ -14,6 +14,7 @@ pub mod alter_configs;
 pub mod alter_partition_reassignments;
 pub mod alter_user_scram_credentials;
 pub mod api_versions;
+pub mod ask_state;
 pub mod begin_quorum_epoch;
 pub mod create_acls;
 pub mod create_partitions;
@@ -34,6 +35,7 @@ pub mod elect_leaders;
 pub mod end_quorum_epoch;
 pub mod fetch;
 pub mod fetch_snapshot;
+pub mod fetch_state;
 pub mod find_coordinator;
 pub mod get_key;
 pub mod heartbeat;
@@ -50,6 +52,7 @@ pub mod offset_delete;
 pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
 pub mod produce;
+pub mod propose;
 pub mod remove_raft_voter;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
@@ -240,6 +243,15 @@ macro_rules! api_table {
             /// The newest record of a key. Not part of Kafka's protocol.
             GetKey = 16000, get_key::{GetKeyRequest, GetKeyResponse},
                 0..=0, 0, CLIENT, topic(Read), TOPIC code_and_message;
+            /// The proposals and reads of a node with a state machine. Not Kafka's.
+            Propose = 16001, propose::{ProposeRequest, ProposeResponse},
+                0..=0, 0, CONTROLLER, cluster(ClusterAction), CLUSTER code_and_message;
+            /// A request to the leader's state. Not Kafka's.
+            AskState = 16002, ask_state::{AskStateRequest, AskStateResponse},
+                0..=0, 0, CONTROLLER, cluster(ClusterAction), CLUSTER code_and_message;
+            /// The snapshot and the log of a state machine, for a backup. Not Kafka's.
+            FetchState = 16003, fetch_state::{FetchStateRequest, FetchStateResponse},
+                0..=0, 0, BOTH, topic(Read), TOPIC code_and_message;
         }
     };
 }

@@ -159,9 +159,11 @@ pub(super) fn control_batch(
 
 /// The value of the first record of a control batch, if it is of this kind.
 pub(super) fn first_value(batch: &[u8], kind: i16) -> Option<&[u8]> {
-    let header = BatchHeader::parse(batch).ok()?;
+    BatchHeader::parse(batch)
+        .ok()
+        .filter(BatchHeader::is_control)?;
     let record = records(batch).ok()?.next()?.ok()?;
-    let is_it = header.is_control() && record.key?.get(2..4)? == kind.to_be_bytes();
+    let is_it = record.key?.get(2..4)? == kind.to_be_bytes();
     record.value.filter(|_| is_it)
 }
 

@@ -15,6 +15,7 @@ mod group_members;
 mod group_offset;
 mod kraft;
 mod log_identity;
+mod machine;
 mod mark;
 mod metadata_layouts;
 mod metadata_record;
@@ -63,6 +64,10 @@ pub use log_identity::{
     LogIdentity, decode_log_identity, decode_names_voters, encode_log_identity,
     encode_log_identity_with_voters,
 };
+pub use machine::{
+    LoggedMachine, STATE_NAME, SavedState, StateBatch, describe_machine_batch, is_state_check,
+    state_check_batch,
+};
 #[doc(hidden)]
 pub use mark::{BLOCK, BLOCK_BYTES, MARK_SLOTS};
 #[doc(hidden)]
@@ -72,7 +77,8 @@ pub use metadata_record::{MetadataRecord, decode_metadata_record};
 pub use partition_metadata::{decode_partition_metadata, encode_partition_metadata};
 pub use policy::{Cleanup, CleanupPolicy, POLICY_SETTINGS, PolicyError};
 pub use produced::{
-    BatchInfo, check_produced, inspect_produced, with_max_timestamp, with_producer,
+    BatchInfo, check_produced, inspect_produced, inspect_proposed, mark_proposed,
+    with_max_timestamp, with_producer,
 };
 pub use quorum_state_file::{
     decode_quorum_state, decode_quorum_state_voters, encode_quorum_state_v0, encode_quorum_state_v1,

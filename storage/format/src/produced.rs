@@ -74,12 +74,47 @@ pub fn inspect_produced(bytes: &[u8]) -> Result<(BatchInfo, bool), BatchError> {
 #[must_use]
 pub fn with_producer(batch: &[u8], id: i64, epoch: i16, sequence: i32) -> Vec<u8> {
     let mut copy = batch.to_vec();
-    copy[43..51].copy_from_slice(&id.to_be_bytes());
-    copy[51..53].copy_from_slice(&epoch.to_be_bytes());
-    copy[53..57].copy_from_slice(&sequence.to_be_bytes());
-    let crc = crc32c(&copy[21..]);
-    copy[17..21].copy_from_slice(&crc.to_be_bytes());
+    set_producer(&mut copy, id, epoch, sequence);
     copy
+}
+
+fn set_producer(batch: &mut [u8], id: i64, epoch: i16, sequence: i32) {
+    batch[43..51].copy_from_slice(&id.to_be_bytes());
+    batch[51..53].copy_from_slice(&epoch.to_be_bytes());
+    batch[53..57].copy_from_slice(&sequence.to_be_bytes());
+    let crc = crc32c(&batch[21..]);
+    batch[17..21].copy_from_slice(&crc.to_be_bytes());
+}
+
+/// Marks a batch as a proposal of the node `session`. It gets a producer id without an epoch, which
+/// no producer may send.
+#[doc(hidden)]
+pub fn mark_proposed(batch: &mut [u8], session: i64, sequence: i32) {
+    set_producer(batch, session, -1, sequence);
+}
+
+/// Checks the first batch of `bytes`, which another node has proposed.
+///
+/// # Errors
+/// If it is malformed, compressed or not marked as a proposal.
+#[doc(hidden)]
+pub fn inspect_proposed(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
+    let header = BatchHeader::parse_whole(bytes)?;
+    check_fields(&BatchHeader {
+        producer_id: -1,
+        ..header
+    })?;
+    if header.codec() != Codec::None {
+        return Err(BatchError::Compressed(header.codec()));
+    }
+    if header.producer_epoch != -1 {
+        return Err(BatchError::Field {
+            field: "producer epoch",
+            value: header.producer_epoch.into(),
+        });
+    }
+    check_plain(&header, &bytes[BATCH_HEADER_BYTES..header.size])?;
+    Ok(header)
 }
 
 /// A copy of `batch` with the largest timestamp of its records in its header. Some producers leave

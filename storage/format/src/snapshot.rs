@@ -16,6 +16,7 @@
 //! | 10060 | 8 | offset of the first tombstone that can expire, or the largest number |
 //! | 10061 | 8 | no tombstone at or after this offset was removed |
 //! | 10080 | 25 | the policy (`policy.rs`), if no Voters record follows |
+//! | 10090 | 8, 2 | end offset and version of the state whose pieces follow (`machine.rs`) |
 //!
 //! | tag of the footer | bytes | field |
 //! |---|---|---|
@@ -30,6 +31,7 @@ use crate::batch::BATCH_HEADER_BYTES;
 use crate::builder::{BatchBuilder, NewRecord};
 use crate::control::first_value;
 use crate::crc::crc32c;
+use crate::machine::SavedState;
 use crate::policy::CleanupPolicy;
 use crate::record::records;
 use crate::stored_states::{HAS_CONDITIONS, join_states, split_states};
@@ -50,6 +52,7 @@ const TOMBSTONE_TAG: u64 = 10_060;
 const TOMBSTONES_FROM_TAG: u64 = 10_061;
 const POLICY_TAG: u64 = 10_080;
 
+const STATE_TAG: u64 = 10_090;
 const INDEX_TAG: u64 = 10_000;
 const TIMES_TAG: u64 = 10_001;
 const SUMS_TAG: u64 = 10_070;
@@ -72,6 +75,7 @@ pub struct SnapshotHeader {
     /// No tombstone at or after this offset was removed. `None`: unknown.
     pub tombstones_from: Option<Offset>,
     pub voters: Option<LoggedVoters>,
+    pub state: Option<SavedState>,
 }
 
 /// What a snapshot covers.
@@ -200,6 +204,12 @@ pub fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
     if let Some(policy) = fixed {
         put(POLICY_TAG, &policy.encode());
     }
+    if let Some(SavedState { end, version }) = header.state {
+        put(
+            STATE_TAG,
+            &[&end.0.to_be_bytes()[..], &version.to_be_bytes()].concat(),
+        );
+    }
     let mut value = vec![0, 0];
     value.extend_from_slice(&header.last_timestamp.to_be_bytes());
     put_unsigned(&mut value, count);
@@ -289,6 +299,13 @@ impl SnapshotHeader {
                     let offset = i64::from_be_bytes(field.try_into().ok()?);
                     header.tombstones_from = Some(Offset(offset));
                 }
+                STATE_TAG => {
+                    let mut field = field.get(..10)?;
+                    header.state = Some(SavedState {
+                        end: Offset(field.get_i64()),
+                        version: field.get_u16(),
+                    });
+                }
                 POLICY_TAG => {
                     header.voters = Some(LoggedVoters::only_policy(CleanupPolicy::decode(field)?));
                 }
@@ -353,6 +370,7 @@ mod tests {
 
     fn header() -> SnapshotHeader {
         SnapshotHeader {
+            state: None,
             last_timestamp: 77,
             place: Some(SnapshotPlace {
                 id: OffsetAndEpoch::new(Offset(243), Epoch(4)),

@@ -6,12 +6,12 @@
 //! on a full disk until somebody takes that room away in between, and then as soon as there is room
 //! again. If the reserve is gone, a small file takes the room of the next snapshot.
 
+use crate::disk::dir_mutex::{DirGuard, DirMutex};
 use crate::disk::replace::{is_no_room, replace_file, write_synced};
 use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
 use crate::segment::BLOCK_BYTES;
 use std::io;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Name of the reserve.
 pub(crate) const RESERVE_NAME: &str = "space.reserve";
@@ -25,11 +25,11 @@ pub(crate) const RESERVE_BYTES: usize = 64 * 1024;
 
 /// Held by whoever needs the room of the reserve, or all that there is: threads that write votes
 /// and segments side by side would take it from each other.
-static ROOM: Mutex<()> = Mutex::new(());
+static ROOM: DirMutex = DirMutex::new();
 
 /// Waits until nobody else is after the last room.
-pub(crate) fn lock() -> MutexGuard<'static, ()> {
-    ROOM.lock().unwrap_or_else(PoisonError::into_inner)
+pub(crate) fn lock(dir: &Path) -> DirGuard<'_> {
+    ROOM.lock(dir)
 }
 
 /// Replaces the file `name` in `dir` by `content`. On a full disk it takes the room that was kept
@@ -47,7 +47,7 @@ pub(crate) fn write_file_atomically<D: Disk>(
     replace_file(disk, &dir.join(name), |temporary| {
         let mut written = write_synced(disk, temporary, content);
         if written.as_ref().is_err_and(is_no_room) {
-            alone = Some(lock());
+            alone = Some(lock(dir));
             // The thread that took the room may have given it back.
             written = write_synced(disk, temporary, content);
         }

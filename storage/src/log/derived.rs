@@ -10,6 +10,7 @@ use crate::log::consumer_groups::members::GroupMembers;
 use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::producers::{ProducerLimits, Producers};
 use crate::log::refusals::Refusals;
+use quorate_format::LoggedMachine;
 use quorate_format::{
     BatchHeader, ConditionSettings, LoggedRefusal, ends_memberships, group_members_in,
     group_offset_in,
@@ -36,6 +37,9 @@ pub struct DerivedState {
     pub conditions: Option<ConditionSettings>,
     #[doc(hidden)]
     pub refusals: Refusals,
+    /// The state machine that the log belongs to. Such a log always has `conditions`.
+    #[doc(hidden)]
+    pub machine: Option<LoggedMachine>,
 }
 
 /// The end of the data if nothing is known of the records before `start`. The batch at `start`
@@ -59,6 +63,7 @@ impl DerivedState {
             data_end: data_end_before(log_start),
             conditions: None,
             refusals: Refusals::default(),
+            machine: None,
         }
     }
 
@@ -82,6 +87,9 @@ impl DerivedState {
             self.refusals.add(header.base_offset, refusal);
         } else if let Some(settings) = ConditionSettings::in_batch(batch) {
             self.conditions = Some(settings);
+        } else if let Some(machine) = LoggedMachine::in_batch(batch) {
+            self.conditions.get_or_insert_default();
+            self.machine = Some(machine);
         } else if self.group_members.bytes() > 0 && ends_memberships(batch) {
             self.group_members = GroupMembers::default();
         }
@@ -104,6 +112,7 @@ impl DerivedState {
             data_end,
             conditions,
             refusals,
+            machine,
         } = self;
         producers.is_same(&other.producers)
             && *group_offsets == other.group_offsets
@@ -112,5 +121,6 @@ impl DerivedState {
             && *data_end == other.data_end
             && *conditions == other.conditions
             && *refusals == other.refusals
+            && *machine == other.machine
     }
 }

@@ -164,7 +164,7 @@ pub(crate) fn activate<D: Disk>(disk: &D, dir: &Path, base: Offset) -> Result<()
     let mut renamed = disk.rename(&from, &to);
     // Now and then a directory needs another block for a name.
     if renamed.as_ref().is_err_and(is_no_room) {
-        let _alone = reserve::lock();
+        let _alone = reserve::lock(dir);
         reserve::release(disk, dir).during(Operation::Remove, &dir.join(RESERVE_NAME))?;
         renamed = disk.rename(&from, &to);
     }
@@ -272,7 +272,7 @@ impl<F: DiskFile> SpareInProgress<F> {
         bytes: u64,
     ) -> Result<Option<Spare<F>>, StorageError> {
         // Until it is known whether there is room for all of it.
-        let _alone = self.file.is_none().then(reserve::lock);
+        let _alone = self.file.is_none().then(|| reserve::lock(dir));
         let outcome = self.try_step(disk, dir, bytes);
         if outcome.as_ref().is_err_and(StorageError::is_no_room) {
             *self = Self::new(self.layout, self.identity);

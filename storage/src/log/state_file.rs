@@ -3,6 +3,7 @@
 //! directory), never on the raft loop.
 
 use crate::StorageError;
+use crate::disk::dir_mutex::DirMutex;
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
 use crate::error::{Context, Operation, StateFileError};
@@ -15,7 +16,6 @@ use quorate_format::{
 use quorate_raft::{CONDITIONS_IN_LOG, DirectoryId, ElectionState, EpochStart, Holder, NodeId};
 use std::io;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
 pub(crate) const QUORUM_STATE_NAME: &str = "quorum-state";
 pub(crate) const PARTITION_METADATA_NAME: &str = "partition.metadata";
@@ -29,7 +29,7 @@ const VOTER_HOLDERS_NAME: &str = "quorate-voters";
 const BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Two threads change the log's identity file: that of the log writer, and that of the gate.
-static LOG_FORMAT: Mutex<()> = Mutex::new(());
+static LOG_FORMAT: DirMutex = DirMutex::new();
 
 pub(super) fn read<D: Disk, T>(
     disk: &D,
@@ -295,7 +295,7 @@ fn change_log_format<D: Disk>(
     dir: &Path,
     change: impl FnOnce(LogFormat) -> LogFormat,
 ) -> io::Result<()> {
-    let _alone = LOG_FORMAT.lock().unwrap_or_else(PoisonError::into_inner);
+    let _alone = LOG_FORMAT.lock(dir);
     let content = read_file(disk, &dir.join(LOG_IDENTITY_NAME), BYTES_MAX)?;
     let format = LogFormat::decode(&content).map_err(io::Error::other)?;
     write_file_atomically(disk, dir, LOG_IDENTITY_NAME, &change(format).encode())

@@ -5,6 +5,7 @@ use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Fault, Operation, RecoveryError, StorageError};
 use crate::log::scan::{ScanError, Scanner};
 use crate::snapshot::info::SnapshotInfo;
+use quorate_format::StateBatch;
 use quorate_format::{BatchError, BatchHeader, SnapshotFooter, SnapshotHeader, place_sum};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::Path;
@@ -78,7 +79,7 @@ impl BatchOrder {
             let expected = "batches with the offsets and epochs that the footer names";
             return Err(self.fault(expected, "another offset or epoch before the footer"));
         }
-        if self.has_footer && self.has_gaps {
+        if self.has_gaps && (self.has_footer || StateBatch::decode(batch).is_some()) {
             return Ok(());
         }
         let is_next = base == next || self.has_gaps && base > next;

@@ -5,6 +5,7 @@ use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::voter_sets::LoggedSet;
 use crate::segment::{parse_snapshot_id, snapshot_name};
+use quorate_format::SavedState;
 use quorate_format::{BatchHeader, Cleanup, SnapshotFooter, SnapshotHeader};
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
@@ -26,6 +27,9 @@ pub struct SnapshotInfo {
     pub cluster_id: Option<String>,
     /// The voters, and how much of the log is kept, at the end of the snapshot.
     pub voters: Option<LoggedSet>,
+    /// The state that stands before its batches.
+    #[doc(hidden)]
+    pub state: Option<SavedState>,
     /// Ends of earlier snapshots, ascending, and when they were made, in ms.
     pub(crate) earlier: Vec<(Offset, i64)>,
     /// See [`SnapshotHeader::first_tombstone`].
@@ -75,6 +79,24 @@ impl SnapshotInfo {
         self.data.0 < self.data.1
     }
 
+    /// Whether consumers read the offsets before its end from it. If it holds only a state, they
+    /// read what the segments still have.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn serves_consumers(&self) -> bool {
+        self.readable_from.is_some() && self.state.is_none_or(|state| state.end < self.id.offset)
+    }
+
+    /// The end of the snapshot that it was made from, or 0.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn previous_end(&self) -> Offset {
+        self.earlier
+            .iter()
+            .nth_back(1)
+            .map_or(Offset(0), |(end, _)| *end)
+    }
+
     /// The start of the log for consumers. From `readable_from` to here were only control records.
     #[doc(hidden)]
     #[must_use]
@@ -83,7 +105,10 @@ impl SnapshotInfo {
         let deletes = policy.is_some_and(|policy| policy.cleanup == Cleanup::Delete);
         let is_emptied = |from: &Offset| !self.has_records() && (deletes || *from > Offset(0));
         let emptied = self.readable_from.filter(is_emptied);
-        emptied.map(|_| self.id.offset).or(self.readable_from)
+        emptied
+            .map(|_| self.id.offset)
+            .or(self.readable_from)
+            .filter(|_| self.serves_consumers())
     }
 
     /// No tombstone before this offset can expire.
@@ -118,6 +143,7 @@ impl SnapshotInfo {
             readable_from: header.place.map(|place| place.readable_from),
             cluster_id: header.cluster_id,
             voters: voters.map(|voters| LoggedSet { offset, voters }),
+            state: header.state,
             earlier: header.earlier,
             first_tombstone: header.first_tombstone,
             tombstones_from: header.tombstones_from.unwrap_or(id.offset),

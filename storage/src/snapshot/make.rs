@@ -25,7 +25,9 @@ use crate::snapshot::key_map::{KEYS_MAX, KeyMap};
 use crate::snapshot::latest::Latest;
 use crate::snapshot::mutant::SnapshotMutant;
 use crate::snapshot::scan::SnapshotScanner;
+use crate::snapshot::state::StateSave;
 use crate::snapshot::write::SnapshotWriter;
+use quorate_format::StateBatch;
 use quorate_format::{
     BatchError, BatchHeader, Cleanup, CleanupPolicy, KeyedRecord, LoggedVoters, Retainer,
     SnapshotHeader, SnapshotPlace, batches,
@@ -85,6 +87,7 @@ pub struct SnapshotPlan {
     pub(super) tombstones_end: Option<Offset>,
     pub(super) ages: Option<Ages>,
     pub(super) stop: Arc<AtomicBool>,
+    save: Option<Arc<StateSave>>,
     #[cfg(feature = "mutants")]
     pub(crate) mutant: Option<SnapshotMutant>,
 }
@@ -130,6 +133,7 @@ impl SnapshotPlan {
             tombstones_end: None,
             ages: None,
             stop: Arc::default(),
+            save: None,
             #[cfg(feature = "mutants")]
             mutant: None,
         }
@@ -139,6 +143,17 @@ impl SnapshotPlan {
     #[must_use]
     pub fn with_keys_max(mut self, keys: usize) -> Self {
         self.keys_max = keys;
+        self
+    }
+
+    /// With `delete`, this state takes the place of all records before its end. With `keep`, it is
+    /// only hashed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn saving(mut self, save: Arc<StateSave>) -> Self {
+        assert_eq!(save.state.end, self.committed, "the end of a saved state");
+        (self.expired_end, self.policy.retention_ms) = (self.committed, -1);
+        self.save = Some(save);
         self
     }
 
@@ -204,7 +219,7 @@ impl SnapshotPlan {
         }
         let pace: Pace<'_> = &mut |bytes| pace(bytes) && !self.stop.load(Ordering::Relaxed);
         let limit = match self.policy.cleanup {
-            Cleanup::Keep => return Ok(None),
+            Cleanup::Keep => return self.write_state(pace, |_| Ok(())).map(|()| None),
             Cleanup::Compact => self.committed,
             Cleanup::Delete => self.retained_from(disk)?,
         };
@@ -238,7 +253,9 @@ impl SnapshotPlan {
         let mut writer = SnapshotWriter::create(disk, dir, path, header)?;
         let written = match self.policy.cleanup {
             Cleanup::Compact => self.write_records(disk, &since, &mut writer, pace),
-            Cleanup::Keep | Cleanup::Delete => Ok(()),
+            Cleanup::Keep | Cleanup::Delete => {
+                self.write_state(pace, |piece| writer.add_for_state(piece))
+            }
         };
         if let Err(error) = written {
             writer.give_up();
@@ -250,11 +267,36 @@ impl SnapshotPlan {
         Ok(Some(writer.finish()?))
     }
 
+    fn write_state(
+        &self,
+        pace: Pace<'_>,
+        mut store: impl FnMut(StateBatch<'_>) -> Result<(), StorageError>,
+    ) -> Result<(), SnapshotError> {
+        let Some(save) = &self.save else {
+            return Ok(());
+        };
+        let saved = save.run(|piece| match pace(piece.len() as u64) {
+            true => Ok(store(StateBatch::Piece(piece))?),
+            false => Err(SnapshotError::Stopped),
+        })?;
+        let failed =
+            |error| std::io::Error::other(format!("the state cannot save itself: {error}"));
+        Ok(saved
+            .map_err(failed)
+            .during(Operation::Write, self.index.dir())?)
+    }
+
     fn header<D: Disk>(&self, disk: &D, since: &Since) -> SnapshotHeader {
         let previous = self.previous.as_ref();
+        let state = self.save.as_ref().map(|save| save.state);
+        assert!(
+            state.is_none_or(|state| state.end == since.end.offset),
+            "the log ends before {state:?}"
+        );
         let is_deleted = self.policy.cleanup == Cleanup::Delete;
         // A consumer loses nothing if only control records go after its offset.
         let readable_from = match (since.last_record.filter(|_| is_deleted), previous) {
+            _ if state.is_some() => since.producers.data_end,
             (Some(last), _) => Offset(last.0 + 1),
             (None, Some(previous)) if is_deleted && previous.has_records() => {
                 records_end(disk, self.index.dir(), previous)
@@ -279,6 +321,7 @@ impl SnapshotPlan {
             first_tombstone: Some(Offset(i64::MAX)),
             tombstones_from: Some(self.tombstones_from()),
             voters: since.voters.clone(),
+            state,
         }
     }
 

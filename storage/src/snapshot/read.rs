@@ -7,6 +7,7 @@ use crate::log::scan::ScanError;
 use crate::snapshot::info::{SnapshotInfo, path_of};
 use crate::snapshot::scan::{Parts, SnapshotScanner};
 use bytes::Bytes;
+use quorate_format::StateBatch;
 use quorate_raft::Offset;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -124,6 +125,7 @@ impl SnapshotRead {
             match scanner.next() {
                 Ok(Some(batch)) if batch.header.base_offset >= offsets.end => break,
                 Ok(Some(batch)) if batch.header.last_offset() < offsets.start => {}
+                Ok(Some(batch)) if StateBatch::decode(batch.bytes).is_some() => {}
                 Ok(Some(batch)) => {
                     if !out.is_empty() && out.len() + batch.bytes.len() > self.bytes_max {
                         break;

@@ -26,7 +26,7 @@ pub fn keep_snapshot_room<D: Disk>(
 ) -> Result<u64, StorageError> {
     let path = dir.join(ROOM_NAME);
     let (least, most) = wanted.into_inner();
-    let _alone = reserve::lock();
+    let _alone = reserve::lock(dir);
     if most == 0 {
         found(disk.remove(&path)).during(Operation::Remove, &path)?;
         return Ok(0);
@@ -56,7 +56,7 @@ pub fn keep_snapshot_room<D: Disk>(
 /// Creates the file `part` for a snapshot, with the room that was kept. Whoever has written it sets
 /// its length, which frees the rest of the room.
 pub(crate) fn create_in_room<D: Disk>(disk: &D, part: &Path) -> io::Result<D::File> {
-    let _alone = reserve::lock();
+    let _alone = reserve::lock(part.parent().unwrap_or(part));
     match found(disk.rename(&part.with_file_name(ROOM_NAME), part))? {
         Some(()) => disk.open(part, OpenMode::Update),
         None => disk.open(part, OpenMode::Create),

@@ -203,7 +203,7 @@ impl TimeSearch {
         let readable = self
             .snapshot
             .as_ref()
-            .filter(|info| info.readable_from.is_some());
+            .filter(|info| info.serves_consumers());
         let end = readable.map_or(Offset(0), |info| info.id.offset);
         end.max(self.index.log_start())
     }

@@ -5,6 +5,7 @@ use crate::error::{Context, Operation, StorageError};
 use crate::segment::{PART_SUFFIX, is_first_snapshot, parse_snapshot_name, snapshot_name};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::room::create_in_room;
+use quorate_format::StateBatch;
 use quorate_format::{
     BatchHeader, SnapshotFooter, SnapshotHeader, place_sum, snapshot_footer, snapshot_header,
 };
@@ -120,7 +121,6 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
     /// If it does not follow the one before, or is not covered by the snapshot.
     pub(crate) fn add(&mut self, batch: &[u8]) -> Result<(), StorageError> {
         let header = BatchHeader::parse(batch).expect("a batch that was checked");
-        let position = self.position();
         assert!(
             self.last < Some(header.base_offset) && header.end_offset() <= self.id.offset,
             "{} after {:?} in a snapshot of {:?}",
@@ -128,7 +128,35 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
             self.last,
             self.id
         );
-        if position >= self.next_entry {
+        self.last = Some(header.last_offset());
+        self.end = Offset(header.base_offset.0 + i64::from(header.count));
+        self.push(&header, batch, true)
+    }
+
+    /// Adds a batch for the state machine.
+    pub(crate) fn add_for_state(&mut self, batch: StateBatch<'_>) -> Result<(), StorageError> {
+        let batch = batch.encode();
+        let header = BatchHeader::parse(&batch).expect("a whole batch");
+        // Its offset is 0, and the index must ascend.
+        self.push(&header, &batch, self.last.is_none())
+    }
+
+    /// Adds a batch of another snapshot or log. The control records of that log are left out.
+    pub(crate) fn copy(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), StorageError> {
+        match header.is_control() {
+            true => StateBatch::decode(batch).map_or(Ok(()), |batch| self.add_for_state(batch)),
+            false => self.add(batch),
+        }
+    }
+
+    fn push(
+        &mut self,
+        header: &BatchHeader,
+        batch: &[u8],
+        may_index: bool,
+    ) -> Result<(), StorageError> {
+        let position = self.position();
+        if may_index && position >= self.next_entry {
             self.index.push(Entry {
                 offset: header.base_offset,
                 position,
@@ -148,8 +176,6 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
         let sum = place_sum(header.base_offset, header.epoch);
         self.sum = self.sum.wrapping_add(sum);
-        self.last = Some(header.last_offset());
-        self.end = Offset(header.base_offset.0 + i64::from(header.count));
         self.buffer.extend_from_slice(batch);
         if self.buffer.len() >= WRITE_BYTES {
             self.write()?;

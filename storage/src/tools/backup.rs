@@ -19,6 +19,7 @@ use crate::tools::fresh_start::{after_gap, begin_log};
 use quorate_format::{
     BatchHeader, CleanupPolicy, ConditionSettings, LoggedVoters, SnapshotHeader, SnapshotPlace,
 };
+use quorate_format::{SavedState, StateBatch};
 use quorate_raft::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
@@ -118,7 +119,24 @@ impl<'a> Backup<'a> {
         made_ms: i64,
     ) -> Result<Self, StorageError> {
         let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
-        (state.group_offsets, state.conditions, state.data_end) = (groups, conditions, start);
+        (state.group_offsets, state.conditions) = (groups, conditions);
+        Self::begin_with(path, start, cluster_id, voters, (state, None), made_ms)
+    }
+
+    /// The same with a whole derived state, and the state whose pieces are added first.
+    ///
+    /// # Errors
+    /// If the file cannot be made.
+    #[doc(hidden)]
+    pub fn begin_with(
+        path: &'a Path,
+        start: Offset,
+        cluster_id: &str,
+        voters: LoggedVoters,
+        (mut state, saved): (DerivedState, Option<SavedState>),
+        made_ms: i64,
+    ) -> Result<Self, StorageError> {
+        state.data_end = start;
         let header = SnapshotHeader {
             place: Some(SnapshotPlace {
                 id: OffsetAndEpoch::new(Offset(i64::MAX), Epoch(0)),
@@ -127,6 +145,7 @@ impl<'a> Backup<'a> {
             cluster_id: Some(cluster_id.to_owned()),
             earlier: vec![(Offset(0), made_ms)],
             voters: Some(voters),
+            state: saved,
             producers: Some(state.snapshot_newest(start)),
             ..SnapshotHeader::default()
         };
@@ -148,11 +167,10 @@ impl<'a> Backup<'a> {
     pub fn add(&mut self, batch: &[u8]) -> Result<(), StorageError> {
         let header = BatchHeader::parse(batch).expect("a batch that was checked");
         self.last = (header.epoch.max(self.last.0), header.max_timestamp);
-        if header.is_control() {
-            return Ok(());
+        if !header.is_control() {
+            self.state.data_end = header.end_offset();
         }
-        self.state.data_end = header.end_offset();
-        self.writer.add(batch)
+        self.writer.copy(&header, batch)
     }
 
     /// Says an epoch that the quorum has reached. Its batches may all be control records.
@@ -284,12 +302,16 @@ pub fn restore_backup_with_gap(
     let has_conditions = producers
         .as_ref()
         .is_some_and(|state| state.conditions.is_some());
+    let has_machine = producers
+        .as_ref()
+        .is_some_and(|state| state.machine.is_some());
     // Without earlier snapshots, the time of the tombstones starts with the first compaction.
     let header = SnapshotHeader {
         last_timestamp: backup.last_timestamp_ms,
         place: Some(SnapshotPlace { id, readable_from }),
         cluster_id: cluster_id.map(str::to_owned),
         voters: logged,
+        state: backup.state,
         producers: producers.map(|states| states.snapshot_newest(id.offset)),
         ..SnapshotHeader::default()
     };
@@ -303,14 +325,14 @@ pub fn restore_backup_with_gap(
             header.crc.into(),
         );
         progress(header.size as u64);
-        match header.is_control() {
-            true => Ok(()),
-            false => writer.add(batch),
-        }
+        writer.copy(header, batch)
     };
     if let Err(error) = check_mapped(&FileDisk, path, copy) {
         writer.give_up();
         return Err(explain(path)(error));
+    }
+    if has_machine {
+        writer.add_for_state(StateBatch::Restore(id.offset))?;
     }
     let info = writer.finish()?;
     begin_log(dir, id, origin, fixed, has_conditions)?;

@@ -287,6 +287,9 @@ fn control(bytes: &[u8]) -> Vec<String> {
             members.len()
         )];
     }
+    if let Some(line) = quorate_format::describe_machine_batch(bytes) {
+        return vec![line];
+    }
     let Ok(records) = records(bytes) else {
         return Vec::new();
     };

@@ -13,6 +13,7 @@ use crate::snapshot::write::SnapshotWriter;
 use crate::tools::fresh_start::begin_log;
 use crate::tools::remains::{RECOVERED_NAME, Remains};
 use crate::tools::swap::{give_up_swap, next_kept_name, prepare_swap, swap};
+use quorate_format::StateBatch;
 use quorate_format::{
     BatchHeader, LoggedVoter, LoggedVoters, SnapshotHeader, SnapshotPlace,
     encode_partition_metadata, stamp,
@@ -66,10 +67,7 @@ impl Successor<'_> {
         let mut writer = SnapshotWriter::create(&FileDisk, new, path, self.header()?)?;
         let mut add = |header: &BatchHeader, batch: &[u8]| {
             progress(header.size as u64);
-            match header.is_control() {
-                true => Ok(()),
-                false => writer.add(batch),
-            }
+            writer.copy(header, batch)
         };
         let copied = self.copy_snapshot(&mut add)?;
         self.remains.walk(|header, batch| {
@@ -78,6 +76,9 @@ impl Successor<'_> {
             }
             Ok(true)
         })?;
+        if self.remains.found.producers.machine.is_some() {
+            writer.add_for_state(StateBatch::Restore(self.start.offset))?;
+        }
         writer.finish()?;
         let random = FileDisk.unique_id().during(Operation::Read, new)?;
         let has_conditions = self.remains.found.producers.conditions.is_some();
@@ -142,6 +143,7 @@ impl Successor<'_> {
                 readable_from: readable.unwrap_or(found.log_start.offset),
             }),
             cluster_id: cluster_id.clone(),
+            state: snapshot.and_then(|snapshot| snapshot.state),
             producers: Some(producers.snapshot_newest(self.start.offset)),
             voters: Some(LoggedVoters {
                 voters: vec![self.voter.clone()],

@@ -18,6 +18,7 @@
 mod scans;
 mod threads;
 
+use crate::crew;
 pub use crate::loops::mailbox::Mailbox;
 use crate::loops::repair::{RepairDone, RepairTask};
 #[doc(hidden)]
@@ -134,17 +135,15 @@ impl Background {
         let (alive, ended) = sync_channel(0);
         let (told, seen) = (Arc::clone(&results), Arc::clone(&counts));
         let path = log_dir.clone();
-        std::thread::Builder::new()
-            .name("watch".into())
-            .spawn(move || {
-                watch(&dir, &told, &ended, || {
-                    // Without a response the last one counts.
-                    if let Ok(space) = statvfs(&path) {
-                        let free = space.f_bavail * space.f_frsize;
-                        seen.disk_free.store(free, Ordering::Relaxed);
-                    }
-                });
-            })?;
+        crew::spawn("watch", move || {
+            watch(&dir, &told, &ended, || {
+                // Without a response the last one counts.
+                if let Ok(space) = statvfs(&path) {
+                    let free = space.f_bavail * space.f_frsize;
+                    seen.disk_free.store(free, Ordering::Relaxed);
+                }
+            });
+        })?;
         let threads = Threads::start(&counts)?;
         let appended = Appended::default();
         Ok(Self {
@@ -238,7 +237,7 @@ impl Background {
             let mut pace = SnapshotPace::new(appended);
             Done::Snapshot(Box::new(task.run(&FileDisk, &mut |bytes| {
                 pace.pass(bytes);
-                true
+                !crew::is_over()
             })))
         });
     }

@@ -3,6 +3,7 @@
 //! Requests go to the raft loop in batches, responses come back the same way. With no
 //! such loop (the default on few cores) the raft loop serves its clients itself.
 
+use crate::crew;
 use crate::loops::background::Mailbox;
 use crate::loops::raft_loop::WaitKind;
 use quorate_net::connection_set::{AnswerBudget, ConnectionId, ConnectionSet, Origin};
@@ -95,7 +96,7 @@ impl ClientLoop {
     /// If the ring fails.
     pub fn run(mut self) -> io::Result<()> {
         let mut completions: Vec<Completion> = Vec::new();
-        while !self.stop.load(Ordering::Acquire) {
+        while !self.stop.load(Ordering::Acquire) && !crew::is_over() {
             let now = self.clock.read().instant;
             while let Some(mut responses) = self.lane.answers.receive() {
                 responses.drain(..).for_each(|response| self.give(response));

@@ -1,6 +1,7 @@
 //! The thread that writes `quorate-history`, and the log version that the gate for formats asks
 //! for. It is not the thread for votes, which nothing may hold up.
 
+use crate::crew;
 use crate::loops::mailbox::Mailbox;
 use quorate_raft::HistoryWrite;
 use quorate_ring::Waker;
@@ -9,7 +10,6 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::thread::{self, JoinHandle};
 
 /// One write is in flight at a time, and the last one may follow it.
 const WRITES_MAX: usize = 2;
@@ -18,7 +18,8 @@ const WRITES_MAX: usize = 2;
 pub(crate) struct HistoryWriter {
     writes: SyncSender<HistoryWrite>,
     results: Arc<Mailbox<io::Result<()>>>,
-    thread: JoinHandle<()>,
+    /// Closed when the thread ends.
+    ended: std::sync::mpsc::Receiver<()>,
 }
 
 impl HistoryWriter {
@@ -27,17 +28,19 @@ impl HistoryWriter {
         let (writes, waiting) = sync_channel(WRITES_MAX);
         let results = Mailbox::new(WRITES_MAX, waker);
         let to_loop = Arc::clone(&results);
+        let (alive, ended) = sync_channel(0);
         let run = move || {
+            let _alive = alive;
             for write in waiting {
                 let sent = to_loop.send(write_history(&FileDisk, &dir, &write));
                 assert!(sent.is_ok(), "more than {WRITES_MAX} writes in flight");
             }
         };
-        let thread = thread::Builder::new().name("history".into()).spawn(run)?;
+        crew::spawn("history", run)?;
         Ok(Self {
             writes,
             results,
-            thread,
+            ended,
         })
     }
 
@@ -61,7 +64,6 @@ impl HistoryWriter {
             });
         }
         drop(self.writes);
-        // A panic there has ended the process.
-        let _ = self.thread.join();
+        let _ = self.ended.recv();
     }
 }

@@ -4,6 +4,7 @@
 //! With `quorate.cores=split` this is a thread of its own, to which the raft loop sends commands.
 //! With `fused`, the raft loop drives the same [`LogDriver`] itself.
 
+use crate::crew;
 use crate::loops::background::{Background, Done, Mailbox};
 use crate::loops::raft_loop::WaitKind;
 use quorate_observe::clock::Clock;
@@ -295,7 +296,7 @@ impl LogLoop {
     pub fn run(mut self) {
         let mut completions: Vec<Completion> = Vec::new();
         let mut now = self.clock.instant();
-        loop {
+        while !crew::is_over() {
             while let Some(mut commands) = self.commands.receive() {
                 commands
                     .drain(..)

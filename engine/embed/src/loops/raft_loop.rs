@@ -15,6 +15,7 @@ mod lockout;
 mod open_cluster;
 mod processes;
 mod requests;
+pub(crate) mod state;
 mod work;
 
 pub use crate::loops::wait::WaitKind;
@@ -145,6 +146,9 @@ pub struct RaftLoop {
     history_writer: Option<HistoryWriter>,
     lockout: Option<lockout::Lockout>,
     failure: Option<LoopError>,
+    state: Option<Box<state::State>>,
+    /// Why the state machine, or its lack, stops this node.
+    refusal: Option<String>,
     completions: Vec<Completion>,
     /// The last completions concern more than the log writer.
     has_news: bool,
@@ -183,6 +187,8 @@ impl RaftLoop {
             history_writer,
             lockout: guard.map(lockout::Lockout::new),
             failure: None,
+            state: None,
+            refusal: None,
             completions: Vec::new(),
             has_news: false,
         }
@@ -192,7 +198,16 @@ impl RaftLoop {
     ///
     /// # Errors
     /// If the disk or the ring failed.
-    pub fn run(mut self) -> Result<(), LoopError> {
+    pub fn run(self) -> Result<(), LoopError> {
+        self.run_with(None).map(drop)
+    }
+
+    /// The same with a state machine. Returns the reason if that, or its lack, has stopped it.
+    pub(crate) fn run_with(
+        mut self,
+        state: Option<state::State>,
+    ) -> Result<Option<String>, LoopError> {
+        self.state = state.map(Box::new);
         let mut now = self.clock.read();
         let (mut last, mut taken) = (LastRequests::default(), Taken::default());
         while self.member.stage() != Stage::Done {
@@ -202,7 +217,8 @@ impl RaftLoop {
             now = self.wait_for_news(now, worked)?;
         }
         self.close_history();
-        self.failure.map_or(Ok(()), Err)
+        self.close_state();
+        self.failure.map_or(Ok(self.refusal), Err)
     }
 
     /// Everything between two submissions. Returns whether it was a full turn.
@@ -219,6 +235,9 @@ impl RaftLoop {
         self.serve_peers(now, &mut last.peers);
         self.obey_guard(now);
         let now = self.serve_clients(now, &mut last.clients, taken);
+        if self.state.is_some() {
+            self.serve_state(now);
+        }
         self.tick_connections(now);
         if self.stop.second_signal().is_some() {
             self.member.stop_at_once(now);
@@ -239,6 +258,7 @@ impl RaftLoop {
         self.report_processes(now);
         self.report_addresses(now);
         self.adopt_cluster();
+        self.check_plain_log(now);
     }
 
     /// Whether something was left for the next turn that can be done in it.

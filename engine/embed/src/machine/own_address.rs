@@ -1,10 +1,10 @@
 //! Warns when this node does not listen where `controller.quorum.voters` puts its id: the other
 //! voters reach another process there, or none. A copied configuration looks like that.
 
+use crate::crew;
 use quorate_config::ServerConfig;
 use quorate_raft::Endpoint;
 use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
-use std::thread;
 
 /// Compares the two. The look-up of names may take long, so it has a thread of its own.
 pub fn warn_of_own_address(config: &ServerConfig) {
@@ -25,7 +25,7 @@ pub fn warn_of_own_address(config: &ServerConfig) {
         }
     };
     // Without the thread there is no warning, and nothing else is lost.
-    let _ = thread::Builder::new().name("address".into()).spawn(look);
+    let _ = crew::spawn("address", look);
 }
 
 /// What keeps a node that listens at `bound` from being reached at `listed`.

@@ -1,5 +1,6 @@
 //! Which loop runs on which thread, ring and CPU.
 
+use crate::crew;
 use crate::loops::background::{Background, Mailbox};
 use crate::loops::log_loop::{COMMANDS_MAX, LogDriver, LogLoop, REPORTS_MAX};
 use crate::loops::raft_loop::{Log, WaitKind, tags};
@@ -138,6 +139,8 @@ impl Placement {
     fn open_and_tell(&self, config: &RingConfig, made: &SyncSender<MadeRing>) -> Option<Ring> {
         match self.open(config) {
             Ok(ring) => {
+                let waker = ring.waker();
+                crew::wake_at_end(move || waker.wake());
                 let _ = made.send(Ok(ring.waker()));
                 Some(ring)
             }
@@ -242,9 +245,5 @@ pub(super) fn spawn(
     name: &'static str,
     run: impl FnOnce() + Send + 'static,
 ) -> Result<(), ServerError> {
-    thread::Builder::new()
-        .name(name.into())
-        .spawn(run)
-        .map(|_| ())
-        .map_err(ServerError::os("start a thread"))
+    crew::spawn(name, run).map_err(ServerError::os("start a thread"))
 }

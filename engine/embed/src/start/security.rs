@@ -1,12 +1,13 @@
 //! Sets up the security of a node: its guard, and the thread that keeps its files.
 
 use super::error::ServerError;
+use crate::crew;
 use quorate_config::ServerConfig;
 use quorate_problems::Problems;
 use quorate_security::{Guard, Reloader};
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::{io, thread};
 
 /// The guard of this node, after a look at all files that it needs.
 pub(super) fn open_guard(
@@ -24,13 +25,13 @@ pub(super) fn open_guard(
 /// Starts the thread that loads changed files, if there can be any. `must_load` is set by SIGHUP.
 pub(super) fn start_reloader(guard: &Arc<Guard>, must_load: Arc<AtomicBool>) -> io::Result<()> {
     let mut reloader = Reloader::new(Arc::clone(guard));
-    let thread = thread::Builder::new().name("reloader".into());
+
     let run = move || {
-        loop {
+        while !crew::is_over() {
             reloader.turn(|| must_load.swap(false, Ordering::AcqRel));
         }
     };
-    thread.spawn(run).map(drop)
+    crew::spawn("reloader", run)
 }
 
 /// Names the listeners that others can reach and that encrypt nothing.

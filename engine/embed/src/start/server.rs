@@ -4,6 +4,11 @@
 //! checked before the log is opened, so that a node that cannot run leaves everything as it was.
 
 pub use crate::start::error::ServerError;
+mod settings;
+
+use crate::crew;
+use crate::link::LoopEnd;
+use crate::loops::raft_loop::state::State;
 use crate::start::mending::open_and_mend;
 use crate::start::opened::{Opened, store_history};
 use crate::start::placement::{Placement, spawn};
@@ -11,9 +16,10 @@ use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::security::{open_guard, start_reloader};
 use crate::start::warnings::warn_of_setup;
 use quorate_raft::{
-    DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Peer,
-    Raft, ReplicaKey, StoredState, VotersRecord, start_id,
+    DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Raft,
+    ReplicaKey, StoredState, VotersRecord, start_id,
 };
+use quorate_state::driver::{Agent, Spec};
 
 use crate::loops::background::{Background, Mailbox};
 use crate::loops::client_loop::{ClientLane, ClientLoop, LANE_MAX, LaneOut};
@@ -27,22 +33,16 @@ use quorate_config::format::{FormatError, Meta, check_formatted};
 use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_config::{ServerConfig, uuid};
 use quorate_format::{ConditionSettings, Conditions};
-use quorate_net::Limits;
 use quorate_net::connection_set::descriptors::ConnectionShares;
-use quorate_net::connection_set::{
-    AnswerBudget, ConnectionCount, ConnectionSet, RequestBudget, SetLimits,
-};
+use quorate_net::connection_set::{ConnectionSet, SetLimits};
 use quorate_net::peers::directory::Directory;
 use quorate_net::peers::{PeerOptions, Peers, Traffic};
-use quorate_net::raft_wire::Identity;
 use quorate_observe::admin::{self, Admin, Facts, Shared, inquiry};
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::{LogQueue, Metrics};
-use quorate_replica::client_service::{
-    ClientService, NodeDescription, ProducerIds, ServiceOptions,
-};
+use quorate_replica::client_service::{ClientService, ProducerIds};
 use quorate_replica::replica::{
-    Replica, ReplicaOptions, StoredLog, WholeSnapshot, segment_bytes_within, voters_record,
+    Replica, StoredLog, WholeSnapshot, segment_bytes_within, voters_record,
 };
 use quorate_ring::{Engine, Ring, Waker};
 use quorate_security::Guard;
@@ -53,19 +53,13 @@ use quorate_storage::{
 };
 use quorate_wire::{KRAFT_VERSIONS, ListenerKind};
 use rustix::process::{Resource, getrlimit};
+use std::io;
 use std::net::TcpListener;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, OnceLock};
-use std::{io, thread};
 
-/// Requests of one connection that may get a response out of order inside; more wait in the socket.
-const REQUESTS_IN_FLIGHT_MAX: usize = 1024;
-/// Responses of one connection that its client has not read; above, it is not read from.
-const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
-/// Largest request that is not a Produce.
-const QUESTION_BYTES_MAX: usize = 64 * 1024;
 /// Buffers that a connection keeps for its next responses are at most so large: of clients there
 /// are many, of peers a few, with large responses.
 const CLIENT_BUFFER_BYTES: usize = 16 * 1024;
@@ -110,6 +104,21 @@ pub fn run(
     purpose: Purpose,
     process: impl Process,
 ) -> Result<(), ServerError> {
+    let refusal = run_with(config, purpose, process, None)?;
+    refusal.map_or(Ok(()), |reason| {
+        Err(ServerError::os("run a server on this log")(
+            io::Error::other(reason),
+        ))
+    })
+}
+
+/// The same with a state machine. Returns the reason if that, or its lack, has stopped the node.
+pub(crate) fn run_with(
+    config: ServerConfig,
+    purpose: Purpose,
+    process: impl Process,
+    state: Option<LoopEnd>,
+) -> Result<Option<String>, ServerError> {
     let engine = io_engine::choose(config.io_engine)?;
     let meta = check_formatted(&config)?;
     check_file_size_limit(log_config(&config).segment_file_bytes())?;
@@ -122,8 +131,14 @@ pub fn run(
     let guard = open_guard(&config, &shared.problems)?;
     shared.guard = Some(Arc::clone(&guard));
     let flush_method = flush_probe::choose(&config);
-    let lock = lock_dir(&config.log_dir)?;
-    let log_lock = lock_log_dir(&config.topic_dir())?;
+    let locks = Arc::new([
+        lock_dir(&config.log_dir)?,
+        lock_log_dir(&config.topic_dir())?,
+    ]);
+    crew::keep(Arc::clone(&locks));
+    state
+        .as_ref()
+        .inspect(|end| _ = end.link.guard.set(Arc::clone(&guard)));
     let controller_listeners = Ports::bind(&config.controller_listeners)?;
     let client_listeners = Ports::bind(&config.client_listeners)?;
     let admin_listener = listen_for_admin(&config)?;
@@ -141,7 +156,7 @@ pub fn run(
         flush_method = %flush_method,
         "starting"
     );
-    warn_of_setup(&config);
+    warn_of_setup(&config, state.is_some());
     let node = Node {
         purpose,
         engine,
@@ -153,7 +168,8 @@ pub fn run(
         clock: Clock::new(),
         config,
         meta,
-        _locks: [lock, log_lock],
+        _locks: locks,
+        state,
         controller_listeners,
         client_listeners,
     };
@@ -188,21 +204,14 @@ fn random_u64() -> io::Result<u64> {
     Ok(getrandom::u64()?)
 }
 
-/// The id of the cluster; a new one if the quorum is to agree on it.
-fn proposed_cluster(formatted: &str) -> io::Result<String> {
-    match formatted {
-        FROM_QUORUM => Ok(uuid::encode(uuid::random()?)),
-        id => Ok(id.to_owned()),
-    }
-}
-
 struct Node {
     purpose: Purpose,
     engine: Engine,
     flush_method: FlushMethod,
     config: ServerConfig,
     meta: Meta,
-    _locks: [DirLock; 2],
+    _locks: Arc<[DirLock; 2]>,
+    state: Option<LoopEnd>,
     controller_listeners: Ports,
     client_listeners: Ports,
     metrics: Arc<Metrics>,
@@ -217,7 +226,7 @@ impl Node {
         self,
         admin_listener: Vec<TcpListener>,
         mut process: P,
-    ) -> Result<(), ServerError> {
+    ) -> Result<Option<String>, ServerError> {
         let os = ServerError::os("handle signals");
         let controls = Controls {
             reload: self.config.security.is_secured().then(Arc::default),
@@ -244,20 +253,22 @@ impl Node {
             .map_err(RecoveryError::from)?;
         let open = || Opened::read(log_config(config), config.node_id, own, &voters);
         let opened = open_and_mend(config, &self.identity(), &self.guard.peers(), open)?;
+        let spec = self.state.as_ref().map(|end| &end.link.spec);
+        if let Err(reason) = Spec::check(spec, &opened.log.producers) {
+            return Ok(Some(format!("{}: {reason}", config.log_dir.display())));
+        }
         self.controller_listeners.listen("controller")?;
         self.client_listeners.listen("client")?;
         process.on_log_open();
         let asked = stop.clone();
-        let raft_thread = thread::Builder::new()
-            .name("raft".into())
-            .spawn(move || self.run_raft_loop(opened, asked, &waker, respondent, process))
-            .map_err(ServerError::os("start the raft thread"))?;
-        raft_thread
-            .join()
-            .map_err(|_| ServerError::Panicked("raft"))??;
+        let (ended, result) = sync_channel(1);
+        spawn("raft", move || {
+            _ = ended.send(self.run_raft_loop(opened, asked, &waker, respondent, process))
+        })?;
+        let refusal = result.recv().map_err(|_| ServerError::Panicked("raft"))??;
         match stop.second_signal() {
             Some(signal) => Err(ServerError::Hurried { signal }),
-            None => Ok(()),
+            None => Ok(refusal),
         }
     }
 
@@ -287,7 +298,20 @@ impl Node {
             inquirer,
             clock: self.clock,
         };
-        admin::serve(sockets, admin, Arc::clone(&self.traffic), log_queue).map_err(os)
+        for socket in &sockets {
+            let socket = socket.try_clone().map_err(os)?;
+            crew::wake_at_end(move || {
+                _ = rustix::net::shutdown(&socket, rustix::net::Shutdown::Read)
+            });
+        }
+        let serve = admin::prepare(
+            sockets,
+            admin,
+            Arc::clone(&self.traffic),
+            log_queue,
+            crew::is_over,
+        );
+        spawn("admin", serve.map_err(os)?)
     }
 
     /// The newest snapshot with what it says of producers.
@@ -323,7 +347,7 @@ impl Node {
             let role = if is_voter { "voter" } else { "observer" };
             tracing::info!(role, voters = ?ids, "the log names the voters");
         }
-        if !records.is_empty() && !self.config.voters.is_empty() {
+        if !records.is_empty() && !self.config.voters.is_empty() && self.state.is_none() {
             tracing::warn!(
                 "controller.quorum.voters has no effect: the log names the voters. Replace the key \
                  by controller.quorum.bootstrap.servers"
@@ -359,13 +383,13 @@ impl Node {
 
     /// The raft thread: makes the rings' users on the thread that runs them.
     fn run_raft_loop(
-        self,
+        mut self,
         opened: Opened,
         stop: StopRequest,
         waker: &OnceLock<Waker>,
         respondent: inquiry::Respondent,
         mut process: impl Process,
-    ) -> Result<(), ServerError> {
+    ) -> Result<Option<String>, ServerError> {
         let mut placement = Placement::of(&self.config, self.engine, self.flush_method);
         process.reserve_cpus(&placement.pinned_cpus());
         let clock = self.clock;
@@ -424,7 +448,15 @@ impl Node {
             snapshot,
         };
         let options = self.replica_options().map_err(random_failed)?;
-        let replica = Replica::start(raft, outputs, stored, options, now);
+        let mut replica = Replica::start(raft, outputs, stored, options, now);
+        let session = random_u64().map_err(random_failed)?;
+        let state = self.state.take().map(|end| {
+            let (spec, progress) = (end.link.spec, Arc::clone(&end.link.progress));
+            State {
+                agent: Agent::new(&mut replica, spec, self.state_limits(), progress, session),
+                end,
+            }
+        });
 
         let identity = Arc::new(self.identity());
         let directory = Directory::new(self.config.node_id, self.client_endpoint());
@@ -499,7 +531,7 @@ impl Node {
         let guard = self.config.security.is_secured().then_some(self.guard);
         let raft_loop = RaftLoop::start(parts, Some(history), guard);
         placement.pin(0);
-        let result = raft_loop.run();
+        let result = raft_loop.run_with(state);
         client_stop.store(true, Ordering::Release);
         Ok(result?)
     }
@@ -516,105 +548,6 @@ impl Node {
             false => Vec::new(),
         };
         ConnectionSet::listen(kind, tag, ports.sockets(), gates, limits)
-    }
-
-    fn limits(
-        &self,
-        connections_max: usize,
-        kept_bytes_max: usize,
-        fetches_in_flight_max: usize,
-    ) -> SetLimits {
-        SetLimits {
-            connections: ConnectionCount::new(connections_max),
-            requests: RequestBudget::new(self.config.in_flight_bytes_max),
-            answers: AnswerBudget::new(self.config.answers_bytes_max),
-            idle_ms: self.config.connection_idle_ms,
-            connection: Limits {
-                frame_bytes_max: self.config.frame_bytes_max,
-                question_bytes_max: QUESTION_BYTES_MAX,
-                requests_in_flight_max: REQUESTS_IN_FLIGHT_MAX,
-                fetches_in_flight_max,
-                output_bytes_max: OUTPUT_BYTES_MAX,
-                kept_bytes_max,
-            },
-        }
-    }
-
-    fn replica_options(&self) -> io::Result<ReplicaOptions> {
-        let config = &self.config;
-        Ok(ReplicaOptions {
-            tail_bytes_max: config.tail_bytes,
-            listener: config.raft_listener().name.clone(),
-            cluster_id: Some(proposed_cluster(&self.meta.cluster_id)?),
-            producer_limits: config.producers,
-            snapshot_interval_bytes: config.snapshot_interval_bytes,
-            log_bytes_max: config.log_bytes_max,
-            catch_up_bytes_per_s: config.catch_up_bytes_per_s,
-            first_conditions: self.purpose.first_conditions(),
-        })
-    }
-
-    fn service_options(&self) -> ServiceOptions {
-        ServiceOptions {
-            rules: self.config.batch_rules,
-            node: NodeDescription {
-                configs: self.config.described.clone(),
-                log_dir: self.config.log_dir.display().to_string(),
-            },
-            observer_lag_max_ms: self.config.observer_lag_max_ms,
-            problems: self.shared.problems.clone(),
-            guard: Some(Arc::clone(&self.guard)),
-        }
-    }
-
-    fn identity(&self) -> Identity {
-        Identity {
-            node_id: self.config.node_id,
-            directory_id: DirectoryId(self.meta.directory_id),
-            cluster_id: self.meta.cluster_id.clone(),
-            cluster_id_strict: self.config.cluster_id_strict,
-            topic_name: self.config.topic_name.clone(),
-            topic_id: self.config.topic_id,
-            listener_name: self.config.raft_listener().name.clone(),
-            voters: self.config.voters.clone(),
-        }
-    }
-
-    fn raft_config(&self, seed: u64) -> quorate_raft::Config {
-        let config = &self.config;
-        let own = &config.raft_listener().advertised;
-        let bootstrap = config
-            .bootstrap_servers
-            .iter()
-            .filter(|server| *server != own);
-        quorate_raft::Config {
-            local: ReplicaKey::new(config.node_id, DirectoryId(self.meta.directory_id)),
-            voters: config.voters.clone(),
-            // Kafka numbers bootstrap servers -2, -3, ...
-            bootstrap: (2..)
-                .zip(bootstrap)
-                .map(|(number, endpoint): (NodeId, _)| Peer {
-                    id: -number,
-                    endpoint: endpoint.clone(),
-                })
-                .collect(),
-            local_endpoint: own.clone(),
-            election_timeout_ms: config.election_timeout_ms,
-            fetch_timeout_ms: config.fetch_timeout_ms,
-            progress_timeout_ms: config.progress_timeout_ms,
-            election_backoff_max_ms: config.election_backoff_max_ms,
-            election_early_jitter_ms: config.election_early_jitter_ms,
-            hand_over: config.hand_over.clone(),
-            request_timeout_ms: config.request_timeout_ms,
-            retry_backoff_ms: config.retry_backoff_ms,
-            retry_backoff_max_ms: config.retry_backoff_max_ms,
-            fetch_max_wait_ms: fetch_max_wait_ms(config),
-            fetch_max_bytes: config.fetch_bytes_max,
-            fetch_pipeline_depth: config.fetch_pipeline_depth,
-            fetch_hw_linger_ms: config.fetch_hw_linger_ms,
-            response_rate_min: quorate_raft::RESPONSE_RATE_MIN,
-            seed: seed ^ (u64::from(config.node_id.unsigned_abs()) << 48),
-        }
     }
 
     fn start_client_loops(
@@ -664,12 +597,4 @@ impl Node {
         }
         Ok(lanes)
     }
-}
-
-/// How long a leader may hold the Fetch of a follower that has everything: Kafka's half second,
-/// or less where timeouts are shorter. A leader counts a follower as present from the Fetch before
-/// its last one, so two of them must fit well into the fetch timeout.
-fn fetch_max_wait_ms(config: &ServerConfig) -> i32 {
-    let longest = (config.fetch_timeout_ms / 4).min(config.request_timeout_ms / 2);
-    i32::try_from(longest.clamp(1, 500)).unwrap_or(500)
 }

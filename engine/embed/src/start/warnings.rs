@@ -5,8 +5,10 @@ use crate::machine::own_address::warn_of_own_address;
 use crate::start::security::warn_of_plain_listeners;
 use quorate_config::ServerConfig;
 
-pub(super) fn warn_of_setup(config: &ServerConfig) {
-    warn_of_listeners(config);
+pub(super) fn warn_of_setup(config: &ServerConfig, is_embedded: bool) {
+    if !is_embedded {
+        warn_of_listeners(config);
+    }
     warn_of_plain_listeners(config);
     warn_of_own_address(config);
     warn_of_barriers(&[&config.log_dir, &config.topic_dir()]);

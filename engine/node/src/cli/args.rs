@@ -168,7 +168,7 @@ impl Command {
             Self::Append(args) => Some(&args.quorum.access),
             Self::Tail(args) => Some(&args.quorum.access),
             Self::Checkpoint(args) => Some(&args.quorum.access),
-            Self::Snapshot(SnapshotCommand::Save(args)) => Some(&args.quorum.access),
+            Self::Snapshot(SnapshotCommand::Save(args)) => Some(&args.bootstrap.quorum.access),
             Self::Group(command) => Some(&command.quorum().access),
             Self::User(command) => Some(&command.place().bootstrap.quorum.access),
             Self::Security(SecurityCommand::Copy(args)) => Some(&args.access),
@@ -529,7 +529,8 @@ pub(super) struct CheckpointArgs {
 #[command(after_help = "\
 The file holds the records that are committed when the command reads their end, with their offsets,
 the cluster id and the voters. It gets its name when it is whole. The quorum goes on meanwhile.
-`quorate format --from FILE` begins a new quorum with it.
+`quorate format --from FILE` begins a new quorum with it. --bootstrap-controller works only for
+the log of a state machine.
 
 Example:
   quorate snapshot save --bootstrap-server 127.0.0.1:9092 quorum.snapshot")]
@@ -538,7 +539,7 @@ pub(super) struct SaveArgs {
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     #[command(flatten)]
-    pub quorum: Quorum,
+    pub bootstrap: Bootstrap,
     /// Show progress on standard error even if it is not a terminal
     #[arg(long)]
     pub progress: bool,

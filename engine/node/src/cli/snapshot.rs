@@ -4,6 +4,7 @@ use super::CliError;
 use super::args::{Addresses, InspectArgs, SaveArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::copy::{conditions, copy_log, lowest_served, policy};
+use super::copy_state::{has_machine, save_state};
 use super::error::Failure;
 use super::output::Output;
 use quorate_client::{Client, ClientError, OffsetSpec, Search};
@@ -16,7 +17,6 @@ use quorate_storage::{
     Backup, GroupOffsets, SnapshotContents, inspect_snapshot, state_in_snapshot,
 };
 use quorate_terminal::progress::Meter;
-use quorate_wire::ListenerKind;
 use quorate_wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -60,9 +60,9 @@ pub(super) fn inspect(args: &InspectArgs) -> Result<(), CliError> {
 
 /// As [`write_once`], with several attempts.
 async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, CliError> {
-    let Addresses(bootstrap) = &args.quorum.servers()?;
-    let options = options(&args.quorum.topic);
-    let mut client = connect(bootstrap, ListenerKind::Client, options, search).await?;
+    let (Addresses(bootstrap), kind) = &args.bootstrap.addresses()?;
+    let options = options(&args.bootstrap.quorum.topic);
+    let mut client = connect(bootstrap, *kind, options, search).await?;
     let mut attempt = 1;
     loop {
         match write_once(args, file, &mut client).await {
@@ -70,7 +70,7 @@ async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, Cli
                 if error.error_code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE)
                     && attempt < ATTEMPTS =>
             {
-                tracing::warn!("retention has removed records that were not saved: starting again");
+                tracing::warn!("the leader has removed data that was not saved: starting again");
                 attempt += 1;
             }
             Ok(false) if attempt < ATTEMPTS => {
@@ -86,6 +86,13 @@ async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, Cli
 async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result<bool, CliError> {
     let cluster_id = client.describe_cluster().await?.cluster_id;
     let policy = policy(client).await?;
+    if has_machine(client).await? {
+        let voters = voters(&client.describe_quorum().await?, policy);
+        let meter = Meter::new("saved", args.progress);
+        return save_state(client, file, &cluster_id, voters, meter)
+            .await
+            .map(|()| true);
+    }
     // The leader knows its high watermark once it has responded to this.
     client.list_offsets(OffsetSpec::Latest).await?;
     let quorum = client.describe_quorum().await?;
@@ -180,6 +187,17 @@ fn show(path: &Path, as_json: bool, always: bool) -> Result<(), CliError> {
     })?;
     let mut shown = Shown::of(&contents);
     let state = state_in_snapshot(path, contents.info.id.offset)?;
+    if let Some(machine) = state.as_ref().and_then(|state| state.machine.as_ref()) {
+        shown.settings.extend(machine.settings());
+    }
+    if let Some(saved) = contents.info.state {
+        shown
+            .settings
+            .insert("state.saved.offset", saved.end.to_string());
+        shown
+            .settings
+            .insert("state.saved.version", saved.version.to_string());
+    }
     if let Some(conditions) = state.and_then(|state| state.conditions) {
         shown.settings.extend(conditions.settings());
     }

@@ -27,6 +27,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("net", "quorate-net"),
     ("engine/groups", "quorate-groups"),
     ("engine/replica", "quorate-replica"),
+    ("engine/state", "quorate-state"),
     ("engine/config", "quorate-config"),
     ("engine/observe", "quorate-observe"),
     ("engine/embed", "quorate-engine"),
@@ -50,7 +51,12 @@ const APART: &[(&str, &[&str])] = &[
 
 /// The parts of a package, as modules in `src`. Each uses only parts to its right.
 const PARTS: &[(&str, &[&str])] = &[
-    ("engine/embed", &["start", "loops", "machine", "process"]),
+    (
+        "engine/embed",
+        &[
+            "embedded", "start", "loops", "machine", "link", "process", "crew",
+        ],
+    ),
     (
         "engine/observe",
         &["observer", "admin", "metrics", "clock", "version"],

@@ -28,7 +28,7 @@ pub(super) struct Check {
 }
 
 impl Check {
-    fn new(name: &'static str, ok: bool, says: impl Into<String>) -> Self {
+    pub(super) fn new(name: &'static str, ok: bool, says: impl Into<String>) -> Self {
         let says = says.into();
         Self { name, ok, says }
     }

@@ -7,6 +7,7 @@
 use quorate_raft::{
     Epoch, Instant, Lag, LeaderInfo, NodeId, Offset, QuorumDescription, Role, VoterSet,
 };
+use quorate_replica::replica::MachineReport;
 use quorate_replica::replica::{GroupReport, KeyReport, LogKeeping, LogSize, SnapshotFailures};
 use quorate_ring::Waker;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
@@ -92,6 +93,7 @@ pub(crate) struct Details {
     pub(crate) failures: SnapshotFailures,
     pub(crate) groups: GroupReport,
     pub(crate) keys: Option<KeyReport>,
+    pub(crate) machine: Option<MachineReport>,
     pub(crate) leader_view: Option<LeaderView>,
 }
 
@@ -239,6 +241,10 @@ impl Inquirer {
 
     pub(super) fn keys(&self) -> Option<KeyReport> {
         self.details.keys
+    }
+
+    pub(super) fn machine(&self) -> Option<MachineReport> {
+        self.details.machine
     }
 
     fn take_responses(&mut self) {

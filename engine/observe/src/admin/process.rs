@@ -80,6 +80,16 @@ pub(super) struct FileCounter {
     ask: SyncSender<()>,
     counts: Receiver<Option<LogFiles>>,
     last: Option<LogFiles>,
+    /// Dropped after the channels, which end it.
+    _thread: Joined,
+}
+
+struct Joined(Option<thread::JoinHandle<()>>);
+
+impl Drop for Joined {
+    fn drop(&mut self) {
+        let _ = self.0.take().map(thread::JoinHandle::join);
+    }
 }
 
 impl FileCounter {
@@ -94,11 +104,12 @@ impl FileCounter {
             while asked.recv().is_ok() && counted.send(LogFiles::read(&dir)).is_ok() {}
         };
         let thread = thread::Builder::new().name("admin-files".into());
-        thread.spawn(run)?;
+
         Ok(Self {
             ask,
             counts,
             last: None,
+            _thread: Joined(Some(thread.spawn(run)?)),
         })
     }
 

@@ -35,6 +35,7 @@ pub(super) struct Scrape<'a> {
     pub last: Option<&'a NodeStatus>,
     pub groups: &'a GroupReport,
     pub keys: Option<KeyReport>,
+    pub machine: Option<quorate_replica::replica::MachineReport>,
     pub snapshot_failures: &'a SnapshotFailures,
     /// What the log takes on disk, if that is known.
     pub files: Option<LogFiles>,
@@ -61,6 +62,7 @@ impl Scrape<'_> {
             write_replicas(&mut page, status);
             write_groups(&mut page, self.groups);
             write_keys(&mut page, self.keys.unwrap_or_default());
+            super::machine::write(&mut page, self.machine.unwrap_or_default());
         }
         write_kafka_sensors(&mut page, self.now, self.metrics);
         write_channel(&mut page, self.traffic);

@@ -5,7 +5,7 @@ use super::context::{Context, Requester};
 use super::final_errors::{Judgement, Numbered, OpenBatches, RefusedBatches, is_retriable};
 use super::known_errors::known_error;
 use crate::replica::{AppendError, ProduceError, Produced, Replica};
-use crate::work::batch_check::{Verdicts, without_key};
+use crate::work::batch_check::{NOT_ADMITTED, Verdicts};
 use bytes::Bytes;
 use quorate_format::{
     BatchError, BatchInfo, Codec, Decompressor, FailedCondition, LoggedRefusal, inspect_produced,
@@ -73,7 +73,14 @@ impl Refusal {
     }
 
     fn of_batch(error: BatchError) -> Self {
-        Self::new(error.error_code(), &error).naming(error)
+        let code = match error {
+            BatchError::Record {
+                fault: NOT_ADMITTED,
+                ..
+            } => ErrorCode::POLICY_VIOLATION,
+            _ => error.error_code(),
+        };
+        Self::new(code, &error).naming(error)
     }
 
     fn naming(mut self, error: BatchError) -> Self {
@@ -268,8 +275,12 @@ fn check_rules<I: Iterator<Item = BatchError>>(
     if info.codec != Codec::None || cx.broker.options.rules.for_kraft {
         Refusal::if_any(fault_of())?;
     }
-    if cx.replica.needs_keys() && info.codec == Codec::None {
-        Refusal::if_any(without_key(records, &mut Decompressor::new()))?;
+    let rules = cx.replica.key_rules();
+    if rules.admits.is_some() && cx.replica.logged_machine().is_none() {
+        return Err(Refusal::of_replica(requester, ProduceError::NotReady));
+    }
+    if rules.has_any() && info.codec == Codec::None {
+        Refusal::if_any(rules.refused(records, &mut Decompressor::new()))?;
     }
     Ok(())
 }

@@ -85,6 +85,25 @@ pub(super) fn with_changes(
         })
         .map_err(|message| (ErrorCode::INVALID_CONFIG, message))?;
     }
+    if let Some(machine) = replica.logged_machine() {
+        let (name, has_keys) = (&machine.name, settings.conditions == Conditions::On);
+        let refusal = |reason| {
+            (
+                ErrorCode::INVALID_CONFIG,
+                format!("the state machine {name:?} {reason}"),
+            )
+        };
+        if policy.cleanup != replica.cleanup_policy().cleanup {
+            return Err(refusal(
+                "decides what its log keeps, so cleanup.policy cannot change",
+            ));
+        }
+        if has_keys && !machine.is_compacted {
+            return Err(refusal(
+                "keeps no record for each key, which conditions=on needs",
+            ));
+        }
+    }
     if settings.conditions == Conditions::On && policy.cleanup == Cleanup::Delete {
         let message = "conditions=on and cleanup.policy=delete exclude each other, because \
                        retention would remove live keys. Set cleanup.policy=compact, or set \
@@ -352,6 +371,11 @@ fn described(replica: &Replica) -> impl Iterator<Item = DescribedConfig> {
     };
     let defaults = all(CleanupPolicy::default(), ConditionSettings::default());
     let settings = all(replica.committed_policy(), replica.condition_settings()).zip(defaults);
+    let machine = replica
+        .logged_machine()
+        .into_iter()
+        .flat_map(|machine| machine.settings());
+    let settings = settings.chain(machine.map(|setting| (setting, Default::default())));
     settings.map(|((name, value), (_, default))| DescribedConfig {
         name: name.to_owned(),
         config_source: if value == default {
@@ -361,7 +385,7 @@ fn described(replica: &Replica) -> impl Iterator<Item = DescribedConfig> {
         },
         config_type: if name == POLICY_SETTINGS[0] {
             LIST
-        } else if name == ConditionSettings::NAMES[0] {
+        } else if [ConditionSettings::NAMES[0], quorate_format::STATE_NAME].contains(&name) {
             STRING
         } else {
             LONG

@@ -154,7 +154,7 @@ impl Replica {
 
     /// Consumers read the records before this offset from the snapshot, even if a segment has them.
     pub(super) fn compacted_end(&self) -> Offset {
-        let readable = self.snapshot().filter(|info| info.readable_from.is_some());
+        let readable = self.snapshot().filter(|info| info.serves_consumers());
         let end = readable.map_or(Offset(0), |info| info.id.offset);
         let start = self.raft.log_start_offset();
         end.min(self.cleaner.compacted_end).max(start)
@@ -322,7 +322,8 @@ impl Replica {
         let progress = CleanupProgress::new(self.earliest_offset(), compacted_end, tombstones_end);
         let has_news =
             policy.cleanup != Cleanup::Keep || progress.earliest.max(compacted_end) > Offset(0);
-        self.cleaner.decided = has_news.then_some((self.raft.epoch(), progress));
+        self.cleaner.decided =
+            (has_news && !self.saves_state()).then_some((self.raft.epoch(), progress));
     }
 
     // ---- the next snapshot ---------------------------------------------------------------------
@@ -367,7 +368,12 @@ impl Replica {
         Some(plan)
     }
 
-    fn new_plan(&self, policy: CleanupPolicy, end: Offset, wall_ms: i64) -> SnapshotPlan {
+    pub(super) fn new_plan(
+        &self,
+        policy: CleanupPolicy,
+        end: Offset,
+        wall_ms: i64,
+    ) -> SnapshotPlan {
         let (newest, limits) = (self.snapshot(), self.snapshots.limits);
         let cluster_id = self.cluster_id();
         SnapshotPlan::new(

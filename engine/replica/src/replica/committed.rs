@@ -60,7 +60,7 @@ impl Replica {
         // A consumer that has read all removed records continues at the start of the log.
         let earliest = self.earliest_offset();
         let readable_from = self.snapshots.newest().and_then(|info| info.readable_from);
-        if from < readable_from.unwrap_or(earliest) {
+        if from < readable_from.unwrap_or(earliest).min(earliest) {
             return CommittedRead::OutOfRange;
         }
         let from = from.max(earliest);

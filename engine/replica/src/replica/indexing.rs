@@ -34,6 +34,7 @@ impl Replica {
         let keys = &self.derived.keys;
         KeyRules {
             needs_keys: self.needs_keys(),
+            admits: self.machine.admits,
             is_indexed: keys.index.is_some(),
             hasher: keys.hasher,
         }

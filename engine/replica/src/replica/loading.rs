@@ -41,6 +41,11 @@ impl Loading {
         self.has_file
     }
 
+    /// A backup reads this snapshot.
+    pub(super) fn keep(&mut self, now: Now, id: OffsetAndEpoch) {
+        self.served = Some((id, now.instant.plus_ms(PRESENT_MS)));
+    }
+
     /// The snapshot that other replicas load now.
     pub(super) fn served(&self, now: Now) -> Option<OffsetAndEpoch> {
         let (id, _) = self.served.filter(|(_, until)| now.instant < *until)?;

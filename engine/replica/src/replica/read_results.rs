@@ -25,6 +25,10 @@ impl Replica {
                 let batches = result.map_err(|error| self.on_snapshot_unreadable(error));
                 return self.derived.keys.on_read(id, batches.ok());
             }
+            PendingRead::LentSnapshot => {
+                let bytes = result.map_err(|error| self.on_snapshot_unreadable(error));
+                return self.machine.reads.push((id, bytes));
+            }
             other => other,
         };
         let is_current = generation == self.raft.generation() && self.may_read_disk();
@@ -48,10 +52,12 @@ impl Replica {
         };
         match read {
             PendingRead::Consumer => self.emitted.push_back(Emitted::ConsumerRead(id, records)),
+            PendingRead::Lent => self.machine.reads.push((id, records)),
             PendingRead::Scrub => self.on_scrubbed(records.as_ref().ok(), damaged),
             PendingRead::Replay => self.derived.replay.on_read(id, records.ok()),
             PendingRead::Keys => self.derived.keys.on_read(id, records.ok()),
             PendingRead::Compacted { .. }
+            | PendingRead::LentSnapshot
             | PendingRead::SnapshotKeys
             | PendingRead::Piece { .. }
             | PendingRead::SnapshotCheck => {

@@ -39,6 +39,9 @@ pub(super) enum PendingRead {
     /// For the index of the keys, out of the log and out of the snapshot.
     Keys,
     SnapshotKeys,
+    /// For a state machine or its backup, likewise.
+    Lent,
+    LentSnapshot,
 }
 
 /// Each read with the generation of the log in which it began.

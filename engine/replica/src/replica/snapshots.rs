@@ -208,7 +208,8 @@ impl Replica {
     }
 
     pub(super) fn snapshots_deadline(&self) -> Option<Instant> {
-        (self.has_cleanup() || self.has_longer_log()).then_some(self.snapshots.check_at)
+        (self.has_cleanup() || self.has_longer_log() || self.machine.admits.is_some())
+            .then_some(self.snapshots.check_at)
     }
 
     /// Whether the leader has shortened its log, and this observer could follow it. Its own policy
@@ -216,7 +217,10 @@ impl Replica {
     fn has_longer_log(&self) -> bool {
         let raft = &self.raft;
         let keeps = self.cleanup_policy().cleanup == Cleanup::Keep;
-        keeps && !raft.is_voter() && raft.leader_log_start() > raft.log_start_offset()
+        keeps
+            && !self.saves_state()
+            && !raft.is_voter()
+            && raft.leader_log_start() > raft.log_start_offset()
     }
 
     /// Checks once in a while whether a snapshot is due, or the log can begin later.
@@ -254,7 +258,10 @@ impl Replica {
         if self.snapshots.making.is_some() || !self.may_make_snapshot(now) {
             return;
         }
-        let Some(plan) = self.plan_cleanup(now) else {
+        // A new state replaces a damaged one. Compaction would have to read it.
+        let may_clean = !self.saves_state() && !self.is_snapshot_damaged();
+        let plan = self.plan_state(now);
+        let Some(plan) = plan.or_else(|| may_clean.then(|| self.plan_cleanup(now))?) else {
             return;
         };
         let (index, limits) = (&self.index, self.snapshots.limits);
@@ -328,7 +335,7 @@ impl Replica {
         };
         // What was there before the policy says to keep everything stays.
         let keeps = self.cleanup_policy().cleanup == Cleanup::Keep;
-        if self.snapshots.trimming_to.is_some() || keeps && newest.readable_from.is_some() {
+        if self.snapshots.trimming_to.is_some() || keeps && newest.serves_consumers() {
             return;
         }
         if self.is_snapshot_damaged() {
@@ -336,10 +343,16 @@ impl Replica {
         }
         let (start, end) = (self.index.log_start(), newest.id.offset);
         let held_bytes = HELD_MAX * self.snapshots.interval();
-        let limit = match self.index.bytes() > held_bytes || self.is_space_scarce() {
+        let mut limit = match self.index.bytes() > held_bytes || self.is_space_scarce() {
             true => end,
             false => end.min(self.read_from(now, start)),
         };
+        if let Some(needed) = self.machine.needed_from.filter(|_| !self.is_space_scarce()) {
+            // A saved state has no records, so consumers get the time between two snapshots.
+            limit = limit
+                .min(needed)
+                .min(newest.state.map_or(end, |_| newest.previous_end()));
+        }
         // The last batch stays, so that consumers of a snapshot come to the end of the log.
         let is_emptied =
             newest.earliest_offset() == Some(end) && limit == self.raft.log_end_offset();

@@ -170,9 +170,13 @@ impl Replica {
     /// Removes snapshots that nobody needs, and keeps room for the next one.
     pub(super) fn care_for_space(&mut self, now: Now) {
         self.remove_old_snapshots(now);
-        let cleanup = self.cleanup_policy().cleanup;
+        // A saved state needs room as a compacted one does.
+        let cleanup = match self.snapshot().is_some_and(|info| info.state.is_some()) {
+            true => Cleanup::Compact,
+            false => self.cleanup_policy().cleanup,
+        };
         let is_needless = match cleanup {
-            Cleanup::Keep => true,
+            Cleanup::Keep => !self.saves_state(),
             // A snapshot that is still due would have been tried again by now.
             Cleanup::Delete => {
                 !self.snapshots.is_making() && self.space.make_at.plus_ms(RETRY_MS) <= now.instant
@@ -248,7 +252,7 @@ impl Replica {
 
     /// Whether the files allow a snapshot, and the pause after a failure is over.
     pub(super) fn may_make_snapshot(&self, now: Now) -> bool {
-        self.space.pending == 0 && self.space.make_at <= now.instant && !self.is_snapshot_damaged()
+        self.space.pending == 0 && self.space.make_at <= now.instant
     }
 
     /// Where the next snapshot is to end and by which policy, if one is to be made now. `is_due`:

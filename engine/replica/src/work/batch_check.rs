@@ -18,11 +18,19 @@ const NAMED_RECORDS_MAX: usize = 100;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CheckId(pub(crate) u64);
 
+/// Whether a state machine takes this record from a producer.
+pub type Admits = fn(&quorate_format::Record<'_>) -> bool;
+
+/// The fault of a record that it does not take.
+pub(crate) const NOT_ADMITTED: &str = "the log belongs to a state machine that does not admit it. \
+                                       Write through the program that runs the nodes";
+
 /// The rules for checking and hashing the keys of a batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct KeyRules {
     /// Each record must have a key.
     pub(crate) needs_keys: bool,
+    pub(crate) admits: Option<Admits>,
     pub(crate) is_indexed: bool,
     pub(crate) hasher: KeyHasher,
 }
@@ -129,9 +137,9 @@ impl Verdicts {
             });
         match &checked {
             Err(fault) => self.faults.push((place, fault.clone())),
-            Ok(_) if key_rules.needs_keys => {
-                let keyless = without_key(batch, decompressor);
-                self.faults.extend(keyless.map(|fault| (place, fault)));
+            Ok(_) if key_rules.has_any() => {
+                let refused = key_rules.refused(batch, decompressor);
+                self.faults.extend(refused.map(|fault| (place, fault)));
             }
             Ok(_) => {}
         }
@@ -214,22 +222,29 @@ pub(crate) fn lacks_max_timestamp(header: &BatchHeader) -> bool {
     header.max_timestamp < header.base_timestamp
 }
 
-/// The records without a key. A compacted log keeps the latest record of each key.
-pub(crate) fn without_key<'a>(
-    batch: &'a [u8],
-    decompressor: &'a mut Decompressor,
-) -> impl Iterator<Item = BatchError> {
-    let records = decompressor
-        .records(batch)
-        .into_iter()
-        .flatten()
-        .enumerate();
-    let keyless = records.filter(|(_, record)| matches!(record, Ok(one) if one.key.is_none()));
-    keyless
-        .take(NAMED_RECORDS_MAX)
-        .map(|(index, _)| BatchError::Record {
-            index: i32::try_from(index).unwrap_or(i32::MAX),
-            fault: "it has no key, and the log keeps the latest record of each key \
-                (cleanup.policy=compact)",
-        })
+impl KeyRules {
+    pub(crate) fn has_any(&self) -> bool {
+        self.needs_keys || self.admits.is_some()
+    }
+
+    /// The records that break these rules.
+    pub(crate) fn refused<'a>(
+        self,
+        batch: &'a [u8],
+        decompressor: &'a mut Decompressor,
+    ) -> impl Iterator<Item = BatchError> {
+        let records = decompressor.records(batch).into_iter().flatten().flatten();
+        let faults = (0..).zip(records).filter_map(move |(index, record)| {
+            let fault = if self.needs_keys && record.key.is_none() {
+                "it has no key, and the log keeps the latest record of each key \
+                 (cleanup.policy=compact)"
+            } else {
+                self.admits
+                    .is_some_and(|admits| !admits(&record))
+                    .then_some(NOT_ADMITTED)?
+            };
+            Some(BatchError::Record { index, fault })
+        });
+        faults.take(NAMED_RECORDS_MAX)
+    }
 }

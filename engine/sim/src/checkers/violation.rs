@@ -509,6 +509,9 @@ pub enum Violation {
         /// The state of each node.
         nodes: String,
     },
+    /// A state machine, or the engine around it, broke a promise.
+    #[error("{0}")]
+    State(String),
     /// The code under test failed an assertion.
     #[error("panicked: {0}")]
     Panicked(String),

@@ -230,7 +230,7 @@ agrees! {
 
 #[test]
 fn header_versions_agree_for_every_api_and_version() {
-    for api in ApiKey::ALL.into_iter().filter(|api| *api != ApiKey::GetKey) {
+    for api in ApiKey::ALL.into_iter().filter(|api| *api < ApiKey::GetKey) {
         let known = theirs::ApiKey::try_from(api.code()).expect("they know it");
         for version in 0..=18 {
             let request = if api.request_header_has_tags(version) {

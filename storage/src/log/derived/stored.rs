@@ -21,6 +21,7 @@
 //! only in a log that has had settings for conditions:
 //!        uint8 255, and the settings as in `format/condition_settings.rs`
 //!        uint32 refusals; of each: int64 offset of its record, and as in `format/refusal.rs`
+//! only in the log of a state machine: uint8 254, and its record as in `format/machine.rs`
 //! int64  end of the last data record (exclusive)
 //! uint64 bytes of all records of groups
 //! uint16 marks; of each: int64 offset of such a record, uint64 bytes of those before it
@@ -36,6 +37,7 @@ use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::producers::{ProducerLimits, Producers};
 use crate::log::refusals::Refusals;
 use bytes::{Buf, BufMut};
+use quorate_format::LoggedMachine;
 use quorate_format::{ConditionSettings, HAS_CONDITIONS, crc32c, join_states, split_states};
 use quorate_raft::Offset;
 use std::sync::Arc;
@@ -105,6 +107,10 @@ impl DerivedState {
             settings.put(&mut second);
             self.refusals.encode(&mut second);
         }
+        if let Some(machine) = &self.machine {
+            second.put_u8(LoggedMachine::MARK);
+            machine.put(&mut second);
+        }
         second.put_i64(self.data_end.0);
         self.group_bytes.encode(&mut second);
         self.group_members.encode(&mut second);
@@ -115,6 +121,30 @@ impl DerivedState {
     /// last. A refusal takes the room of one producer.
     pub(crate) fn snapshot_newest(&self, end: Offset) -> Vec<u8> {
         self.encode_newest(end, IN_SNAPSHOT_MAX - self.refusals.count())
+    }
+
+    /// The parts that a backup keeps, as bytes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_backup(&self) -> Vec<u8> {
+        let kept = Self {
+            group_offsets: self.group_offsets.clone(),
+            conditions: self.conditions,
+            machine: self.machine.clone(),
+            ..Self::new(self.producers.limits(), Offset(i64::MAX))
+        };
+        Self {
+            data_end: Offset(0),
+            ..kept
+        }
+        .encode(Offset(0))
+    }
+
+    /// Reads the bytes of [`Self::for_backup`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_backup(content: &[u8]) -> Option<Self> {
+        Self::restore(ProducerLimits::default(), Offset(0), content)
     }
 
     /// As [`Self::restore`], but `None` for a file of release 0.2.0. That lacks the members of
@@ -147,6 +177,10 @@ impl DerivedState {
                 rest = after;
                 states.conditions = Some(ConditionSettings::take(&mut rest)?);
                 states.refusals = Refusals::decode(&mut rest)?;
+            }
+            if let Some(after) = rest.strip_prefix(&[LoggedMachine::MARK]) {
+                rest = after;
+                states.machine = Some(LoggedMachine::take(&mut rest)?);
             }
             states.data_end = Offset(rest.try_get_i64().ok()?);
             states.group_bytes = GroupBytes::decode(&mut rest)?;

@@ -2,6 +2,7 @@
 
 use super::threads::{Counted, STEPS_MAX, Thread, Threads, Worker};
 use super::{Done, Mailbox};
+use crate::crew;
 use quorate_replica::replica::ReadId;
 use quorate_ring::run_only_when_idle;
 use quorate_storage::{FileDisk, IdleReads, ReadPlan, ReadState};
@@ -45,9 +46,7 @@ impl Scans {
                 }
             }
         };
-        std::thread::Builder::new()
-            .name("scans".into())
-            .spawn(run)?;
+        crew::spawn("scans", run)?;
         Ok(Self {
             queue,
             progress,

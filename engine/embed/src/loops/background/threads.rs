@@ -1,15 +1,16 @@
 //! The queues of the background threads, and their loops.
 
 use super::{BackgroundCounts, Done, Mailbox};
+use crate::crew;
 use quorate_format::Decompressor;
 use quorate_ring::give_way_to_loops;
 use quorate_storage::ReadState;
 use std::collections::VecDeque;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::time::Duration;
-use std::{io, thread};
 
 /// Steps that may wait for a thread. The loops have few under way at a time: one storage job,
 /// one state file, some dozens of reads, a name per peer.
@@ -102,7 +103,7 @@ impl Threads {
     pub(super) fn start(counts: &Arc<BackgroundCounts>) -> io::Result<Self> {
         let start = |(name, gives_way): (&str, bool)| {
             let (queue, orders) = sync_channel(STEPS_MAX);
-            thread::Builder::new().name(name.into()).spawn(move || {
+            crew::spawn(name, move || {
                 if gives_way {
                     give_way_to_loops();
                 }
@@ -142,7 +143,7 @@ impl Threads {
         let start = move |_: &mut Worker| {
             let back = Arc::clone(&results);
             let run = move || counted.finish(&back, step());
-            if let Err(error) = thread::Builder::new().name("name".into()).spawn(run) {
+            if let Err(error) = crew::spawn("name", run) {
                 threads.count(Thread::Names).finish(&results, failed(error));
             }
         };

@@ -16,7 +16,10 @@ impl RaftLoop {
         mut now: Now,
         mut worked: Instant,
     ) -> Result<Now, LoopError> {
-        let (of_member, wakes) = (self.member.plan_turn(), self.ring.counters().wakes);
+        let (mut of_member, wakes) = (self.member.plan_turn(), self.ring.counters().wakes);
+        if let Some(state) = &self.state {
+            of_member = Instant::earliest([of_member, state.agent.deadline(&self.member.replica)]);
+        }
         loop {
             self.submit(now, worked);
             let deadline = self.next_deadline(of_member);

@@ -4,6 +4,7 @@ use super::RaftLoop;
 use quorate_raft::Role;
 use quorate_replica::Now;
 use quorate_replica::client_service::Forward;
+use quorate_state::driver::Agent;
 use quorate_wire::describe_quorum::DescribeQuorumRequest;
 
 /// No request of a client has this id.
@@ -33,8 +34,13 @@ impl RaftLoop {
 
     pub(super) fn take_forwarded(&mut self, now: Now) {
         for (id, response) in self.peers.take_forwarded() {
-            match id {
-                PAGE_ID => self.observer.on_leader_view(now.instant, response),
+            match &mut self.state {
+                Some(state) if Agent::has_sent(id) => {
+                    state
+                        .agent
+                        .on_response(now, &mut self.member.replica, id, response)
+                }
+                _ if id == PAGE_ID => self.observer.on_leader_view(now.instant, response),
                 _ => self.member.on_forwarded(id, response),
             }
         }

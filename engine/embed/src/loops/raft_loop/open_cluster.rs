@@ -5,13 +5,13 @@
 //! makes it from the id of the history. So two leaders never make two ids.
 
 use super::RaftLoop;
+use crate::crew;
 use quorate_config::meta_properties::Meta;
 use quorate_config::uuid;
 use quorate_net::raft_wire::Identity;
 use quorate_raft::{HistoryId, Role};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The data directory, as long as its meta.properties has no cluster id.
@@ -79,7 +79,7 @@ fn store(dir: PathBuf, id: String) {
             dir.display()
         ),
     };
-    let _ = thread::Builder::new().name("cluster".into()).spawn(write);
+    let _ = crew::spawn("cluster", write);
 }
 
 #[allow(clippy::disallowed_methods)] // only for people who read the file

@@ -9,6 +9,7 @@ use quorate_net::raft_wire::repairs;
 use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
 use quorate_replica::member::Member;
+use quorate_state::driver::Agent;
 use quorate_wire::ApiRequest;
 use quorate_wire::frame::LARGE_FRAME_BYTES;
 use std::sync::Arc;
@@ -142,6 +143,12 @@ impl RaftLoop {
     }
 
     fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: &mut ApiRequest) {
+        if let Some(state) = self.state.as_mut().filter(|_| Agent::serves(request)) {
+            let (replica, has_room) = (&mut self.member.replica, self.unread.room().plenty > 0);
+            return state
+                .agent
+                .on_request(now, replica, (lane, origin), request.take(), has_room);
+        }
         self.observer.on_request(now.instant, origin, request);
         self.member.serve_client(now, lane, origin, request);
     }

@@ -172,7 +172,7 @@ impl RaftLoop {
     }
 
     /// Gives a response to the connection it belongs to.
-    fn hand_out(&mut self, answer: &mut Answer) {
+    pub(super) fn hand_out(&mut self, answer: &mut Answer) {
         match &answer.reply {
             Reply::Response(response) => self.observer.on_answer(response),
             Reply::HangUp(error) => self.observer.on_refusal(*error),

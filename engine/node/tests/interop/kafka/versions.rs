@@ -470,8 +470,8 @@ fn kafka_understands_and_answers_every_version_that_we_advertise() -> TestResult
         (ListenerKind::Controller, &kafka.controller),
     ] {
         let offered = offered_by(address);
-        // GetKey is Quorate's own.
-        for (api, versions) in kind.apis().iter().filter(|(api, _)| *api != ApiKey::GetKey) {
+        // The keys from GetKey on are Quorate's own.
+        for (api, versions) in kind.apis().iter().filter(|(api, _)| *api < ApiKey::GetKey) {
             for version in versions.clone() {
                 if !offered.contains(&(api.code(), version)) {
                     left_out.push(format!("{api} v{version}"));

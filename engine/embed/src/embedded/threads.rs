@@ -1,0 +1,116 @@
+//! The first thread of an embedded node, and the thread of its state.
+
+use super::directory::{self, IfEmpty};
+use crate::crew::{self, Crew};
+use crate::link::{Link, LoopEnd};
+use crate::process::{Controls, Process};
+use crate::start::server::{self, Purpose};
+use quorate_config::ServerConfig;
+use quorate_observe::metrics::{LogQueue, RaftMetrics};
+use quorate_ring::Waker;
+use quorate_state::StateMachine;
+use quorate_state::driver::{Applier, Order, Promise, WINDOW_BYTES};
+use quorate_storage::FileDisk;
+use rustix::process::{Resource, getrlimit};
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
+
+/// Runs the node until all its threads have ended. `on_loop_end` gets the result before they do.
+pub(super) fn run<S: StateMachine>(
+    (config, if_empty): (ServerConfig, IfEmpty),
+    applier: Applier<S>,
+    link: Arc<Link>,
+    begun: Arc<Promise<()>>,
+    on_loop_end: impl FnOnce(&Result<(), String>),
+) -> Result<(), String> {
+    let crew = Crew::new(config.node_id);
+    let result = crew.run(|| {
+        directory::prepare(&config, &if_empty, &link.spec).map_err(|error| error.to_string())?;
+        let ((orders, ordered), own) = (channel(), Arc::clone(&link));
+        let started = crew::spawn("apply", move || apply(applier, &ordered, &own));
+        started.map_err(|error| format!("cannot start a thread: {error}"))?;
+        let host = Host {
+            link: Arc::clone(&link),
+            config: config.clone(),
+        };
+        let end = LoopEnd {
+            link,
+            orders,
+            begun: Some(begun),
+        };
+        let refusal = server::run_with(config, Purpose::Production, host, Some(end));
+        refusal
+            .map_err(|error| error.to_string())?
+            .map_or(Ok(()), Err)
+    });
+    // A panic is the cause of all that has followed it.
+    let outcome = || {
+        crew.panic
+            .get()
+            .cloned()
+            .map(Err)
+            .or(result.clone())
+            .unwrap_or(Ok(()))
+    };
+    on_loop_end(&outcome());
+    crew.join();
+    outcome()
+}
+
+fn apply<S: StateMachine>(mut applier: Applier<S>, ordered: &Receiver<Vec<Order>>, link: &Link) {
+    let mut untold_bytes = 0;
+    for mut orders in ordered {
+        for order in orders.drain(..).take_while(|_| !crew::is_over()) {
+            untold_bytes += order.bytes();
+            let report = applier.carry_out(order, &FileDisk);
+            // The loop may wait for room. It is not woken for each commit.
+            if report.map(|report| link.reports.push(report)).is_some()
+                || untold_bytes >= WINDOW_BYTES / 4
+            {
+                untold_bytes = 0;
+                link.wake_loop();
+            }
+        }
+        let _ = link.spare_orders.push(orders);
+    }
+}
+
+/// A process that belongs to another program.
+struct Host {
+    link: Arc<Link>,
+    config: ServerConfig,
+}
+
+impl Process for Host {
+    fn attach(&mut self, controls: Controls) -> io::Result<()> {
+        self.link.controls.get_or_init(|| controls);
+        Ok(())
+    }
+
+    fn log_queue() -> LogQueue {
+        LogQueue {
+            waiting: 0,
+            dropped: 0,
+        }
+    }
+
+    fn on_log_open(&mut self) {
+        directory::describe(&self.config);
+    }
+
+    fn reserve_cpus(&mut self, _: &[usize]) {}
+
+    /// The program keeps at least the other half.
+    fn open_files_max(&mut self) -> usize {
+        let limit = getrlimit(Resource::Nofile).current;
+        limit
+            .and_then(|limit| usize::try_from(limit / 2).ok())
+            .unwrap_or(usize::MAX)
+    }
+
+    fn on_running(&mut self, _: Arc<RaftMetrics>, waker: Waker) -> io::Result<()> {
+        crew::wake_at_end(move || waker.wake());
+        Ok(())
+    }
+}

@@ -1,0 +1,52 @@
+//! The queues between the program's threads, the raft loop and the thread of the state.
+
+use crate::process::Controls;
+use crossbeam_queue::{ArrayQueue, SegQueue};
+use quorate_security::Guard;
+use quorate_state::driver::{Call, Order, Progress, Promise, Report, Spec};
+use std::sync::mpsc::Sender;
+use std::sync::{Arc, OnceLock};
+
+pub(crate) struct Link {
+    pub spec: Spec,
+    pub progress: Arc<Progress>,
+    /// The limit of open calls bounds them, and the window of orders bounds the reports.
+    pub calls: SegQueue<Call>,
+    pub reports: SegQueue<Report>,
+    /// Emptied lists on their way back to the loop.
+    pub spare_orders: ArrayQueue<Vec<Order>>,
+    pub controls: OnceLock<Controls>,
+    pub guard: OnceLock<Arc<Guard>>,
+}
+
+impl Link {
+    pub(crate) fn new(spec: Spec, progress: Arc<Progress>) -> Arc<Self> {
+        Arc::new(Self {
+            spec,
+            progress,
+            calls: SegQueue::new(),
+            reports: SegQueue::new(),
+            spare_orders: ArrayQueue::new(4),
+            controls: OnceLock::new(),
+            guard: OnceLock::new(),
+        })
+    }
+
+    pub(crate) fn wake_loop(&self) {
+        self.controls
+            .get()
+            .and_then(|controls| controls.waker.get())
+            .inspect(|waker| waker.wake());
+    }
+}
+
+/// The raft loop's end. The thread of the state ends when this is dropped.
+pub(crate) struct LoopEnd {
+    pub link: Arc<Link>,
+    pub orders: Sender<Vec<Order>>,
+    /// Ends `Node::start`.
+    pub begun: Option<Arc<Promise<()>>>,
+}
+
+/// Why a node has stopped without a fault.
+pub(crate) const STOPPED_BY_PROGRAM: &str = "the program has stopped it";

@@ -1,0 +1,145 @@
+//! The settings of a node's parts, from its configuration.
+
+use super::Node;
+use quorate_config::meta_properties::FROM_QUORUM;
+use quorate_config::{ServerConfig, uuid};
+use quorate_net::Limits;
+use quorate_net::connection_set::{AnswerBudget, ConnectionCount, RequestBudget, SetLimits};
+use quorate_net::raft_wire::Identity;
+use quorate_raft::{DirectoryId, NodeId, Peer, ReplicaKey};
+use quorate_replica::client_service::{NodeDescription, ServiceOptions};
+use quorate_replica::replica::ReplicaOptions;
+use quorate_state::driver;
+use std::io;
+use std::sync::Arc;
+
+/// Requests of one connection that may get a response out of order inside; more wait in the socket.
+const REQUESTS_IN_FLIGHT_MAX: usize = 1024;
+/// Responses of one connection that its client has not read; above, it is not read from.
+const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
+/// Largest request that is not a Produce.
+const QUESTION_BYTES_MAX: usize = 64 * 1024;
+
+impl Node {
+    pub(super) fn limits(
+        &self,
+        connections_max: usize,
+        kept_bytes_max: usize,
+        fetches_in_flight_max: usize,
+    ) -> SetLimits {
+        SetLimits {
+            connections: ConnectionCount::new(connections_max),
+            requests: RequestBudget::new(self.config.in_flight_bytes_max),
+            answers: AnswerBudget::new(self.config.answers_bytes_max),
+            idle_ms: self.config.connection_idle_ms,
+            connection: Limits {
+                frame_bytes_max: self.config.frame_bytes_max,
+                question_bytes_max: QUESTION_BYTES_MAX,
+                requests_in_flight_max: REQUESTS_IN_FLIGHT_MAX,
+                fetches_in_flight_max,
+                output_bytes_max: OUTPUT_BYTES_MAX,
+                kept_bytes_max,
+            },
+        }
+    }
+
+    pub(super) fn replica_options(&self) -> io::Result<ReplicaOptions> {
+        let config = &self.config;
+        Ok(ReplicaOptions {
+            tail_bytes_max: config.tail_bytes,
+            listener: config.raft_listener().name.clone(),
+            cluster_id: Some(proposed_cluster(&self.meta.cluster_id)?),
+            producer_limits: config.producers,
+            snapshot_interval_bytes: config.snapshot_interval_bytes,
+            log_bytes_max: config.log_bytes_max,
+            catch_up_bytes_per_s: config.catch_up_bytes_per_s,
+            first_conditions: self.purpose.first_conditions(),
+        })
+    }
+
+    pub(super) fn service_options(&self) -> ServiceOptions {
+        ServiceOptions {
+            rules: self.config.batch_rules,
+            node: NodeDescription {
+                configs: self.config.described.clone(),
+                log_dir: self.config.log_dir.display().to_string(),
+            },
+            observer_lag_max_ms: self.config.observer_lag_max_ms,
+            problems: self.shared.problems.clone(),
+            guard: Some(Arc::clone(&self.guard)),
+        }
+    }
+
+    pub(super) fn identity(&self) -> Identity {
+        Identity {
+            node_id: self.config.node_id,
+            directory_id: DirectoryId(self.meta.directory_id),
+            cluster_id: self.meta.cluster_id.clone(),
+            cluster_id_strict: self.config.cluster_id_strict,
+            topic_name: self.config.topic_name.clone(),
+            topic_id: self.config.topic_id,
+            listener_name: self.config.raft_listener().name.clone(),
+            voters: self.config.voters.clone(),
+        }
+    }
+
+    pub(super) fn raft_config(&self, seed: u64) -> quorate_raft::Config {
+        let config = &self.config;
+        let own = &config.raft_listener().advertised;
+        let bootstrap = config
+            .bootstrap_servers
+            .iter()
+            .filter(|server| *server != own);
+        quorate_raft::Config {
+            local: ReplicaKey::new(config.node_id, DirectoryId(self.meta.directory_id)),
+            voters: config.voters.clone(),
+            // Kafka numbers bootstrap servers -2, -3, ...
+            bootstrap: (2..)
+                .zip(bootstrap)
+                .map(|(number, endpoint): (NodeId, _)| Peer {
+                    id: -number,
+                    endpoint: endpoint.clone(),
+                })
+                .collect(),
+            local_endpoint: own.clone(),
+            election_timeout_ms: config.election_timeout_ms,
+            fetch_timeout_ms: config.fetch_timeout_ms,
+            progress_timeout_ms: config.progress_timeout_ms,
+            election_backoff_max_ms: config.election_backoff_max_ms,
+            election_early_jitter_ms: config.election_early_jitter_ms,
+            hand_over: config.hand_over.clone(),
+            request_timeout_ms: config.request_timeout_ms,
+            retry_backoff_ms: config.retry_backoff_ms,
+            retry_backoff_max_ms: config.retry_backoff_max_ms,
+            fetch_max_wait_ms: fetch_max_wait_ms(config),
+            fetch_max_bytes: config.fetch_bytes_max,
+            fetch_pipeline_depth: config.fetch_pipeline_depth,
+            fetch_hw_linger_ms: config.fetch_hw_linger_ms,
+            response_rate_min: quorate_raft::RESPONSE_RATE_MIN,
+            seed: seed ^ (u64::from(config.node_id.unsigned_abs()) << 48),
+        }
+    }
+
+    pub(super) fn state_limits(&self) -> driver::Limits {
+        driver::Limits {
+            frame_bytes_max: self.config.frame_bytes_max,
+            unflushed_bytes_max: self.config.unflushed_bytes_max,
+        }
+    }
+}
+
+/// The id of the cluster; a new one if the quorum is to agree on it.
+fn proposed_cluster(formatted: &str) -> io::Result<String> {
+    match formatted {
+        FROM_QUORUM => Ok(uuid::encode(uuid::random()?)),
+        id => Ok(id.to_owned()),
+    }
+}
+
+/// How long a leader may hold the Fetch of a follower that has everything: Kafka's half second,
+/// or less where timeouts are shorter. A leader counts a follower as present from the Fetch before
+/// its last one, so two of them must fit well into the fetch timeout.
+fn fetch_max_wait_ms(config: &ServerConfig) -> i32 {
+    let longest = (config.fetch_timeout_ms / 4).min(config.request_timeout_ms / 2);
+    i32::try_from(longest.clamp(1, 500)).unwrap_or(500)
+}

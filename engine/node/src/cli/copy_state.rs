@@ -1,0 +1,109 @@
+//! The backup of a state machine: the leader's newest snapshot, and the log after it.
+
+use super::connect::unix_ms;
+use super::error::CliError;
+use quorate_client::{Client, ClientError};
+use quorate_format::{BatchError, BatchHeader, LoggedVoters, STATE_NAME, SavedState};
+use quorate_raft::Offset;
+use quorate_storage::{Backup, DerivedState};
+use quorate_terminal::progress::Meter;
+use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
+use std::io;
+use std::path::Path;
+
+/// Whether the log belongs to a state machine.
+pub(super) async fn has_machine(client: &mut Client) -> Result<bool, CliError> {
+    match client.log_settings().await {
+        Err(ClientError::Unsupported { .. }) => Ok(false),
+        settings => Ok(settings?.iter().any(|(name, _)| name == STATE_NAME)),
+    }
+}
+
+/// Writes the backup.
+pub(super) async fn save_state(
+    client: &mut Client,
+    file: &Path,
+    cluster_id: &str,
+    voters: LoggedVoters,
+    meter: Meter,
+) -> Result<(), CliError> {
+    let plan = client.fetch_state(FetchStateRequest::default()).await?;
+    let derived = plan
+        .bytes
+        .as_deref()
+        .and_then(DerivedState::of_backup)
+        .ok_or_else(incomplete)?;
+    let saved = SavedState {
+        end: plan.state_end,
+        version: plan.state_version,
+    };
+    let states = (derived, (saved.end >= Offset(0)).then_some(saved));
+    let mut backup = Backup::begin_with(
+        file,
+        plan.readable_from,
+        cluster_id,
+        voters,
+        states,
+        unix_ms(),
+    )?;
+    backup.know_epoch(plan.epoch);
+    match copy(client, &plan, &mut backup, meter).await {
+        Ok(end) => Ok(backup.finish(end).map(drop)?),
+        Err(error) => {
+            backup.give_up();
+            Err(error)
+        }
+    }
+}
+
+fn incomplete() -> io::Error {
+    io::Error::other("the leader has sent an incomplete backup. Save again")
+}
+
+/// Returns the end of the copied batches.
+async fn copy(
+    client: &mut Client,
+    plan: &FetchStateResponse,
+    backup: &mut Backup<'_>,
+    mut meter: Meter,
+) -> Result<Offset, CliError> {
+    let (mut offset, mut copied, mut rest) = (plan.snapshot_end, 0, Vec::new());
+    while copied < plan.snapshot_bytes || offset < plan.committed {
+        let position = if copied < plan.snapshot_bytes {
+            copied
+        } else {
+            -1
+        };
+        let response = client
+            .fetch_state(FetchStateRequest {
+                offset,
+                position,
+                epoch: plan.epoch,
+            })
+            .await?;
+        let bytes = response
+            .bytes
+            .filter(|bytes| !bytes.is_empty())
+            .ok_or_else(incomplete)?;
+        copied += bytes.len() as i64;
+        meter.tell(
+            copied.unsigned_abs(),
+            plan.total_bytes.max(copied).unsigned_abs(),
+        );
+        rest.extend_from_slice(&bytes);
+        let mut at = 0;
+        while at < rest.len() {
+            let header = match BatchHeader::parse_whole(&rest[at..]) {
+                Err(BatchError::Cut { .. }) if copied < plan.snapshot_bytes => break,
+                parsed => parsed.map_err(|source| CliError::Batch { offset, source })?,
+            };
+            backup.add(&rest[at..at + header.size])?;
+            at += header.size;
+            if position < 0 {
+                offset = header.end_offset();
+            }
+        }
+        rest.drain(..at);
+    }
+    Ok(offset)
+}

@@ -1,0 +1,58 @@
+//! What the admin listener shows of an embedded state machine.
+
+use super::exposition::{Exposition, Kind};
+use super::health::Check;
+use quorate_replica::replica::MachineReport;
+
+/// States that differ make no node useless, since no node is known to be wrong.
+pub(super) fn check(report: MachineReport) -> Check {
+    let MachineReport {
+        name,
+        version,
+        applied,
+        ..
+    } = report;
+    let has_caught_up = report.lowest_version > 0;
+    let note = match report.differs_at {
+        Some(offset) => format!(". ALARM: the states of the voters differ at offset {offset}"),
+        None if has_caught_up => String::new(),
+        None => ", and has not caught up since its start".to_owned(),
+    };
+    Check::new(
+        "state",
+        has_caught_up,
+        format!("{name}, version {version}, has reached offset {applied}{note}"),
+    )
+}
+
+pub(super) fn write(page: &mut Exposition, report: MachineReport) {
+    for (name, help, value) in [
+        (
+            "quorate_state_version",
+            "Version of the state machine; 0 without one.",
+            report.version.into(),
+        ),
+        (
+            "quorate_state_lowest_version",
+            "All voters run this version or a later one.",
+            report.lowest_version.into(),
+        ),
+        (
+            "quorate_state_applied_offset",
+            "The state has applied the records before this offset.",
+            report.applied.0,
+        ),
+        (
+            "quorate_state_checked_offset",
+            "Last offset at which a majority had the hash of this state.",
+            report.checked.0,
+        ),
+        (
+            "quorate_state_differs",
+            "1 if the states of the voters differ, and no majority agrees.",
+            report.differs_at.is_some().into(),
+        ),
+    ] {
+        page.one(name, Kind::Gauge, help, value);
+    }
+}

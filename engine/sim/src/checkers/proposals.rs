@@ -1,0 +1,115 @@
+//! Each proposal is committed at most once and in its node's order, and its caller hears the truth.
+//! The time in a batch names its proposal.
+
+use quorate_state::Error;
+use std::collections::BTreeMap;
+
+#[derive(Debug)]
+struct Proposed {
+    node: usize,
+    only_in_epoch: Option<u32>,
+    offset: Option<u64>,
+    is_refused: bool,
+}
+
+/// All proposals that were made.
+#[derive(Debug, Default)]
+pub(crate) struct Proposals {
+    all: BTreeMap<i64, Proposed>,
+    /// The last committed one of each node.
+    newest: BTreeMap<usize, i64>,
+}
+
+impl Proposals {
+    /// Returns the time of a new proposal: `now_ms`, or the next one that is free.
+    pub(crate) fn on_proposed(
+        &mut self,
+        node: usize,
+        only_in_epoch: Option<u32>,
+        now_ms: i64,
+    ) -> i64 {
+        let time = self
+            .all
+            .last_key_value()
+            .map_or(now_ms, |(last, _)| now_ms.max(last + 1));
+        self.all.insert(
+            time,
+            Proposed {
+                node,
+                only_in_epoch,
+                offset: None,
+                is_refused: false,
+            },
+        );
+        time
+    }
+
+    pub(crate) fn on_committed(
+        &mut self,
+        time: i64,
+        offset: u64,
+        epoch: u32,
+    ) -> Result<(), String> {
+        let fault = |text| Err(format!("the proposal at offset {offset} {text}"));
+        let Some(proposed) = self.all.get_mut(&time) else {
+            return fault("was never made");
+        };
+        if proposed.offset.replace(offset).is_some() {
+            fault("is committed twice")
+        } else if proposed.is_refused {
+            fault("was reported as not committed")
+        } else if proposed.only_in_epoch.is_some_and(|only| only != epoch) {
+            fault("is committed in another epoch than it has named")
+        } else if self.newest.insert(proposed.node, time) > Some(time) {
+            fault("follows a later one of its node")
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(crate) fn on_result(
+        &mut self,
+        time: i64,
+        result: &Result<u64, Error>,
+    ) -> Result<(), String> {
+        let proposed = self.all.get_mut(&time).expect("it was made");
+        if matches!(result, Err(Error::Unknown(_))) {
+            return Ok(());
+        }
+        proposed.is_refused = result.is_err();
+        match proposed.offset == result.as_ref().ok().copied() {
+            true => Ok(()),
+            false => Err(format!(
+                "a proposal got {result:?}, but its offset is {:?}",
+                proposed.offset
+            )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_broken_promise_is_found() {
+        let mut all = Proposals::default();
+        let [early, good, refused, fenced] =
+            [None, None, None, Some(7)].map(|only| all.on_proposed(1, only, 0));
+        assert!(all.on_result(good, &Ok(5)).is_err());
+        assert_eq!(all.on_committed(good, 5, 1), Ok(()));
+        assert_eq!(all.on_result(good, &Ok(5)), Ok(()));
+        assert_eq!(all.on_result(refused, &Err(Error::Busy)), Ok(()));
+        for (time, words) in [
+            (good, "twice"),
+            (early, "later one"),
+            (refused, "not committed"),
+            (fenced, "another epoch"),
+        ] {
+            assert!(
+                all.on_committed(time, 6, 1).unwrap_err().contains(words),
+                "{words}"
+            );
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! The state machine under test: one state for each node, and a reference that applies the
+//! committed log once. All outputs and snapshots must equal those of the reference.
+
+use quorate_format::{BatchHeader, Decompressor, is_state_check};
+use quorate_raft::Offset;
+use quorate_state::driver::{Applier, Call, Calls, Order, Progress, Report, Spec, apply_batch};
+use quorate_state::{
+    Applied, Committed, Error, Pending, Proposal, Save, Snapshot, StateMachine, Status,
+};
+use quorate_storage::sim_disk::SimDisk;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// A state machine without its type. Errors are texts for its author.
+pub(crate) trait Subject {
+    fn spec(&self) -> Spec;
+    fn is_compacted(&self) -> bool;
+    /// Gives a node a new state.
+    fn start(&mut self, node: usize) -> Arc<Progress>;
+    fn command(&self, random: u64) -> Proposal<'static>;
+    fn propose(
+        &self,
+        calls: &Calls,
+        proposal: &Proposal<'_>,
+        time_ms: i64,
+    ) -> Result<(Call, Pending<Applied<()>>), Error>;
+    /// A read of how far the state has come.
+    fn read(&self, calls: &Calls) -> Result<(Call, Pending<u64>), Error>;
+    /// The end of the last proposal that any node has applied.
+    fn newest_applied(&self) -> u64;
+    /// The reference takes the next committed batch.
+    fn follow(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), String>;
+    fn carry_out(
+        &mut self,
+        node: usize,
+        order: Order,
+        disk: &SimDisk,
+    ) -> Result<Option<Report>, String>;
+    /// The node has applied the whole log, which ends at `end`.
+    fn check_final(&self, node: usize, end: Offset) -> Result<(), String>;
+}
+
+/// A state that keeps its outputs for the check.
+struct Watched<S: StateMachine> {
+    state: S,
+    end: u64,
+    outputs: RefCell<Vec<(u64, S::Output)>>,
+}
+
+impl<S: StateMachine> StateMachine for Watched<S> {
+    const NAME: &'static str = S::NAME;
+    const VERSION: u16 = S::VERSION;
+    const COMPACTED: bool = S::COMPACTED;
+    type Output = ();
+
+    fn apply(&mut self, batch: &Committed<'_>) -> io::Result<()> {
+        self.end = batch.end;
+        self.outputs
+            .get_mut()
+            .push((batch.records[0].0, self.state.apply(batch)?));
+        Ok(())
+    }
+
+    fn snapshot(&self) -> Option<Save> {
+        self.state.snapshot()
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
+        self.end = snapshot.end;
+        self.state.restore(snapshot)
+    }
+
+    fn on_status(&mut self, status: &Status) {
+        self.state.on_status(status);
+    }
+
+    fn on_request(&mut self, _: &[u8]) -> Vec<u8> {
+        self.end.to_be_bytes().to_vec()
+    }
+}
+
+pub(crate) struct Typed<S: StateMachine> {
+    new: Rc<dyn Fn() -> S>,
+    command: Rc<dyn Fn(u64) -> Proposal<'static>>,
+    appliers: BTreeMap<usize, Applier<Watched<S>>>,
+    newest_applied: u64,
+    reference: S,
+    /// Those of the reference, by the first offset of their proposals.
+    outputs: BTreeMap<u64, S::Output>,
+    /// Its snapshots at the checks of the log, by their ends.
+    sums: BTreeMap<u64, Option<u32>>,
+}
+
+impl<S: StateMachine> Typed<S> {
+    pub(crate) fn new(
+        new: Rc<dyn Fn() -> S>,
+        command: Rc<dyn Fn(u64) -> Proposal<'static>>,
+    ) -> Self {
+        Self {
+            reference: new(),
+            new,
+            command,
+            appliers: BTreeMap::new(),
+            newest_applied: 0,
+            outputs: BTreeMap::new(),
+            sums: BTreeMap::new(),
+        }
+    }
+}
+
+/// The checksum of a snapshot of `state`, if it makes one.
+fn sum_of(state: &impl StateMachine) -> Result<Option<u32>, String> {
+    let Some(save) = state.snapshot() else {
+        return Ok(None);
+    };
+    let mut bytes = Vec::new();
+    save(&mut bytes).map_err(|error| format!("the state cannot save itself: {error}"))?;
+    Ok(Some(quorate_format::crc32c(&bytes)))
+}
+
+fn compare(
+    state: &impl StateMachine,
+    expected: Option<u32>,
+    end: u64,
+    advice: &str,
+) -> Result<(), String> {
+    match sum_of(state)? == expected {
+        true => Ok(()),
+        false => Err(format!(
+            "the snapshot at offset {end} differs from that of a reference state. {advice}"
+        )),
+    }
+}
+
+const SAME_BYTES: &str = "The same proposals must lead to the same bytes, in the same order";
+const WHOLE_STATE: &str = "It was just restored, and restore must replace the whole state";
+
+impl<S: StateMachine<Output: PartialEq + Debug>> Subject for Typed<S> {
+    fn spec(&self) -> Spec {
+        Spec::of::<S>().unwrap_or_else(|fault| panic!("{fault}"))
+    }
+
+    fn is_compacted(&self) -> bool {
+        S::COMPACTED
+    }
+
+    fn start(&mut self, node: usize) -> Arc<Progress> {
+        let state = Watched {
+            state: (self.new)(),
+            end: 0,
+            outputs: RefCell::default(),
+        };
+        self.appliers.insert(node, Applier::new(state));
+        self.appliers[&node].progress()
+    }
+
+    fn command(&self, random: u64) -> Proposal<'static> {
+        (self.command)(random)
+    }
+
+    fn propose(
+        &self,
+        calls: &Calls,
+        proposal: &Proposal<'_>,
+        time_ms: i64,
+    ) -> Result<(Call, Pending<Applied<()>>), Error> {
+        calls.propose::<Watched<S>>(proposal, time_ms)
+    }
+
+    fn read(&self, calls: &Calls) -> Result<(Call, Pending<u64>), Error> {
+        calls.read(false, |state: &Watched<S>| state.end)
+    }
+
+    fn newest_applied(&self) -> u64 {
+        self.newest_applied
+    }
+
+    fn follow(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), String> {
+        let offset = header.base_offset.0.cast_unsigned();
+        let apply = || apply_batch(&mut self.reference, &mut Decompressor::new(), header, batch);
+        let output = std::panic::catch_unwind(std::panic::AssertUnwindSafe(apply))
+            .map_err(|panic| {
+                format!(
+                    "apply panicked at offset {offset}: {}",
+                    quorate_state::driver::panic_text(&*panic)
+                )
+            })?
+            .map_err(|error| format!("apply failed at offset {offset}: {error}"))?;
+        self.outputs.extend(output.map(|output| (offset, output)));
+        if is_state_check(batch) {
+            self.sums.insert(offset + 1, sum_of(&self.reference)?);
+        }
+        Ok(())
+    }
+
+    fn carry_out(
+        &mut self,
+        node: usize,
+        order: Order,
+        disk: &SimDisk,
+    ) -> Result<Option<Report>, String> {
+        let (applier, is_load) = (
+            self.appliers.get_mut(&node).expect("it runs"),
+            order.is_load(),
+        );
+        let report = applier.carry_out(order, disk);
+        let state = applier.state();
+        // A compacted snapshot has only some of the records, so their outputs differ.
+        for (offset, found) in state.outputs.take().into_iter().filter(|_| !is_load) {
+            self.newest_applied = self.newest_applied.max(state.end);
+            let expected = self
+                .outputs
+                .get(&offset)
+                .ok_or_else(|| format!("offset {offset} was applied before its commit"))?;
+            if found != *expected {
+                return Err(format!(
+                    "the output at offset {offset} is {found:?}, but a reference state gave \
+                     {expected:?}. Either apply is not deterministic, or a snapshot lacks a part \
+                     of the state"
+                ));
+            }
+        }
+        if let Some(Report::View(_) | Report::Loaded(_)) = report
+            && let Some((end, sum)) = self
+                .sums
+                .get_key_value(&applier.progress().status().applied)
+        {
+            compare(
+                state,
+                *sum,
+                *end,
+                if is_load { WHOLE_STATE } else { SAME_BYTES },
+            )?;
+        }
+        Ok(report)
+    }
+
+    fn check_final(&self, node: usize, end: Offset) -> Result<(), String> {
+        compare(
+            self.appliers[&node].state(),
+            sum_of(&self.reference)?,
+            end.0.cast_unsigned(),
+            SAME_BYTES,
+        )
+    }
+}

@@ -1,0 +1,146 @@
+//! A leader serves FetchState: its newest snapshot and the log after it, for a backup.
+
+use super::context::{Context, HOLD_MS, NO_MAJORITY, NOT_LEADER, Outbox, Requester};
+use bytes::Bytes;
+use quorate_raft::{ErrorCode, Instant, Offset, Round};
+use quorate_replica::replica::{CommittedRead, ReadId};
+use quorate_wire::ApiKey::FetchState;
+use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
+use std::collections::VecDeque;
+
+const READ_BYTES: usize = 1024 * 1024;
+/// Requests in flight. Each backup has one.
+const OPEN_MAX: usize = 4;
+/// The log stays so long after a request.
+const KEEP_MS: u64 = 10_000;
+
+#[derive(Default)]
+pub(super) struct Backups {
+    beginning: VecDeque<(Requester, Round, Instant)>,
+    reading: Vec<(ReadId, Requester)>,
+    /// Responses from memory in this turn. No budget knows them yet.
+    served: usize,
+    /// The lowest offset that was needed lately, and until when that counts.
+    needed: Option<(Offset, Instant)>,
+}
+
+impl Backups {
+    /// The log must stay from here on.
+    pub(super) fn needed_from(&self, now: Instant) -> Offset {
+        self.needed
+            .filter(|(_, until)| now < *until)
+            .map_or(Offset(i64::MAX), |(from, _)| from)
+    }
+
+    fn need(&mut self, now: Instant, from: Offset) {
+        if from <= self.needed_from(now) {
+            self.needed = Some((from, now.plus_ms(KEEP_MS)));
+        }
+    }
+
+    /// `has_room`: the memory for responses is not used up.
+    pub(super) fn take(
+        &mut self,
+        cx: &mut Context,
+        to: Requester,
+        request: &FetchStateRequest,
+        has_room: bool,
+    ) {
+        let (now, from) = (cx.now, request.offset);
+        let Some(committed) = cx.committed_as_leader() else {
+            return cx.out.send_away(to, FetchState, NOT_LEADER);
+        };
+        let read = match u64::try_from(request.position) {
+            _ if !has_room
+                || self.beginning.len() + self.reading.len() + self.served >= OPEN_MAX =>
+            {
+                CommittedRead::Busy
+            }
+            _ if from < Offset(0) => {
+                let round = cx.replica.begin_round(now).expect("this node leads");
+                return self
+                    .beginning
+                    .push_back((to, round, now.instant.plus_ms(HOLD_MS)));
+            }
+            Ok(_) if request.epoch != cx.raft().epoch() => CommittedRead::OutOfRange,
+            Ok(position) => cx.replica.lend_snapshot(now, from, position, READ_BYTES),
+            Err(_) => cx.replica.lend_log(from, READ_BYTES, committed),
+        };
+        match read {
+            CommittedRead::Records(batches) => {
+                self.served += 1;
+                respond(cx.out, to, batches.concat().into());
+            }
+            CommittedRead::Pending(id) => self.reading.push((id, to)),
+            CommittedRead::OutOfRange => {
+                let text = "the leader has changed, or has removed this part. Save again";
+                return cx
+                    .out
+                    .refuse(to, FetchState, ErrorCode::OFFSET_OUT_OF_RANGE, text);
+            }
+            _ => {
+                return cx.out.refuse(
+                    to,
+                    FetchState,
+                    ErrorCode::OFFSET_NOT_AVAILABLE,
+                    "the leader is busy",
+                );
+            }
+        }
+        self.need(now.instant, from);
+    }
+
+    pub(super) fn on_read(&mut self, out: &mut Outbox, id: ReadId, read: Result<Bytes, ErrorCode>) {
+        let Some((_, to)) = self.reading.extract_if(.., |(own, _)| *own == id).next() else {
+            return;
+        };
+        match read {
+            Ok(bytes) => respond(out, to, bytes),
+            Err(error) => out.refuse(to, FetchState, error, "the leader cannot read its disk"),
+        }
+    }
+
+    /// Begins the backups whose rounds are confirmed.
+    pub(super) fn begin(&mut self, cx: &mut Context) {
+        self.served = 0;
+        while let Some(&(to, round, deadline)) = self.beginning.front() {
+            match cx.raft().is_confirmed(round).then(|| plan(cx)).flatten() {
+                Some(plan) => {
+                    self.need(cx.now.instant, plan.snapshot_end);
+                    cx.out.respond(to, plan);
+                }
+                None if deadline > cx.now.instant => return,
+                None => cx.out.send_away(to, FetchState, NO_MAJORITY),
+            }
+            self.beginning.pop_front();
+        }
+    }
+}
+
+fn respond(out: &mut Outbox, to: Requester, bytes: Bytes) {
+    out.respond(
+        to,
+        FetchStateResponse {
+            bytes: Some(bytes),
+            ..Default::default()
+        },
+    );
+}
+
+fn plan(cx: &Context) -> Option<FetchStateResponse> {
+    let mut plan = FetchStateResponse {
+        bytes: Some(cx.replica.derived_state()?.for_backup().into()),
+        epoch: cx.raft().epoch(),
+        committed: cx.committed_as_leader()?,
+        ..Default::default()
+    };
+    if let Some(info) = cx.replica.snapshot() {
+        (plan.snapshot_end, plan.snapshot_bytes) = (info.id.offset, info.bytes.cast_signed());
+        plan.readable_from = info.readable_from.unwrap_or_default();
+        info.state
+            .inspect(|saved| (plan.state_end, plan.state_version) = (saved.end, saved.version));
+    }
+    plan.total_bytes =
+        plan.snapshot_bytes + cx.replica.bytes_after(plan.snapshot_end).cast_signed();
+    Some(plan)
+}

@@ -1,0 +1,177 @@
+//! A leader serves the Propose requests of other nodes. All of this is forgotten with its epoch.
+
+use super::context::{Context, HOLD_MS, NO_MAJORITY, NOT_LEADER, Outbox, Requester, number_of};
+use quorate_format::inspect_proposed;
+use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Round};
+use quorate_replica::replica::ProduceError;
+use quorate_wire::ApiKey;
+use quorate_wire::propose::{NodeState, Numbers, ProposeRequest, ProposeResponse};
+use std::collections::{BTreeMap, VecDeque};
+
+/// Rows of refused proposals that a node may leave unacknowledged.
+const REFUSED_MAX: usize = 256;
+
+/// The proposals of one process.
+#[derive(Default)]
+struct Session {
+    handled: i64,
+    /// The end of the last one in the log.
+    end: Offset,
+    refused: Vec<Numbers>,
+}
+
+struct Waiting {
+    to: Requester,
+    response: ProposeResponse,
+    round: Option<Round>,
+    end: Offset,
+    deadline: Instant,
+}
+
+#[derive(Default)]
+pub(super) struct Leading {
+    sessions: BTreeMap<(NodeId, i64), Session>,
+    waiting: VecDeque<Waiting>,
+    /// Those of the other voters, each with the start id of its process.
+    states: BTreeMap<NodeId, (u64, NodeState)>,
+}
+
+impl Leading {
+    /// `own` is the state of this node, if the request has one.
+    pub(super) fn take(
+        &mut self,
+        cx: &mut Context,
+        to: Requester,
+        mut request: ProposeRequest,
+        own: Option<NodeState>,
+    ) {
+        let sender = match cx.sender(request.epoch, request.node_id, request.start) {
+            Ok(sender) => sender,
+            Err(text) => return cx.out.send_away(to, ApiKey::Propose, text),
+        };
+        if let Some(state) = request
+            .states
+            .pop()
+            .filter(|_| cx.raft().voters().contains(sender))
+        {
+            self.states.insert(
+                sender.id,
+                (
+                    request.start.cast_unsigned(),
+                    NodeState {
+                        node_id: sender.id,
+                        ..state
+                    },
+                ),
+            );
+        }
+        let states = own.map_or(Vec::new(), |own| self.states_of_voters(cx, own));
+        // Before the appends, so that their acknowledgements count for it.
+        let round = request
+            .has_reads
+            .then(|| cx.replica.begin_round(cx.now))
+            .flatten();
+        let session = self.sessions.entry((sender.id, request.start)).or_default();
+        let trouble = session.append(cx, &request).err();
+        let mut response = ProposeResponse {
+            handled: session.handled,
+            refused: session.refused.clone(),
+            states,
+            ..Default::default()
+        };
+        if trouble.is_some() {
+            (response.error_code, response.error_message) =
+                (ErrorCode::NOT_ENOUGH_REPLICAS, trouble);
+            return cx.out.respond(to, response);
+        }
+        self.waiting.push_back(Waiting {
+            to,
+            response,
+            round,
+            end: session.end,
+            deadline: cx.now.instant.plus_ms(HOLD_MS),
+        });
+    }
+
+    /// The states that the present processes of the voters have sent, and `own`.
+    pub(super) fn states_of_voters(&mut self, cx: &Context, own: NodeState) -> Vec<NodeState> {
+        let raft = cx.raft();
+        self.states.retain(|id, (start, _)| {
+            raft.replica_with_start(cx.now.instant, *id, *start)
+                .is_some_and(|key| raft.voters().contains(key))
+        });
+        self.states
+            .values()
+            .map(|(_, state)| state.clone())
+            .chain([own])
+            .collect()
+    }
+
+    /// Responds to the requests that are committed and confirmed, or late.
+    pub(super) fn respond(&mut self, cx: &mut Context) {
+        let committed = cx.committed_as_leader();
+        self.waiting.retain_mut(|one| {
+            let is_confirmed = || one.round.is_none_or(|round| cx.raft().is_confirmed(round));
+            match committed.filter(|committed| *committed >= one.end && is_confirmed()) {
+                Some(committed) => one.response.committed = committed,
+                None if one.deadline > cx.now.instant => return true,
+                None => {
+                    one.response.error_code = ErrorCode::REQUEST_TIMED_OUT;
+                    one.response.error_message = Some(NO_MAJORITY.to_owned());
+                }
+            }
+            cx.out.respond(one.to, std::mem::take(&mut one.response));
+            false
+        });
+    }
+
+    pub(super) fn end(&mut self, out: &mut Outbox) {
+        for one in std::mem::take(self).waiting {
+            out.send_away(one.to, ApiKey::Propose, NOT_LEADER);
+        }
+    }
+}
+
+impl Session {
+    /// Appends the batches that are new. The error says why the rest must be sent again.
+    fn append(&mut self, cx: &mut Context, request: &ProposeRequest) -> Result<(), String> {
+        self.refused.retain(|row| row.last > request.known);
+        if request.after > self.handled {
+            return Err("an earlier request has not reached the leader".to_owned());
+        }
+        let mut rest = request.batches.as_deref().unwrap_or_default();
+        if !rest.is_empty() && !cx.disk_has_room() {
+            return Err("the disk of the leader is behind".to_owned());
+        }
+        while !rest.is_empty() {
+            let header = inspect_proposed(rest).map_err(|error| error.to_string())?;
+            let batch = rest.split_off(..header.size).expect("it is whole");
+            let number = number_of(header.base_sequence, request.last);
+            if number <= self.handled {
+                continue;
+            }
+            match cx
+                .replica
+                .append_proposal(cx.now, batch, header.count.unsigned_abs())
+            {
+                Ok(()) => self.end = cx.raft().log_end_offset(),
+                Err(ProduceError::QuotaUsedUp { .. }) if self.refused.len() < REFUSED_MAX => {
+                    match self
+                        .refused
+                        .last_mut()
+                        .filter(|row| row.last == self.handled)
+                    {
+                        Some(row) => row.last = number,
+                        None => self.refused.push(Numbers {
+                            first: number,
+                            last: number,
+                        }),
+                    }
+                }
+                Err(error) => return Err(format!("the leader says: {error}")),
+            }
+            self.handled = number;
+        }
+        Ok(())
+    }
+}

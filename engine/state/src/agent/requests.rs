@@ -1,0 +1,195 @@
+//! Requests to the leader's state: those of this node, and those that it serves as the leader.
+
+use super::context::{Context, NOT_LEADER, Outbox, RETRY_MS, Requester, View};
+use crate::error::Error;
+use crate::order::Step;
+use crate::pending::Promise;
+use bytes::Bytes;
+use quorate_raft::{ErrorCode, Instant, Offset, Round};
+use quorate_wire::ApiKey;
+use quorate_wire::ask_state::{AskStateRequest, AskStateResponse};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
+/// The requests that a node has in flight, and that a leader holds.
+const SENT_MAX: usize = 256;
+const SERVED_MAX: usize = 4096;
+
+pub(super) struct Own {
+    pub request: Bytes,
+    pub deadline: Instant,
+    pub caller: Arc<Promise<Vec<u8>>>,
+}
+
+struct Served {
+    id: u64,
+    request: Bytes,
+    round: Round,
+    /// The high watermark at its confirmation.
+    end: Option<Offset>,
+}
+
+#[derive(Default)]
+pub(super) struct Requests {
+    unsent: VecDeque<Own>,
+    sent: BTreeMap<u64, Own>,
+    pub retry_at: Option<Instant>,
+    /// At the leader, until the applier gets them.
+    served: VecDeque<Served>,
+    /// The other nodes that wait for responses.
+    senders: BTreeMap<u64, Requester>,
+}
+
+impl Requests {
+    pub(super) fn take_own(&mut self, own: Own) {
+        self.unsent.push_back(own);
+    }
+
+    pub(super) fn take(&mut self, cx: &mut Context, to: Requester, request: AskStateRequest) {
+        match cx.sender(request.epoch, request.node_id, request.start) {
+            Ok(_) if self.served.len() < SERVED_MAX => {
+                let id = cx.out.next_id();
+                self.senders.insert(id, to);
+                // A copy keeps no buffer of the connection.
+                self.hold(
+                    cx,
+                    id,
+                    Bytes::copy_from_slice(&request.request.unwrap_or_default()),
+                );
+            }
+            Ok(_) => cx
+                .out
+                .send_away(to, ApiKey::AskState, "the leader's state is behind"),
+            Err(text) => cx.out.send_away(to, ApiKey::AskState, text),
+        }
+    }
+
+    fn hold(&mut self, cx: &mut Context, id: u64, request: Bytes) {
+        let round = cx.replica.begin_round(cx.now).expect("this node leads");
+        self.served.push_back(Served {
+            id,
+            request,
+            round,
+            end: None,
+        });
+    }
+
+    pub(super) fn send(&mut self, cx: &mut Context, view: View) {
+        self.retry_at.take_if(|at| *at <= cx.now.instant);
+        let may_send = view.leader.is_some() && self.retry_at.is_none();
+        while may_send
+            && self.sent.len() < SENT_MAX
+            && self.served.len() < SERVED_MAX
+            && let Some(own) = self.unsent.pop_front()
+        {
+            let id = cx.out.next_id();
+            if view.leads {
+                self.hold(cx, id, own.request.clone());
+            } else {
+                let request = AskStateRequest {
+                    epoch: view.epoch,
+                    node_id: cx.raft().node_id(),
+                    start: cx.setup.start.cast_signed(),
+                    request: Some(own.request.clone()),
+                };
+                cx.send(id, request, own.deadline);
+            }
+            self.sent.insert(id, own);
+        }
+    }
+
+    /// Passes the confirmed requests to a state that leads, and has orders up to `fed`.
+    pub(super) fn serve(&mut self, cx: &mut Context, fed: Offset) {
+        let confirmed = self.served.partition_point(|one| one.end.is_some());
+        for one in self
+            .served
+            .range_mut(confirmed..)
+            .take_while(|one| cx.raft().is_confirmed(one.round))
+        {
+            one.end = cx.committed_as_leader();
+        }
+        // Batches may fill the window, so these have as much again.
+        while cx.backlog() < 2 * crate::order::WINDOW_BYTES
+            && let Some(one) = self
+                .served
+                .pop_front_if(|one| one.end.is_some_and(|end| end <= fed))
+        {
+            cx.out.order(Step::Request(one.id, one.request));
+        }
+    }
+
+    /// The state of this node has responded.
+    pub(super) fn on_served(&mut self, cx: &mut Context, id: u64, bytes: Vec<u8>) {
+        let mut response = AskStateResponse::default();
+        if bytes.len() <= RESPONSE_BYTES_MAX {
+            response.response = Some(bytes.into());
+        } else {
+            response.error_code = ErrorCode::MESSAGE_TOO_LARGE;
+            response.error_message = Some(format!(
+                "on_request has returned {} bytes, and the limit is {RESPONSE_BYTES_MAX}",
+                bytes.len()
+            ));
+        }
+        match self.senders.remove(&id) {
+            Some(to) => cx.out.respond(to, response),
+            None => self.on_response(cx.now.instant, id, Some(response)),
+        }
+    }
+
+    pub(super) fn awaits(&self, id: u64) -> bool {
+        self.sent.contains_key(&id)
+    }
+
+    pub(super) fn on_response(
+        &mut self,
+        now: Instant,
+        id: u64,
+        response: Option<AskStateResponse>,
+    ) {
+        let Some(own) = self.sent.remove(&id) else {
+            return;
+        };
+        match response.map(|response| (response.error_code, response)) {
+            Some((ErrorCode::NONE, done)) => own
+                .caller
+                .finish(Ok(done.response.unwrap_or_default().into())),
+            Some((ErrorCode::MESSAGE_TOO_LARGE, failed)) => {
+                own.caller.finish(Err(Error::Invalid(
+                    failed.error_message.unwrap_or_default(),
+                )));
+            }
+            _ => {
+                self.unsent.push_back(own);
+                self.retry_at = Some(now.plus_ms(2 * RETRY_MS));
+            }
+        }
+    }
+
+    /// The leader has changed, so all requests go to the next one.
+    pub(super) fn on_view(&mut self, out: &mut Outbox) {
+        self.served.clear();
+        for to in std::mem::take(&mut self.senders).into_values() {
+            out.send_away(to, ApiKey::AskState, NOT_LEADER);
+        }
+        self.unsent
+            .extend(std::mem::take(&mut self.sent).into_values());
+    }
+
+    /// Ends those whose time is over. Returns the next deadline.
+    pub(super) fn expire(&mut self, now: Instant, error: &Error) -> Option<Instant> {
+        let stays = |own: &Own| {
+            if own.deadline <= now {
+                own.caller.finish(Err(error.clone()));
+            }
+            own.deadline > now
+        };
+        self.unsent.retain(stays);
+        self.sent.retain(|_, own| stays(own));
+        self.unsent
+            .iter()
+            .chain(self.sent.values())
+            .map(|own| own.deadline)
+            .min()
+    }
+}

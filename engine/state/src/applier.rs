@@ -1,0 +1,229 @@
+//! Owns the state, and carries the agent's orders out. Each order may block.
+
+use crate::machine::{Snapshot, StateMachine};
+use crate::order::{Order, Progress, Report, Step};
+use crate::pending::{Caller, Promise};
+use crate::record::{Applied, Committed, Record};
+use quorate_format::{BatchHeader, Decompressor, SavedState, StateBatch};
+use quorate_raft::Offset;
+use quorate_storage::{Disk, SnapshotInfo, StateReader, StateSave, read_state};
+use smallvec::SmallVec;
+use std::any::Any;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// The message of a panic.
+#[must_use]
+pub fn panic_text(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    text.or(panic.downcast_ref().copied())
+        .unwrap_or("no message")
+}
+
+/// Applies a batch of the log. `None`: it has nothing for a state.
+pub fn apply_batch<S: StateMachine>(
+    state: &mut S,
+    decompressor: &mut Decompressor,
+    header: &BatchHeader,
+    batch: &[u8],
+) -> io::Result<Option<S::Output>> {
+    if header.is_control() || header.count == 0 {
+        return Ok(None);
+    }
+    let mut records = SmallVec::<[_; 4]>::new();
+    for stored in decompressor.records(batch).map_err(io::Error::other)? {
+        let stored = stored.map_err(io::Error::other)?;
+        records.push((stored.offset.0.cast_unsigned(), Record::of(&stored)));
+    }
+    let committed = Committed {
+        records: &records,
+        end: header.end_offset().0.cast_unsigned(),
+        epoch: header.epoch.0.cast_unsigned(),
+        time_ms: header.max_timestamp,
+    };
+    state.apply(&committed).map(Some)
+}
+
+/// The state, and how far it has come.
+pub struct Applier<S> {
+    state: S,
+    next: Offset,
+    progress: Arc<Progress>,
+    decompressor: Decompressor,
+    /// The method of the state that runs, and its offset.
+    running: (&'static str, Offset),
+    has_failed: bool,
+}
+
+impl<S: StateMachine> Applier<S> {
+    /// Continues where `state` says.
+    pub fn new(state: S) -> Self {
+        let next = Offset(i64::try_from(state.next_offset()).unwrap_or(i64::MAX));
+        let mut applier = Self {
+            state,
+            next,
+            progress: Arc::default(),
+            decompressor: Decompressor::new(),
+            running: ("", next),
+            has_failed: false,
+        };
+        applier.reach(next);
+        applier
+    }
+
+    /// For the agent and the program.
+    pub fn progress(&self) -> Arc<Progress> {
+        Arc::clone(&self.progress)
+    }
+
+    /// The state.
+    pub fn state(&self) -> &S {
+        &self.state
+    }
+
+    /// Carries an order out. A report must go to the agent.
+    pub fn carry_out(&mut self, order: Order, disk: &impl Disk) -> Option<Report> {
+        if self.has_failed {
+            return None;
+        }
+        let bytes = order.bytes();
+        let result = catch_unwind(AssertUnwindSafe(|| self.take_step(order.0, disk)));
+        self.progress.done_bytes.fetch_add(bytes, Ordering::Release);
+        let (verb, cause) = match result {
+            Ok(Ok(report)) => return report,
+            Ok(Err(error)) => ("failed", error.to_string()),
+            Err(panic) => ("panicked", panic_text(&*panic).to_owned()),
+        };
+        self.has_failed = true;
+        let ((method, offset), name) = (self.running, S::NAME);
+        Some(Report::Failed(format!(
+            "{method} of the state machine {name:?} {verb} at offset {offset}: {cause}"
+        )))
+    }
+
+    fn take_step(&mut self, step: Step, disk: &impl Disk) -> io::Result<Option<Report>> {
+        match step {
+            Step::Apply(batch, caller) => self.apply(&batch, caller.as_deref())?,
+            Step::Read(query) => query(&self.state),
+            Step::Request(number, request) => {
+                self.running = ("on_request", self.next);
+                return Ok(Some(Report::Response(
+                    number,
+                    self.state.on_request(&request),
+                )));
+            }
+            Step::Status(mut status) => {
+                self.running = ("on_status", self.next);
+                status.applied = self.next.0.cast_unsigned();
+                status.committed = self
+                    .progress
+                    .committed
+                    .load(Ordering::Acquire)
+                    .max(status.applied);
+                self.state.on_status(&status);
+                if status.leads {
+                    self.progress
+                        .led_epoch
+                        .store(status.epoch, Ordering::Release);
+                }
+            }
+            Step::Save => {
+                self.running = ("snapshot", self.next);
+                let saved = SavedState {
+                    end: self.next,
+                    version: S::VERSION,
+                };
+                let view = self
+                    .state
+                    .snapshot()
+                    .map(|save| StateSave::new(saved, save));
+                return Ok(view.map(|view| Report::View(Arc::new(view))));
+            }
+            Step::Load(path, info) => {
+                let loaded = read_state(disk, &path, &info, |reader| self.load(&info, reader));
+                let with_path = |error| io::Error::other(format!("{}: {error}", path.display()));
+                let report = loaded.unwrap_or_else(|error| Ok(Report::Unreadable(error)));
+                return report.map(Some).map_err(with_path);
+            }
+        }
+        Ok(None)
+    }
+
+    fn reach(&mut self, next: Offset) {
+        self.next = next;
+        self.progress
+            .applied
+            .store(next.0.cast_unsigned(), Ordering::Release);
+    }
+
+    /// Applies a batch, unless the state has it.
+    fn apply(&mut self, batch: &[u8], caller: Option<&dyn Caller>) -> io::Result<()> {
+        let header = BatchHeader::parse(batch).map_err(io::Error::other)?;
+        if header.end_offset() <= self.next {
+            return Ok(());
+        }
+        if header.base_offset < self.next {
+            self.running = ("next_offset", self.next);
+            return Err(io::Error::other(
+                "no batch of this log ends there. Remove the state's own files",
+            ));
+        }
+        self.running = ("apply", header.base_offset);
+        let output = apply_batch(&mut self.state, &mut self.decompressor, &header, batch)?;
+        self.reach(header.end_offset());
+        if let Some((caller, output)) = caller.zip(output) {
+            let promise = (caller as &dyn Any).downcast_ref::<Promise<Applied<S::Output>>>();
+            promise
+                .expect("a node has one type of state")
+                .finish(Ok(Applied {
+                    offset: header.base_offset.0.cast_unsigned(),
+                    epoch: header.epoch.0.cast_unsigned(),
+                    output,
+                }));
+        }
+        Ok(())
+    }
+
+    fn load(&mut self, info: &SnapshotInfo, reader: &mut StateReader<'_>) -> io::Result<Report> {
+        // Without the clearing, keys whose tombstones have expired would live on.
+        let cleared = S::COMPACTED.then_some(SavedState {
+            end: Offset(0),
+            version: S::VERSION,
+        });
+        self.running = ("restore", info.id.offset);
+        if let Some(SavedState { end, version }) = info.state.or(cleared) {
+            if version > S::VERSION {
+                return Err(io::Error::other(format!(
+                    "version {version} has saved it, but this program has version {}. Start the \
+                     newer program",
+                    S::VERSION
+                )));
+            }
+            self.state.restore(&mut Snapshot {
+                end: end.0.cast_unsigned(),
+                version,
+                bytes: reader,
+            })?;
+            self.reach(end);
+        }
+        let has_begun = info.state.is_none() && self.next > Offset(0);
+        let known = self.next;
+        while let Some(batch) = reader.next_batch()? {
+            match StateBatch::decode(batch) {
+                Some(StateBatch::Restore(at)) if !has_begun || at > known => {
+                    self.running = ("on_backup_restored", at);
+                    self.state.on_backup_restored(at.0.cast_unsigned())?;
+                }
+                Some(_) => {}
+                None => self.apply(batch, None)?,
+            }
+        }
+        self.reach(info.id.offset);
+        let own = info
+            .state
+            .filter(|saved| saved.version == S::VERSION && saved.end == self.next);
+        Ok(Report::Loaded(own.map(|saved| (saved.end, reader.hash))))
+    }
+}

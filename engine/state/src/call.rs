@@ -1,0 +1,149 @@
+//! Makes the calls of a program, on the program's threads, and bounds their memory.
+
+use crate::applier::panic_text;
+use crate::error::Error;
+use crate::machine::StateMachine;
+use crate::order::Query;
+use crate::pending::{Caller, Pending, Promise, Share};
+use crate::record::{Applied, Proposal};
+use bytes::Bytes;
+use quorate_format::BATCH_BYTES_MAX;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// The memory of a call beside its bytes.
+const CALL_BYTES: usize = 512;
+/// The part of a frame that is not batches, at most.
+pub(crate) const FRAME_EXTRA_BYTES: usize = 1024;
+const REQUEST_BYTES_MAX: usize = 32 * 1024;
+
+/// A call on its way to the agent.
+pub struct Call(pub(crate) Kind);
+
+pub(crate) enum Kind {
+    Propose {
+        batch: Vec<u8>,
+        only_in_epoch: Option<u32>,
+        timeout: Duration,
+        caller: Arc<dyn Caller>,
+    },
+    Read {
+        query: Query,
+        is_stale: bool,
+        caller: Arc<dyn Caller>,
+    },
+    Ask(Bytes, Arc<Promise<Vec<u8>>>),
+}
+
+impl Call {
+    /// Ends a call that no agent will take.
+    pub fn refuse(self, error: Error) {
+        match self.0 {
+            Kind::Propose { caller, .. } | Kind::Read { caller, .. } => caller.fail(error),
+            Kind::Ask(_, caller) => caller.fail(error),
+        }
+    }
+}
+
+type Made<T> = Result<(Call, Pending<T>), Error>;
+
+/// The limits of one node's calls.
+pub struct Calls {
+    open_bytes: Arc<AtomicUsize>,
+    open_bytes_max: usize,
+    batch_bytes_max: usize,
+}
+
+impl Calls {
+    /// For a node with `quorate.in.flight.max.bytes` and `quorate.frame.max.bytes`.
+    #[must_use]
+    pub fn new(open_bytes_max: usize, frame_bytes_max: usize) -> Self {
+        let batch_bytes_max = BATCH_BYTES_MAX.min(frame_bytes_max - FRAME_EXTRA_BYTES);
+        Self {
+            open_bytes: Arc::default(),
+            open_bytes_max,
+            batch_bytes_max,
+        }
+    }
+
+    fn share(&self, bytes: usize) -> Result<Share, Error> {
+        let share = Share(Arc::clone(&self.open_bytes), bytes + CALL_BYTES);
+        let open = self.open_bytes.fetch_add(share.1, Ordering::Relaxed) + share.1;
+        (open <= self.open_bytes_max)
+            .then_some(share)
+            .ok_or(Error::Busy)
+    }
+
+    /// A proposal with the time of now, in ms since 1970.
+    pub fn propose<S: StateMachine>(
+        &self,
+        proposal: &Proposal<'_>,
+        time_ms: i64,
+    ) -> Made<Applied<S::Output>> {
+        let batch = proposal
+            .encode(time_ms, self.batch_bytes_max, S::COMPACTED)
+            .map_err(Error::Invalid)?;
+        let (caller, pending) = Promise::holding(Some(self.share(batch.len())?));
+        let Proposal {
+            only_in_epoch,
+            timeout,
+            ..
+        } = *proposal;
+        Ok((
+            Call(Kind::Propose {
+                batch,
+                only_in_epoch,
+                timeout,
+                caller,
+            }),
+            pending,
+        ))
+    }
+
+    /// A read, which is linearizable unless it `is_stale`.
+    pub fn read<S: StateMachine, T: Send + 'static>(
+        &self,
+        is_stale: bool,
+        read: impl FnOnce(&S) -> T + Send + 'static,
+    ) -> Made<T> {
+        // It counts beyond its timeout, while it waits for a slow state.
+        let share = self.share(0)?;
+        let (caller, pending) = Promise::pair();
+        let promise = Arc::clone(&caller);
+        let query: Query = Box::new(move |state| {
+            drop(share);
+            if !promise.is_done() {
+                let state = state.downcast_ref().expect("a node has one type of state");
+                let result = catch_unwind(AssertUnwindSafe(|| read(state)));
+                promise.finish(result.map_err(|panic| {
+                    Error::Invalid(format!("the read panicked: {}", panic_text(&*panic)))
+                }));
+            }
+        });
+        Ok((
+            Call(Kind::Read {
+                query,
+                is_stale,
+                caller,
+            }),
+            pending,
+        ))
+    }
+
+    /// A request to the leader's state.
+    pub fn ask(&self, request: &[u8]) -> Made<Vec<u8>> {
+        let bytes = request.len();
+        if bytes > REQUEST_BYTES_MAX {
+            return Err(Error::Invalid(format!(
+                "the request has {bytes} bytes, and the limit is {REQUEST_BYTES_MAX}. Split it"
+            )));
+        }
+        let (caller, pending) = Promise::holding(Some(self.share(bytes)?));
+        Ok((
+            Call(Kind::Ask(Bytes::copy_from_slice(request), caller)),
+            pending,
+        ))
+    }
+}

@@ -1,0 +1,81 @@
+//! The constants of a state machine, and whether a log fits them.
+
+use crate::machine::StateMachine;
+use crate::record::Record;
+use quorate_format::LoggedMachine;
+use quorate_raft::Offset;
+use quorate_replica::replica::Admits;
+use quorate_storage::DerivedState;
+use std::panic::catch_unwind;
+
+/// The constants of a state machine.
+#[derive(Clone, Copy, Debug)]
+pub struct Spec {
+    pub(crate) name: &'static str,
+    pub(crate) version: u16,
+    pub(crate) is_compacted: bool,
+    pub(crate) admits: Admits,
+}
+
+impl Spec {
+    /// Those of `S`, or what is wrong with them.
+    pub fn of<S: StateMachine>() -> Result<Self, String> {
+        let name = S::NAME;
+        if !(1..=255).contains(&name.len()) || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(format!(
+                "NAME is {name:?}. Use 1 to 255 ASCII letters, digits and signs"
+            ));
+        }
+        if S::VERSION == 0 {
+            return Err("VERSION is 0. Begin with 1".to_owned());
+        }
+        let admits: Admits = |record| {
+            (record.key.is_some() || !S::COMPACTED)
+                && catch_unwind(|| S::admits(&Record::of(record))).unwrap_or(false)
+        };
+        Ok(Self {
+            name,
+            version: S::VERSION,
+            is_compacted: S::COMPACTED,
+            admits,
+        })
+    }
+
+    pub(crate) fn logged(&self, lowest_version: u16) -> LoggedMachine {
+        LoggedMachine {
+            name: self.name.to_owned(),
+            lowest_version,
+            is_compacted: self.is_compacted,
+        }
+    }
+
+    /// Whether a node with this state machine, or without any, may have `log`. The error says why
+    /// not.
+    pub fn check(own: Option<&Self>, log: &DerivedState) -> Result<(), String> {
+        Err(match (own, &log.machine) {
+            (None, Some(logged)) => format!(
+                "the log belongs to the state machine {:?}. Only its program can run this node",
+                logged.name
+            ),
+            (Some(own), None) if log.data_end > Offset(0) => format!(
+                "the log has records, but belongs to no state machine. Give {:?} a new quorum",
+                own.name
+            ),
+            (Some(own), Some(logged)) if logged.name != own.name => format!(
+                "the log belongs to the state machine {:?}, but this program has {:?}. Correct \
+                 the directory or the voters",
+                logged.name, own.name
+            ),
+            (Some(own), Some(logged)) if logged.is_compacted != own.is_compacted => format!(
+                "the log of {:?} began with COMPACTED = {}, which cannot change",
+                own.name, logged.is_compacted
+            ),
+            (Some(own), Some(logged)) if logged.lowest_version > own.version => format!(
+                "the log needs version {} of {:?}, but this program has version {}. Start the \
+                 newer program",
+                logged.lowest_version, own.name, own.version
+            ),
+            _ => return Ok(()),
+        })
+    }
+}

@@ -1,0 +1,162 @@
+//! The control records of a log that belongs to a state machine. They need log version 2.
+//!
+//! Each value begins with two bytes for its version, 0.
+//!
+//! | type | place | rest of the value |
+//! |---|---|---|
+//! | 10004 | log | 2 bytes lowest version, 1 if compacted, 1 byte length, name |
+//! | 10005 | log | nothing: each replica saves and hashes its state here |
+//! | 10006 | snapshot | the next piece of the saved state |
+//! | 10007 | snapshot | 8 bytes: the offset at which a restored log continues |
+//!
+//! The records for snapshots have offset 0 and no place in the log.
+
+use crate::control::{control_batch, first_value};
+use bytes::{Buf, BufMut};
+use quorate_raft::{Epoch, Offset};
+
+const MACHINE: i16 = 10_004;
+const CHECK: i16 = 10_005;
+const PIECE: i16 = 10_006;
+const RESTORE: i16 = 10_007;
+
+fn batch(time_ms: i64, kind: i16, rest: &[u8]) -> Vec<u8> {
+    control_batch(
+        (Offset(0), Epoch(0)),
+        time_ms,
+        kind,
+        &[&[0, 0], rest].concat(),
+    )
+}
+
+fn rest_of(batch: &[u8], kind: i16) -> Option<&[u8]> {
+    first_value(batch, kind)?.strip_prefix(&[0, 0])
+}
+
+/// The state machine that a log belongs to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct LoggedMachine {
+    /// At most 255 bytes.
+    pub name: String,
+    /// All voters have run this version or a later one.
+    pub lowest_version: u16,
+    /// The state is the latest record of each key.
+    pub is_compacted: bool,
+}
+
+impl LoggedMachine {
+    /// The first of its bytes in a stored derived state.
+    pub const MARK: u8 = 254;
+
+    /// The batch that names it. It has no place in the log yet.
+    pub fn batch(&self, time_ms: i64) -> Vec<u8> {
+        let mut rest = Vec::new();
+        self.put(&mut rest);
+        batch(time_ms, MACHINE, &rest)
+    }
+
+    /// The state machine, if `batch` is one of [`Self::batch`].
+    pub fn in_batch(batch: &[u8]) -> Option<Self> {
+        Self::take(&mut rest_of(batch, MACHINE)?)
+    }
+
+    pub fn put(&self, out: &mut Vec<u8>) {
+        out.put_u16(self.lowest_version);
+        out.put_u8(self.is_compacted.into());
+        out.put_u8(u8::try_from(self.name.len()).expect("a start checks the name"));
+        out.put_slice(self.name.as_bytes());
+    }
+
+    pub fn take(rest: &mut &[u8]) -> Option<Self> {
+        let mut fields = rest.split_off(..4)?;
+        Some(Self {
+            lowest_version: fields.get_u16(),
+            is_compacted: fields.get_u8() != 0,
+            name: str::from_utf8(rest.split_off(..usize::from(fields.get_u8()))?)
+                .ok()?
+                .to_owned(),
+        })
+    }
+
+    /// Names and values, as the settings of a log are shown.
+    pub fn settings(&self) -> [(&'static str, String); 2] {
+        [
+            (STATE_NAME, self.name.clone()),
+            ("state.lowest.version", self.lowest_version.to_string()),
+        ]
+    }
+}
+
+/// The setting that only the log of a state machine has.
+#[doc(hidden)]
+pub const STATE_NAME: &str = "state.name";
+
+/// The batch after which each replica saves and hashes its state.
+#[doc(hidden)]
+pub fn state_check_batch(time_ms: i64) -> Vec<u8> {
+    batch(time_ms, CHECK, &[])
+}
+
+/// Whether `batch` is one of [`state_check_batch`].
+#[doc(hidden)]
+pub fn is_state_check(batch: &[u8]) -> bool {
+    rest_of(batch, CHECK).is_some()
+}
+
+/// The state whose pieces stand at the beginning of a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct SavedState {
+    /// It has applied all records before this offset.
+    pub end: Offset,
+    /// The version that has saved it.
+    pub version: u16,
+}
+
+/// A batch of a snapshot that is for the state machine, and for no consumer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum StateBatch<'a> {
+    Piece(&'a [u8]),
+    /// The log was restored after the batches before this one, and continues at this offset.
+    Restore(Offset),
+}
+
+impl<'a> StateBatch<'a> {
+    pub fn encode(self) -> Vec<u8> {
+        match self {
+            Self::Piece(bytes) => batch(-1, PIECE, bytes),
+            Self::Restore(at) => batch(-1, RESTORE, &at.0.to_be_bytes()),
+        }
+    }
+
+    pub fn decode(batch: &'a [u8]) -> Option<Self> {
+        let restore = || {
+            Some(Self::Restore(Offset(
+                rest_of(batch, RESTORE)?.try_get_i64().ok()?,
+            )))
+        };
+        rest_of(batch, PIECE).map(Self::Piece).or_else(restore)
+    }
+}
+
+/// A line for a dump, if `batch` is one of this file.
+#[doc(hidden)]
+pub fn describe_machine_batch(batch: &[u8]) -> Option<String> {
+    if let Some(LoggedMachine {
+        name,
+        lowest_version,
+        ..
+    }) = LoggedMachine::in_batch(batch)
+    {
+        return Some(format!(
+            "STATE_MACHINE {name:?} lowest version {lowest_version}"
+        ));
+    }
+    match StateBatch::decode(batch) {
+        Some(StateBatch::Piece(bytes)) => Some(format!("STATE_PIECE {} bytes", bytes.len())),
+        Some(StateBatch::Restore(at)) => Some(format!("STATE_RESTORE continues at {at}")),
+        None => is_state_check(batch).then(|| "STATE_CHECK".to_owned()),
+    }
+}

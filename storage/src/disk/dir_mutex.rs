@@ -1,0 +1,40 @@
+//! One mutex for each directory, so that a hung disk holds up no other node of the process.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+
+pub(crate) struct DirMutex {
+    held: Mutex<Vec<PathBuf>>,
+    released: Condvar,
+}
+
+pub(crate) struct DirGuard<'a>(&'a DirMutex, &'a Path);
+
+impl DirMutex {
+    pub(crate) const fn new() -> Self {
+        Self {
+            held: Mutex::new(Vec::new()),
+            released: Condvar::new(),
+        }
+    }
+
+    pub(crate) fn lock<'a>(&'a self, dir: &'a Path) -> DirGuard<'a> {
+        let free = self
+            .released
+            .wait_while(self.held(), |held| held.iter().any(|one| one == dir));
+        free.unwrap_or_else(PoisonError::into_inner)
+            .push(dir.to_owned());
+        DirGuard(self, dir)
+    }
+
+    fn held(&self) -> MutexGuard<'_, Vec<PathBuf>> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for DirGuard<'_> {
+    fn drop(&mut self) {
+        self.0.held().retain(|one| one != self.1);
+        self.0.released.notify_all();
+    }
+}

@@ -1,0 +1,209 @@
+//! The state of a state machine in a snapshot: written in pieces, hashed, and read back.
+
+use crate::disk::{Disk, OpenMode};
+use crate::error::{Context, Operation, StorageError};
+use crate::log::scan::ScanError;
+use crate::snapshot::info::SnapshotInfo;
+use crate::snapshot::scan::SnapshotScanner;
+use quorate_format::{SavedState, StateBatch};
+use siphasher::sip::SipHasher13;
+use std::hash::Hasher;
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::{fmt, mem};
+
+const PIECE_BYTES: usize = 1024 * 1024;
+
+type Save = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+
+/// A view of a state that waits to be written.
+#[doc(hidden)]
+pub struct StateSave {
+    pub state: SavedState,
+    save: Mutex<Option<Save>>,
+    hash: OnceLock<u64>,
+}
+
+impl fmt::Debug for StateSave {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.state.fmt(f)
+    }
+}
+
+impl StateSave {
+    pub fn new(state: SavedState, save: Save) -> Self {
+        Self {
+            state,
+            save: Mutex::new(Some(save)),
+            hash: OnceLock::new(),
+        }
+    }
+
+    /// The hash of its bytes, once all are written.
+    pub fn hash(&self) -> Option<u64> {
+        self.hash.get().copied()
+    }
+
+    /// Has the state write itself, and passes each piece to `store`.
+    ///
+    /// # Errors
+    /// The outer one is that of `store`, even if the state has ignored it.
+    ///
+    /// # Panics
+    /// At a second call.
+    pub fn run<E>(&self, store: impl FnMut(&[u8]) -> Result<(), E>) -> Result<io::Result<()>, E> {
+        let save = self
+            .save
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        let mut pieces = Pieces {
+            piece: Vec::new(),
+            hasher: SipHasher13::new(),
+            store,
+            failure: None,
+        };
+        let saved = save.expect("a view is written once")(&mut pieces).and_then(|()| pieces.pass());
+        pieces.failure.map_or(Ok(()), Err)?;
+        Ok(saved.map(|()| _ = self.hash.set(pieces.hasher.finish())))
+    }
+}
+
+struct Pieces<F, E> {
+    piece: Vec<u8>,
+    hasher: SipHasher13,
+    store: F,
+    failure: Option<E>,
+}
+
+impl<F: FnMut(&[u8]) -> Result<(), E>, E> Pieces<F, E> {
+    fn pass(&mut self) -> io::Result<()> {
+        self.failure = self
+            .failure
+            .take()
+            .or_else(|| (self.store)(&self.piece).err());
+        if self.failure.is_some() {
+            return Err(io::Error::other("the node has given this snapshot up"));
+        }
+        self.hasher.write(&self.piece);
+        self.piece.clear();
+        Ok(())
+    }
+}
+
+impl<F: FnMut(&[u8]) -> Result<(), E>, E> Write for Pieces<F, E> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.piece.len() == PIECE_BYTES {
+            self.pass()?;
+        }
+        let count = bytes.len().min(PIECE_BYTES - self.piece.len());
+        self.piece.extend_from_slice(&bytes[..count]);
+        Ok(count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Reads a snapshot for a state machine: first the bytes of its state, then the batches.
+#[doc(hidden)]
+pub struct StateReader<'a> {
+    /// Puts the next batch into the buffer, or nothing at the end.
+    scan: &'a mut dyn FnMut(&mut Vec<u8>) -> io::Result<()>,
+    /// The hash of the state.
+    pub hash: u64,
+    piece: io::Cursor<Vec<u8>>,
+    batch: Vec<u8>,
+    /// `batch` follows the state, and was not handed out yet.
+    is_ahead: bool,
+}
+
+impl StateReader<'_> {
+    /// The next batch after the state.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn next_batch(&mut self) -> io::Result<Option<&[u8]>> {
+        while self.next_piece()? {}
+        Ok(
+            Some(&self.batch[..])
+                .filter(|batch| mem::take(&mut self.is_ahead) && !batch.is_empty()),
+        )
+    }
+
+    fn next_piece(&mut self) -> io::Result<bool> {
+        if !self.is_ahead {
+            (self.scan)(&mut self.batch)?;
+            match StateBatch::decode(&self.batch) {
+                Some(StateBatch::Piece(bytes)) => self.piece = io::Cursor::new(bytes.to_vec()),
+                _ => self.is_ahead = true,
+            }
+        }
+        Ok(!self.is_ahead)
+    }
+}
+
+impl Read for StateReader<'_> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let count = self.piece.read(out)?;
+            if count > 0 || out.is_empty() || !self.next_piece()? {
+                return Ok(count);
+            }
+        }
+    }
+}
+
+/// Checks the whole snapshot, and then has `load` read it. So damage never reaches a state.
+///
+/// # Errors
+/// If the check fails. `load` was not called then.
+#[doc(hidden)]
+pub fn read_state<D: Disk, T>(
+    disk: &D,
+    path: &Path,
+    info: &SnapshotInfo,
+    load: impl FnOnce(&mut StateReader<'_>) -> T,
+) -> Result<T, StorageError> {
+    let file = disk
+        .open(path, OpenMode::Read)
+        .during(Operation::Open, path)?;
+    let begin = || SnapshotScanner::of_records(&file, info).during(Operation::Read, path);
+    let (mut scanner, mut hasher) = (begin()?, SipHasher13::new());
+    loop {
+        let position = scanner.position();
+        let failed = |error| StorageError::new(Operation::Read, path, position, cause(error));
+        let Some(batch) = scanner.next().map_err(failed)? else {
+            break;
+        };
+        if let Some(StateBatch::Piece(bytes)) = StateBatch::decode(batch.bytes) {
+            hasher.write(bytes);
+        }
+    }
+    let mut scanner = begin()?;
+    Ok(load(&mut StateReader {
+        scan: &mut |out| {
+            out.clear();
+            out.extend(
+                scanner
+                    .next()
+                    .map_err(cause)?
+                    .map_or(&[][..], |batch| batch.bytes),
+            );
+            Ok(())
+        },
+        hash: hasher.finish(),
+        piece: io::Cursor::default(),
+        batch: Vec::new(),
+        is_ahead: false,
+    }))
+}
+
+fn cause(error: ScanError) -> io::Error {
+    match error {
+        ScanError::Io(error) => error,
+        ScanError::Fault(fault) => io::Error::new(io::ErrorKind::InvalidData, fault),
+    }
+}
