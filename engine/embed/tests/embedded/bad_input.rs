@@ -1,0 +1,76 @@
+//! Each mistake of a program gets an error value with the cause, and loses nothing.
+
+use crate::quorum::{Counter, Flaw, Quorum, add, count, counter};
+use quorate_engine::{Committed, Config, Error, Node, Snapshot, StateMachine};
+use std::io;
+use std::net::TcpListener;
+
+fn assert_refused(config: Config, state: impl StateMachine, words: &str) {
+    let served = Node::start(config, state).and_then(|node| node.read(|_| ()).wait());
+    let cause = served.unwrap_err().to_string();
+    assert!(cause.contains(words), "{cause}");
+}
+
+struct Other;
+
+impl StateMachine for Other {
+    const NAME: &'static str = "other";
+    type Output = ();
+    fn apply(&mut self, _: &Committed<'_>) -> io::Result<()> {
+        Ok(())
+    }
+    fn restore(&mut self, _: &mut Snapshot<'_>) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_directory_refuses_another_state_and_an_older_version() {
+    let quorum = Quorum::of(1);
+    let newer =
+        || Node::start(quorum.config(0).format_if_empty(), Counter::<2>::default()).unwrap();
+    assert_eq!(newer().propose("+1").wait().unwrap().output, 1);
+    assert_refused(quorum.config(0), Other, "counter");
+    assert_refused(quorum.config(0), counter(None), "version 2");
+    assert_eq!(newer().propose("+1").wait().unwrap().output, 2);
+}
+
+#[test]
+fn a_start_needs_a_format_and_a_free_port() {
+    let quorum = Quorum::of(1);
+    assert_refused(quorum.config(0), counter(None), "format_if_empty");
+    let taken = TcpListener::bind(quorum.address(0)).unwrap();
+    assert_refused(
+        quorum.config(0).format_if_empty(),
+        counter(None),
+        &quorum.address(0),
+    );
+    drop(taken);
+    assert_eq!(add(&quorum.start(0, None)), 1);
+}
+
+#[test]
+fn a_proposal_that_is_too_large_is_invalid() {
+    let quorum = Quorum::of(1);
+    let node = quorum.start(0, None);
+    assert!(matches!(
+        node.propose(vec![0; 9 << 20]).wait(),
+        Err(Error::Invalid(_))
+    ));
+    assert_eq!(add(&node), 1);
+}
+
+#[test]
+fn a_rejected_snapshot_stays() {
+    let quorum = Quorum::of(1);
+    let node = quorum.start(0, None);
+    quorum.fill(0, &node);
+    let before = count(&node);
+    drop(node);
+    assert_refused(
+        quorum.config(0),
+        counter(Some(Flaw::RejectsSnapshots)),
+        "on purpose",
+    );
+    assert_eq!(count(&quorum.start(0, None)), before);
+}
