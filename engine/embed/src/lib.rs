@@ -1,8 +1,8 @@
 //! A replicated, durable state inside a Rust program.
 //!
 //! Implement [`StateMachine`], and start a [`Node`] in each of three processes. A proposal on any
-//! of them is applied once on all of them. `examples/counter.rs` is a whole program, and
-//! docs/embedding.md leads through the steps.
+//! of them is applied once on all of them. docs/embedding.md leads through the steps, and
+//! `examples` has two whole programs.
 //!
 //! A node takes no signal, panic hook, logger or limit of the process. It logs through `tracing`.
 
