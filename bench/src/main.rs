@@ -18,12 +18,15 @@ mod key_calls;
 mod key_index;
 mod keys;
 mod latency;
+mod libraries;
 mod log;
 mod meter;
 mod open;
+mod processes;
 mod quorum;
 mod reading;
 mod report;
+mod rounds;
 mod scale;
 mod secured;
 mod settings;
@@ -90,6 +93,13 @@ enum Command {
     Keys(keys::Arguments),
     /// Measure memory, start, get and list of one voter, by the number of its keys
     KeyIndex(key_index::Arguments),
+    /// Compare the embedded engine with openraft and dragonboat, in one run
+    ///
+    /// Run `bench/peers/get` first.
+    Libraries(libraries::Arguments),
+    /// One of the nodes that `libraries` starts
+    #[command(hide = true)]
+    LibraryNode(libraries::node::Arguments),
     /// Measure how long clients wait for a new leader after a fault
     ///
     /// The command starts three voters with default timeouts and one client for each. It measures
@@ -136,7 +146,10 @@ enum Command {
 fn run(command: Command) -> Result<(), Box<dyn Error>> {
     if !matches!(
         command,
-        Command::EchoServer | Command::FloorMember(_) | Command::Report(_)
+        Command::EchoServer
+            | Command::FloorMember(_)
+            | Command::LibraryNode(_)
+            | Command::Report(_)
     ) {
         told::show_progress();
     }
@@ -153,6 +166,8 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         Command::Floor(arguments) => floor::run(&arguments),
         Command::KeyIndex(arguments) => key_index::run(&arguments),
         Command::Keys(arguments) => keys::run(&arguments),
+        Command::Libraries(arguments) => libraries::run(&arguments),
+        Command::LibraryNode(arguments) => libraries::node::run(&arguments),
         Command::Log(arguments) => log::run(&arguments),
         Command::Open(arguments) => open::run(&arguments),
         Command::Report(arguments) => report::run(&arguments),

@@ -94,6 +94,12 @@ pub(crate) fn number_after(text: &str, name: &str) -> io::Result<f64> {
     number.ok_or_else(|| io::Error::other(format!("the figure {name} is missing")))
 }
 
+/// The mean resident memory of processes.
+pub(crate) fn resident_mib(processes: &[u32]) -> io::Result<f64> {
+    let kib = |id| number_after(&fs::read_to_string(format!("/proc/{id}/status"))?, "VmRSS:");
+    Ok(processes.iter().map(kib).sum::<io::Result<f64>>()? / 1024.0 / processes.len() as f64)
+}
+
 /// What a process has used in user and kernel mode, in all its threads.
 pub(crate) fn cpu_s(process: &str) -> io::Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;

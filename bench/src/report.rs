@@ -1,13 +1,14 @@
 //! Reports: measures a topic, and writes its page with CSV files and pictures beside it.
 //!
-//! `performance`, `storage`, `functions`, `failover`, `snapshots`, `security` and `keys` write one
-//! page each. `origin` describes where and when figures were measured, and `table` writes them.
+//! Each topic has a module that writes its page.
+//! `origin` describes where and when figures were measured, and `table` writes them.
 //! `plot` and `flame` draw.
 
 mod failover;
 mod flame;
 mod functions;
 mod keys;
+mod libraries;
 mod origin;
 mod performance;
 mod plot;
@@ -28,8 +29,9 @@ const PUBLISHED: &str = "perf-reports";
 const QUICK: &str = "target/perf-reports";
 
 /// The published pages.
-const PAGES: [&str; 6] = [
+const PAGES: [&str; 7] = [
     "performance",
+    "libraries",
     "failover",
     "keys",
     "security",
@@ -37,7 +39,7 @@ const PAGES: [&str; 6] = [
     "storage",
 ];
 
-const TOPICS: [&str; 10] = [
+const TOPICS: [&str; 11] = [
     "all",
     "performance",
     "scale",
@@ -48,6 +50,7 @@ const TOPICS: [&str; 10] = [
     "snapshots",
     "security",
     "keys",
+    "libraries",
 ];
 
 #[derive(clap::Args)]
@@ -124,6 +127,7 @@ fn write(report: Report<'_>) -> Result<(), Box<dyn Error>> {
         "functions" => functions::write(&report)?,
         "snapshots" => snapshots::write(&report)?,
         "security" => security::write(&report)?,
+        "libraries" => libraries::write(&report)?,
         "keys" => keys::write(&report)?,
         _ => failover::write(&report)?,
     };

@@ -1,6 +1,6 @@
 //! Other systems: their nodes, and clients for them. Only with the feature `peers`.
 //!
-//! `processes` keeps the nodes, which `etcd`, `kafka` and `kafka_raft` start; `grpc` and
+//! `etcd`, `kafka` and `kafka_raft` start the nodes; `grpc` and
 //! `librdkafka` are clients. `etcd_keys` and `nats_keys` make calls by key.
 
 mod etcd;
@@ -11,7 +11,6 @@ mod kafka_raft;
 mod librdkafka;
 mod nats;
 mod nats_keys;
-mod processes;
 
 use super::Arguments;
 use super::contestant::{Contestant, Field, by_ring};

@@ -1,9 +1,9 @@
 //! The report on conditional puts and reads by key.
 
 use super::origin::{Origin, command, versions};
+use super::table::median_and_range;
 use super::{Report, list, number, table, words};
 use crate::keys::{CONDITIONAL_PUT, CONTROL, GET, PUT_OFF, PUT_ON, RANGE, TXN, UPDATE};
-use crate::latency::median;
 use crate::quorum::flush_method;
 use serde_json::Value;
 use std::error::Error;
@@ -108,13 +108,6 @@ fn rounds(rows: &[Value], name: &str, figure: &str) -> Vec<f64> {
     own.flat_map(|row| list(&row[figure]))
         .filter_map(Value::as_f64)
         .collect()
-}
-
-fn median_and_range(values: Vec<f64>, digits: usize) -> String {
-    let lowest = values.iter().copied().fold(f64::INFINITY, f64::min);
-    let highest = values.iter().copied().fold(0.0, f64::max);
-    let median = median(values).unwrap_or(f64::NAN);
-    format!("{median:.digits$} ({lowest:.digits$} to {highest:.digits$})")
 }
 
 fn ratio_table(rows: &[Value]) -> String {

@@ -1,5 +1,7 @@
 //! Tables: as CSV files, from which a page can be written again, and as Markdown.
 
+use crate::latency::median;
+use crate::rounds::Rounds;
 use serde_json::{Map, Value};
 use std::error::Error;
 use std::path::Path;
@@ -36,6 +38,45 @@ pub(super) fn read(path: &Path) -> Result<Vec<Value>, Box<dyn Error>> {
         rows.push(Value::Object(row));
     }
     Ok(rows)
+}
+
+pub(super) fn median_and_range(values: Vec<f64>, digits: usize) -> String {
+    let lowest = values.iter().copied().fold(f64::INFINITY, f64::min);
+    let highest = values.iter().copied().fold(0.0, f64::max);
+    let median = median(values).unwrap_or(f64::NAN);
+    format!("{median:.digits$} ({lowest:.digits$} to {highest:.digits$})")
+}
+
+/// The ratios of the first system to each other one, and the figures of all.
+pub(super) fn compared(all: &Rounds, systems: &[&str]) -> String {
+    let cell = |values: Vec<f64>, digits| match values.is_empty() {
+        true => "-".to_owned(),
+        false => median_and_range(values, digits),
+    };
+    let mut ratios = header(&[&[&*format!("{} relative to", systems[0])], &systems[1..]].concat());
+    let mut figures = header(&[&["figure"], systems].concat());
+    for ours in all.0.iter().filter(|series| series.system == systems[0]) {
+        let (mut relative, mut own) = (vec![ours.figure.clone()], vec![ours.figure.clone()]);
+        for rounds in systems.iter().map(|system| all.of(system, &ours.figure)) {
+            relative.push(cell(
+                ours.rounds
+                    .iter()
+                    .zip(rounds)
+                    .map(|(ours, other)| ours / other)
+                    .collect(),
+                2,
+            ));
+            own.push(cell(rounds.to_vec(), usize::from(ours.rounds[0] < 30.0)));
+        }
+        relative.remove(1);
+        ratios += &line(&relative);
+        figures += &line(&own);
+    }
+    format!(
+        "{ratios}\nBelow 1, a ratio of rates is a loss, and each other ratio is a gain. Ratios are \
+         taken within a round.\nEach cell has the median of the rounds, the lowest and the \
+         highest.\n\n{figures}"
+    )
 }
 
 /// The first two lines of a Markdown table.

@@ -1,6 +1,6 @@
 //! Three members of etcd with their defaults.
 
-use super::processes::{Processes, brought};
+use crate::processes::{Processes, brought};
 use std::error::Error;
 use std::path::Path;
 use std::process::Command;

@@ -1,6 +1,6 @@
 //! Three nodes of Kafka, each broker and controller.
 
-use super::processes::{Processes, brought};
+use crate::processes::{Processes, brought};
 use std::error::Error;
 use std::fs;
 use std::path::Path;

@@ -4,9 +4,9 @@
 //! latency has no client and no client's connection in it, which is to its advantage.
 
 use super::kafka::java;
-use super::processes::Processes;
 use crate::compare::{Arguments, Loop, Row};
 use crate::meter::Meter;
+use crate::processes::Processes;
 use std::error::Error;
 use std::fs;
 use std::thread;

@@ -1,9 +1,9 @@
 //! Three servers of NATS JetStream that fsync every write, one stream with three replicas, and a
 //! client for it.
 
-use super::processes::{Processes, brought};
 use crate::commit::{CONNECTIONS_MAX, Plan};
 use crate::latency::Latencies;
+use crate::processes::{Processes, brought};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
 use std::error::Error;

@@ -3,19 +3,20 @@
 use rustix::process::{Pid, Signal, kill_process};
 use std::error::Error;
 use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// Ends them, and removes what they wrote, with its value.
-pub(super) struct Processes {
+pub(crate) struct Processes {
     /// Where they keep their data, and each its output in `NAME.log`.
-    pub(super) directory: PathBuf,
+    pub(crate) directory: PathBuf,
     children: Vec<Child>,
 }
 
 impl Processes {
     /// None yet, with an empty directory below `parent`.
-    pub(super) fn new(parent: &Path, name: &str) -> Result<Processes, Box<dyn Error>> {
+    pub(crate) fn new(parent: &Path, name: &str) -> Result<Processes, Box<dyn Error>> {
         let directory = parent.join(format!("quorate-bench-{}-{name}", std::process::id()));
         fs::create_dir_all(&directory)
             .map_err(|error| format!("{}: {error}", directory.display()))?;
@@ -25,10 +26,42 @@ impl Processes {
         })
     }
 
-    pub(super) fn start(&mut self, name: &str, mut command: Command) -> Result<(), Box<dyn Error>> {
+    #[cfg(feature = "peers")]
+    pub(crate) fn start(&mut self, name: &str, mut command: Command) -> Result<(), Box<dyn Error>> {
         let output = File::create(self.log(name))?;
         command.stdin(Stdio::null()).stderr(output.try_clone()?);
-        let child = command.stdout(output).spawn();
+        self.spawn(command.stdout(output))
+    }
+
+    /// Starts a process for [`Self::ask`].
+    pub(crate) fn start_piped(
+        &mut self,
+        name: &str,
+        mut command: Command,
+    ) -> Result<(), Box<dyn Error>> {
+        command.stderr(File::create(self.log(name))?);
+        self.spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))
+    }
+
+    /// Gives a process one line, and returns its next one.
+    pub(crate) fn ask(&mut self, index: usize, line: &str) -> Result<String, Box<dyn Error>> {
+        let Child {
+            stdin: Some(input),
+            stdout: Some(output),
+            ..
+        } = &mut self.children[index]
+        else {
+            panic!("the process has no pipes")
+        };
+        writeln!(input, "{line}")?;
+        Ok(BufReader::new(output)
+            .lines()
+            .next()
+            .ok_or("a node has ended")??)
+    }
+
+    fn spawn(&mut self, command: &mut Command) -> Result<(), Box<dyn Error>> {
+        let child = command.spawn();
         let program = command.get_program().to_string_lossy();
         self.children
             .push(child.map_err(|error| format!("{program}: {error}"))?);
@@ -36,11 +69,11 @@ impl Processes {
     }
 
     /// Where a process writes what it says.
-    pub(super) fn log(&self, name: &str) -> PathBuf {
+    pub(crate) fn log(&self, name: &str) -> PathBuf {
         self.directory.join(format!("{name}.log"))
     }
 
-    pub(super) fn ids(&self) -> Vec<u32> {
+    pub(crate) fn ids(&self) -> Vec<u32> {
         self.children.iter().map(Child::id).collect()
     }
 }
@@ -59,7 +92,7 @@ impl Drop for Processes {
 }
 
 /// A file that `bench/peers/get` puts into `peers`.
-pub(super) fn brought(peers: &Path, name: &str) -> Result<PathBuf, Box<dyn Error>> {
+pub(crate) fn brought(peers: &Path, name: &str) -> Result<PathBuf, Box<dyn Error>> {
     let path = peers.join(name);
     match path.exists() {
         true => Ok(path.canonicalize()?),
