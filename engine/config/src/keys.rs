@@ -372,7 +372,8 @@ keys! {
          at once.";
     SNAPSHOT_INTERVAL = "metadata.log.max.record.bytes.between.snapshots",
         bytes(65_536, i64::MAX), Value("20971520"),
-        "The amount of new records after which a node makes a snapshot, if the log is compacted. \
+        "The amount of new records after which a node makes a snapshot, if the log is compacted \
+         or has a state machine. \
          With a state that is more than twice as large, the node waits for half the state's size. \
          Lower values keep the log smaller and read and write more. Kafka's key.";
     GROUP_BYTES_MAX = "log.group.max.bytes", bytes(4096, BATCH_BYTES_MAX), Value("1048576"),
@@ -466,7 +467,8 @@ keys! {
         "The memory for client requests that are arriving or have no response yet, without the \
          first 64 KiB of each connection. When it is full, the node reads no further from \
          connections that need more. While some wait, it closes clients whose large request makes \
-         no progress for 5 s or takes more than 30 s to arrive. All client loops share it. It \
+         no progress for 5 s or takes more than 30 s to arrive. All client loops share it. \
+         The open calls of an embedded node get the same amount again. It \
          must not be below `quorate.frame.max.bytes`.";
     ANSWERS_BYTES_MAX = "quorate.answers.max.bytes",
         bytes(MIB, 64 * 1024 * MIB),

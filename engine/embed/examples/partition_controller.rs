@@ -58,7 +58,7 @@ impl StateMachine for Controller {
 
     fn apply(&mut self, batch: &Committed<'_>) -> io::Result<()> {
         let Metadata { workers, owners } = &mut self.metadata;
-        match serde_json::from_slice(batch.value()) {
+        match serde_json::from_slice(batch.value) {
             Ok(Command::Register(name)) => {
                 self.heard.insert(name.clone(), Instant::now());
                 workers.insert(name, batch.records[0].0);

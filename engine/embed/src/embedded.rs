@@ -1,5 +1,6 @@
 //! A node as a value of a program.
 
+pub(crate) mod backup;
 pub(crate) mod config;
 mod directory;
 pub(crate) mod node;

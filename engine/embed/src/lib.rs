@@ -20,6 +20,7 @@ mod released;
 #[doc(hidden)]
 pub mod start;
 
+pub use embedded::backup::write_backup;
 pub use embedded::config::Config;
 pub use embedded::node::Node;
 #[doc(hidden)]

@@ -46,7 +46,9 @@ fn a_thousand_starts_leave_the_host_as_it_was() {
     let voters = format!("1@127.0.0.1:{}", ports.base());
     let before = host();
     for start in 1..=1000 {
-        let config = Config::new(dir.path(), 1, &voters).format_if_empty();
+        let config = Config::new(dir.path(), 1, &voters)
+            .set("internal.metadata.log.segment.bytes", 65536)
+            .format_if_empty();
         let node = Node::start(config, Counter(0)).unwrap();
         assert_eq!(node.propose("+1").wait().unwrap().output, start);
         node.stop().wait().unwrap();

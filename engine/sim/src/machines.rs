@@ -19,7 +19,7 @@ impl StateMachine for Chain {
             &[
                 &self.0.to_be_bytes()[..],
                 &batch.end.to_be_bytes(),
-                batch.value(),
+                batch.value,
             ]
             .concat(),
         );

@@ -247,7 +247,10 @@ impl Agent {
                     parts
                         .feed
                         .on_loaded(now.instant, true, &mut parts.proposals);
-                    parts.hashes.on_loaded(hash);
+                    // A compacted snapshot holds records, and no state.
+                    let end = parts.feed.next.offset;
+                    let copied = (!cx.setup.spec.is_compacted).then_some(end);
+                    parts.hashes.on_loaded(copied.unwrap_or_default(), hash);
                     parts.uplink.state_at = now.instant;
                 }
                 Report::Unreadable(error) => {

@@ -1,6 +1,6 @@
 //! Owns the state, and carries the agent's orders out. Each order may block.
 
-use crate::machine::{Snapshot, StateMachine};
+use crate::machine::{Save, Snapshot, StateMachine};
 use crate::order::{Order, Progress, Report, Step};
 use crate::pending::{Caller, Promise};
 use crate::record::{Applied, Committed, Record};
@@ -39,6 +39,7 @@ pub fn apply_batch<S: StateMachine>(
     }
     let committed = Committed {
         records: &records,
+        value: records[0].1.value.as_deref().unwrap_or_default(),
         end: header.end_offset().0.cast_unsigned(),
         epoch: header.epoch.0.cast_unsigned(),
         time_ms: header.max_timestamp,
@@ -138,7 +139,7 @@ impl<S: StateMachine> Applier<S> {
                 let view = self
                     .state
                     .snapshot()
-                    .map(|save| StateSave::new(saved, save));
+                    .map(|save| StateSave::new(saved, self.guarded(save)));
                 return Ok(view.map(|view| Report::View(Arc::new(view))));
             }
             Step::Load(path, info) => {
@@ -149,6 +150,20 @@ impl<S: StateMachine> Applier<S> {
             }
         }
         Ok(None)
+    }
+
+    /// A panic of `save` stops the node like one of any method.
+    fn guarded(&self, save: Save) -> Save {
+        let (progress, offset, name) = (self.progress(), self.next, S::NAME);
+        Box::new(move |out| {
+            catch_unwind(AssertUnwindSafe(|| save(out))).unwrap_or_else(|panic| {
+                let cause = panic_text(&*panic);
+                let text = format!("Save of {name:?} panicked at offset {offset}: {cause}");
+                Err(io::Error::other(
+                    progress.failure.get_or_init(|| text).clone(),
+                ))
+            })
+        })
     }
 
     fn reach(&mut self, next: Offset) {
@@ -209,15 +224,27 @@ impl<S: StateMachine> Applier<S> {
             self.reach(end);
         }
         let has_begun = info.state.is_none() && self.next > Offset(0);
-        let known = self.next;
+        let (known, mut kept) = (self.next, Offset(0));
         while let Some(batch) = reader.next_batch()? {
             match StateBatch::decode(batch) {
+                Some(StateBatch::Restore(at)) if has_begun && kept < known && known < at => {
+                    self.running = ("next_offset", known);
+                    return Err(io::Error::other(format!(
+                        "the restored log ends at offset {kept}. Remove the state's own files"
+                    )));
+                }
                 Some(StateBatch::Restore(at)) if !has_begun || at > known => {
                     self.running = ("on_backup_restored", at);
                     self.state.on_backup_restored(at.0.cast_unsigned())?;
                 }
+                Some(StateBatch::Restore(at)) => kept = at,
                 Some(_) => {}
-                None => self.apply(batch, None)?,
+                None => {
+                    kept = BatchHeader::parse(batch)
+                        .map_err(io::Error::other)?
+                        .end_offset();
+                    self.apply(batch, None)?;
+                }
             }
         }
         self.reach(info.id.offset);

@@ -10,7 +10,8 @@ pub enum Error {
     /// The open calls of this node have reached `quorate.in.flight.max.bytes`. Try again later.
     #[error("the open calls have reached quorate.in.flight.max.bytes. Wait for some of them")]
     Busy,
-    /// The proposal is not committed. It is safe to propose it again.
+    /// The proposal is not committed. It is safe to propose it again. One with `only_in_epoch`
+    /// needs a new decision first.
     #[error("the proposal is not committed: {0}")]
     NotCommitted(String),
     /// The proposal is applied once or never. It is never applied after a later proposal of this

@@ -6,7 +6,8 @@ use std::io::{self, Read, Write};
 /// The state that all nodes of a quorum keep.
 ///
 /// One thread of the node owns the state, and calls these methods and all reads in turn. A slow
-/// method delays only the results of this node. An error or a panic stops only this node.
+/// method delays the results of this node, and on a leader each `Node::ask_leader`. It never delays
+/// a commit. An error or a panic stops only this node.
 #[allow(unused_variables)]
 pub trait StateMachine: Send + 'static {
     /// The log stores this name, and refuses each other state machine. It has 1 to 255 ASCII
@@ -93,7 +94,7 @@ pub type Save = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// The bytes that a [`Save`] has written, on this node or on another one. Use [`Read`].
 pub struct Snapshot<'a> {
-    /// The saved state had applied all records before this offset.
+    /// The saved state had applied all records before this offset. A compacted state gets 0.
     pub end: u64,
     /// The [`StateMachine::VERSION`] that has saved it. It is never above the running one.
     pub version: u16,
@@ -119,6 +120,9 @@ pub struct Status {
     pub epoch: u32,
     /// The ids of the voters, ascending.
     pub voters: Vec<i32>,
+    /// This node is one of them. A voter that has returned empty is none, although its id stands
+    /// there.
+    pub is_voter: bool,
     /// The records before this offset are committed.
     pub committed: u64,
     /// The state has applied the records before this offset.

@@ -7,8 +7,8 @@ use quorate_raft::Offset;
 use quorate_storage::{SnapshotInfo, StateSave, StorageError};
 use std::any::Any;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// Orders that may wait for the applier. The log keeps what a slow state has not taken.
 pub const WINDOW_BYTES: u64 = 4 << 20;
@@ -75,6 +75,10 @@ pub struct Progress {
     pub(crate) led_epoch: AtomicU32,
     /// The sum of [`Order::bytes`] of the finished orders.
     pub(crate) done_bytes: AtomicU64,
+    /// A `Save` has panicked, on the thread that writes snapshots.
+    pub(crate) failure: OnceLock<String>,
+    /// A majority has another state.
+    pub differs: AtomicBool,
 }
 
 impl Progress {

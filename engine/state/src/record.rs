@@ -160,20 +160,14 @@ impl Proposal<'_> {
 pub struct Committed<'a> {
     /// At least one record, each with its offset. Offsets rise, and have gaps between proposals.
     pub records: &'a [(u64, Record<'a>)],
+    /// The value of the first record, or no bytes if it has none.
+    pub value: &'a [u8],
     /// The offset after the last record.
     pub end: u64,
     /// The epoch of the leader that appended it.
     pub epoch: u32,
     /// The proposer's clock, in ms since 1970. It can go back.
     pub time_ms: i64,
-}
-
-impl Committed<'_> {
-    /// The value of the first record, or no bytes if it has none.
-    #[must_use]
-    pub fn value(&self) -> &[u8] {
-        self.records[0].1.value.as_deref().unwrap_or_default()
-    }
 }
 
 /// A proposal that a majority has on disk, and that this node has applied.

@@ -41,7 +41,9 @@ impl Spec {
         })
     }
 
-    pub(crate) fn logged(&self, lowest_version: u16) -> LoggedMachine {
+    /// As the log names it.
+    #[must_use]
+    pub fn logged(&self, lowest_version: u16) -> LoggedMachine {
         LoggedMachine {
             name: self.name.to_owned(),
             lowest_version,

@@ -261,7 +261,14 @@ fn is_copy_on_write(file: &File) -> bool {
 /// The right to use a directory, until it is dropped or the process ends.
 #[derive(Debug)]
 pub struct DirLock {
-    _file: OwnedFd,
+    file: OwnedFd,
+}
+
+impl Drop for DirLock {
+    /// A child process has a copy of the descriptor until its `exec`. That would keep the lock.
+    fn drop(&mut self) {
+        let _ = rustix::fs::flock(&self.file, FlockOperation::Unlock);
+    }
 }
 
 /// Why a directory could not be locked.
@@ -329,7 +336,7 @@ pub fn lock_log_dir(dir: &Path) -> Result<DirLock, LockError> {
 fn lock(file: OwnedFd, path: &Path, in_use: LockError) -> Result<DirLock, LockError> {
     let exclusive = FlockOperation::NonBlockingLockExclusive;
     match retry_on_intr(|| rustix::fs::flock(&file, exclusive)) {
-        Ok(()) => Ok(DirLock { _file: file }),
+        Ok(()) => Ok(DirLock { file }),
         Err(Errno::WOULDBLOCK) => Err(in_use),
         Err(error) => Err(LockError::Io {
             path: path.to_path_buf(),

@@ -115,7 +115,7 @@ impl Config {
             .to_str()
             .filter(|text| !text.is_empty())
             .map(|text| format!("{text}/"));
-        let text = text.ok_or_else(|| format!("the directory {dir:?} needs a name in UTF-8"));
+        let text = text.ok_or_else(|| format!("the path {dir:?} is empty or no UTF-8"));
         match (address.and_then(parse), text) {
             (Err(fault), _) | (_, Err(fault)) => Self::of(None, Some(fault)),
             (Ok(address), Ok(dir)) => Self::of(None, None)
@@ -137,6 +137,18 @@ impl Config {
             .map_err(Error::Setup)
     }
 
+    /// Keys that the program has set stand in no line of a file.
+    fn without_lines(&self, path: &Path, error: &str) -> String {
+        if self.keys.is_empty() {
+            return error.to_owned();
+        }
+        let place = format!("{}:", path.display());
+        let parts = error
+            .split(&place)
+            .map(|part| part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ':'));
+        parts.collect::<Vec<_>>().join(&place)
+    }
+
     fn parse(&self) -> Result<ServerConfig, String> {
         let path = self.file.as_deref().unwrap_or(Path::new("Config"));
         let at_path = |error: &dyn std::error::Error| format!("{}: {error}", path.display());
@@ -156,8 +168,8 @@ impl Config {
             all.extend(self.keys.iter().map(|(key, value)| (&**key, &**value)));
             text = properties::write(&[], &all);
         }
-        let (mut config, warnings) =
-            ServerConfig::on_this_host(path, &text).map_err(|error| error.to_string())?;
+        let (mut config, warnings) = ServerConfig::on_this_host(path, &text)
+            .map_err(|error| self.without_lines(path, &error.to_string()))?;
         warnings
             .iter()
             .for_each(|warning| tracing::warn!("{warning}"));

@@ -14,6 +14,9 @@ use std::path::{Path, PathBuf};
 /// The configuration for commands that work on the directory, such as `quorate recover`.
 const COMMANDS_FILE: &str = "commands.properties";
 
+/// It keeps a node from starting again with a state that differs.
+const DIFFERS_FILE: &str = "state-differs";
+
 /// What a start does with a directory that has no log.
 #[derive(Clone, Debug)]
 pub(super) enum IfEmpty {
@@ -26,14 +29,26 @@ pub(super) fn prepare(
     config: &ServerConfig,
     if_empty: &IfEmpty,
     spec: &Spec,
+    next_offset: u64,
 ) -> Result<(), Box<dyn Error>> {
     let dir = &config.log_dir;
+    if let Ok(reason) = fs::read_to_string(dir.join(DIFFERS_FILE)) {
+        return Err(format!("{} says: {reason}", dir.join(DIFFERS_FILE).display()).into());
+    }
     let backup = match if_empty {
         _ if Meta::read(dir)?.is_some() => return Ok(()),
         IfEmpty::Refuse => {
             return Err(format!(
                 "{} has no log. If this node ran before, check that its volume is mounted. A new \
                  node needs Config::format_if_empty",
+                dir.display()
+            )
+            .into());
+        }
+        _ if next_offset > 0 => {
+            return Err(format!(
+                "{} has no log, but next_offset of the state is {next_offset}. Mount the log's \
+                 volume, or remove the state's own files",
                 dir.display()
             )
             .into());
@@ -64,6 +79,12 @@ pub(super) fn prepare(
     let progress = &mut drop;
     let from = backup.map(|path| (BackupSource { path, progress }, OFFSET_GAP));
     Ok(format_directory(config, request, &FirstVoters::Configured, from).map(drop)?)
+}
+
+pub(super) fn note_difference(dir: &Path, reason: &str) {
+    if let Err(error) = write_durably(dir, DIFFERS_FILE, reason.as_bytes()) {
+        tracing::error!(%error, "cannot write {DIFFERS_FILE}. Do not start this node again");
+    }
 }
 
 /// A wrong file must leave the directory empty, so that the next start can take the right one.

@@ -5,9 +5,10 @@ use super::threads;
 use crate::link::{Link, STOPPED_BY_PROGRAM};
 use quorate_client::{Client, ClientOptions, ListenerKind};
 use quorate_raft::Endpoint;
-use quorate_state::driver::{Applier, Call, Calls, Promise, Spec, may_wait};
+use quorate_state::driver::{Applier, Call, Calls, Promise, Spec, may_wait, panic_text};
 use quorate_state::{Applied, Error, Pending, Proposal, StateMachine, Status};
 use std::marker::PhantomData;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -58,7 +59,9 @@ impl<S: StateMachine> Node<S> {
             ));
         }
         let (spec, server) = (Spec::of::<S>().map_err(Error::Setup)?, config.read()?);
-        let applier = Applier::new(state);
+        let applier = catch_unwind(AssertUnwindSafe(|| Applier::new(state))).map_err(|panic| {
+            Error::Setup(format!("next_offset panicked: {}", panic_text(&*panic)))
+        })?;
         let link = Link::new(spec, applier.progress());
         let life = Arc::new(Life {
             link: Arc::clone(&link),

@@ -14,6 +14,7 @@ use quorate_storage::FileDisk;
 use rustix::process::{Resource, getrlimit};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, channel};
 
 /// Runs the node until all its threads have ended. `on_loop_end` gets the result before they do.
@@ -25,8 +26,15 @@ pub(super) fn run<S: StateMachine>(
     on_loop_end: impl FnOnce(&Result<(), String>),
 ) -> Result<(), String> {
     let crew = Crew::new(config.node_id);
+    let (dir, progress) = (config.log_dir.clone(), applier.progress());
     let result = crew.run(|| {
-        directory::prepare(&config, &if_empty, &link.spec).map_err(|error| error.to_string())?;
+        directory::prepare(
+            &config,
+            &if_empty,
+            &link.spec,
+            link.progress.status().applied,
+        )
+        .map_err(|error| error.to_string())?;
         let ((orders, ordered), own) = (channel(), Arc::clone(&link));
         let started = crew::spawn("apply", move || apply(applier, &ordered, &own));
         started.map_err(|error| format!("cannot start a thread: {error}"))?;
@@ -53,6 +61,11 @@ pub(super) fn run<S: StateMachine>(
             .or(result.clone())
             .unwrap_or(Ok(()))
     };
+    if let Err(reason) = outcome()
+        && progress.differs.load(Ordering::Acquire)
+    {
+        directory::note_difference(&dir, &reason);
+    }
     on_loop_end(&outcome());
     crew.join();
     outcome()

@@ -74,3 +74,27 @@ fn a_rejected_snapshot_stays() {
     );
     assert_eq!(count(&quorum.start(0, None)), before);
 }
+
+#[test]
+fn an_empty_directory_refuses_a_state_with_old_files_and_a_wrong_key() {
+    let quorum = Quorum::of(1);
+    let config = || quorum.config(0).format_if_empty();
+    assert_refused(
+        config(),
+        Counter {
+            stored_end: 5,
+            ..counter(None)
+        },
+        "own files",
+    );
+    assert_refused(
+        config(),
+        counter(Some(Flaw::NextOffsetPanics)),
+        "next_offset panicked",
+    );
+    assert_refused(
+        config().set("log.max.bytes", "many"),
+        counter(None),
+        "Config: ",
+    );
+}

@@ -60,3 +60,24 @@ fn a_wait_inside_a_read_is_an_error() {
     assert!(matches!(waited, Ok(Err(Error::Unknown(_)))), "{waited:?}");
     assert_eq!(add(&node), 1);
 }
+
+#[test]
+fn a_node_is_busy_until_its_open_proposals_end() {
+    let quorum = Quorum::of(2);
+    let first = quorum.start(0, None);
+    let (large, timeout) = (vec![0; 7 << 20], Duration::from_secs(2));
+    let propose = |_| {
+        first.propose(Proposal {
+            timeout,
+            ..Proposal::from(&large)
+        })
+    };
+    for _ in 0..2 {
+        let mut open: Vec<_> = (0..10).map(propose).collect();
+        assert_eq!(open.pop().unwrap().wait(), Err(Error::Busy));
+        assert!(
+            open.into_iter()
+                .all(|one| matches!(one.wait(), Err(Error::NotCommitted(_))))
+        );
+    }
+}

@@ -1,8 +1,9 @@
 //! A quorum of counters.
 
-use quorate_engine::{Committed, Config, Node, Save, Snapshot, StateMachine};
-use quorate_testbed::PortBlock;
+use quorate_engine::{Committed, Config, Node, Record, Save, Snapshot, StateMachine};
+use quorate_testbed::{Network, PortBlock};
 use std::io::{self, Read};
+use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -11,6 +12,9 @@ use tempfile::TempDir;
 pub struct Counter<const VERSION: u16 = 1> {
     pub count: u64,
     pub restores: u32,
+    pub backups: u32,
+    /// As if the state had its own files.
+    pub stored_end: u64,
     pub flaw: Option<Flaw>,
 }
 
@@ -19,6 +23,8 @@ pub enum Flaw {
     Panics,
     CountsTwice,
     RejectsSnapshots,
+    SavePanics,
+    NextOffsetPanics,
 }
 
 pub const FLAW: &str = "flaw";
@@ -36,7 +42,7 @@ impl<const VERSION: u16> StateMachine for Counter<VERSION> {
     type Output = u64;
 
     fn apply(&mut self, batch: &Committed<'_>) -> io::Result<u64> {
-        self.count += match self.flaw.filter(|_| batch.value() == FLAW.as_bytes()) {
+        self.count += match self.flaw.filter(|_| batch.value == FLAW.as_bytes()) {
             Some(Flaw::Panics) => panic!("on purpose"),
             Some(Flaw::CountsTwice) => 2,
             _ => 1,
@@ -45,6 +51,9 @@ impl<const VERSION: u16> StateMachine for Counter<VERSION> {
     }
 
     fn snapshot(&self) -> Option<Save> {
+        if self.flaw == Some(Flaw::SavePanics) {
+            return Some(Box::new(|_| panic!("on purpose")));
+        }
         let bytes = self.count.to_be_bytes();
         Some(Box::new(move |out| out.write_all(&bytes)))
     }
@@ -59,6 +68,24 @@ impl<const VERSION: u16> StateMachine for Counter<VERSION> {
         self.restores += 1;
         Ok(())
     }
+
+    fn next_offset(&self) -> u64 {
+        assert!(self.flaw != Some(Flaw::NextOffsetPanics));
+        self.stored_end
+    }
+
+    fn on_request(&mut self, request: &[u8]) -> Vec<u8> {
+        [request, self.count.to_string().as_bytes()].concat()
+    }
+
+    fn on_backup_restored(&mut self, _: u64) -> io::Result<()> {
+        self.backups += 1;
+        Ok(())
+    }
+
+    fn admits(record: &Record<'_>) -> bool {
+        record.value.as_deref() == Some(b"admitted")
+    }
 }
 
 /// The directories and ports of voters, whose ids begin at 0.
@@ -66,6 +93,8 @@ pub struct Quorum {
     dir: TempDir,
     ports: PortBlock,
     voters: u16,
+    /// A node listens this far above its address, behind a relay.
+    relay_distance: u16,
 }
 
 impl Quorum {
@@ -74,23 +103,48 @@ impl Quorum {
             dir: TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap(),
             ports: PortBlock::acquire().unwrap(),
             voters,
+            relay_distance: 0,
         }
+    }
+
+    pub fn relayed(voters: u16) -> (Self, Network) {
+        let (quorum, network) = (
+            Self {
+                relay_distance: voters,
+                ..Self::of(voters)
+            },
+            Network::default(),
+        );
+        for (id, port) in (0..voters).zip(quorum.ports.base()..) {
+            network.relay(port, id.into(), port + voters).unwrap();
+        }
+        (quorum, network)
+    }
+
+    pub fn dir(&self, id: u16) -> PathBuf {
+        self.dir.path().join(id.to_string())
     }
 
     pub fn address(&self, id: u16) -> String {
         format!("127.0.0.1:{}", self.ports.base() + id)
     }
 
+    pub fn voters(&self) -> String {
+        let voters = (0..self.voters).map(|id| format!("{id}@{}", self.address(id)));
+        voters.collect::<Vec<_>>().join(",")
+    }
+
     pub fn config(&self, id: u16) -> Config {
-        let voters: Vec<_> = (0..self.voters)
-            .map(|id| format!("{id}@{}", self.address(id)))
-            .collect();
-        Config::new(
-            self.dir.path().join(id.to_string()),
-            id.into(),
-            &voters.join(","),
-        )
-        .set("metadata.log.max.record.bytes.between.snapshots", 65536)
+        let listener = |number| format!("CONTROLLER://{}", self.address(number));
+        let config = Config::new(self.dir(id), id.into(), &self.voters())
+            .set("metadata.log.max.record.bytes.between.snapshots", 65536)
+            .set("internal.metadata.log.segment.bytes", 262_144);
+        match self.relay_distance {
+            0 => config,
+            distance => config
+                .set("listeners", listener(id + distance))
+                .set("advertised.listeners", listener(id)),
+        }
     }
 
     pub fn start(&self, id: u16, flaw: Option<Flaw>) -> Node<Counter> {
@@ -101,18 +155,32 @@ impl Quorum {
         (0..self.voters).map(|id| self.start(id, None)).collect()
     }
 
+    /// The files of a node's log whose names have this end.
+    pub fn files(&self, id: u16, end: &str) -> Vec<PathBuf> {
+        let entries = self
+            .dir(id)
+            .join("__cluster_metadata-0")
+            .read_dir()
+            .unwrap()
+            .flatten();
+        entries
+            .map(|entry| entry.path())
+            .filter(|path| path.to_string_lossy().ends_with(end))
+            .collect()
+    }
+
     /// Proposes until the voter has a snapshot.
     pub fn fill(&self, id: u16, node: &Node<Counter>) {
-        fn has_snapshot(dir: &std::path::Path) -> bool {
-            dir.read_dir().into_iter().flatten().flatten().any(|entry| {
-                let name = entry.file_name().into_string().unwrap();
-                name.ends_with(".checkpoint") && !name.starts_with(&"0".repeat(20))
-                    || has_snapshot(&entry.path())
-            })
-        }
-        until("a snapshot", || {
-            node.propose(vec![0; 20_000]).wait().unwrap();
-            has_snapshot(&self.dir.path().join(id.to_string())).then_some(())
+        self.fill_until_trimmed(id, || _ = node.propose(vec![0; 20_000]).wait().unwrap());
+    }
+
+    /// Proposes until the node has removed all segments that it has now.
+    pub fn fill_until_trimmed(&self, id: u16, propose: impl Fn()) {
+        propose();
+        let segments = self.files(id, ".log");
+        until("a trimmed log", || {
+            propose();
+            segments.iter().all(|path| !path.exists()).then_some(())
         });
     }
 }
@@ -126,7 +194,7 @@ pub fn until<T>(what: &str, mut find: impl FnMut() -> Option<T>) -> T {
     found.unwrap_or_else(|| panic!("waited in vain for {what}"))
 }
 
-pub fn leader(nodes: &[Node<Counter>]) -> usize {
+pub fn leader(nodes: &[Node<impl StateMachine>]) -> usize {
     until("a leader", || {
         nodes.iter().position(|node| node.status().leads)
     })

@@ -88,7 +88,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         "node {id} is the only voter now (offset {offset}, epoch {epoch}). Start it with \
          log.dirs={}, format the other nodes again, and add them with `quorate quorum add-voter`. \
          Before they start, replace their controller.quorum.voters by \
-         controller.quorum.bootstrap.servers",
+         controller.quorum.bootstrap.servers. A program uses Config::join for that",
         best.dir.display()
     )];
     let others = given.iter().filter(|one| one.dir != best.dir);

@@ -15,6 +15,7 @@ mod damaged_starts;
 mod damaged_voters;
 mod discovery;
 mod durability;
+mod embedded;
 mod epoch_ends;
 mod final_errors;
 mod graceful;

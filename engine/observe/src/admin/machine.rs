@@ -49,7 +49,7 @@ pub(super) fn write(page: &mut Exposition, report: MachineReport) {
         ),
         (
             "quorate_state_differs",
-            "1 if the states of the voters differ, and no majority agrees.",
+            "1 if the states of the voters differed at the last check.",
             report.differs_at.is_some().into(),
         ),
     ] {

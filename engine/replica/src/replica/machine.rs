@@ -22,7 +22,7 @@ pub struct MachineReport {
     pub applied: Offset,
     /// The last offset at which a majority of the voters had the hash of this node.
     pub checked: Offset,
-    /// The offset at which hashes differ, if no majority agrees on one.
+    /// The offset at which hashes differed at the last check.
     pub differs_at: Option<Offset>,
 }
 

@@ -26,8 +26,8 @@ impl StateMachine for Sum {
     type Output = u64;
 
     fn apply(&mut self, batch: &Committed<'_>) -> io::Result<u64> {
-        assert!(self.mistake != Some(Mistake::RareCommandPanics) || batch.value()[0] != 7);
-        self.sum += u64::from(batch.value()[0])
+        assert!(self.mistake != Some(Mistake::RareCommandPanics) || batch.value[0] != 7);
+        self.sum += u64::from(batch.value[0])
             + u64::from(self.leads && self.mistake == Some(Mistake::LeaderCountsMore));
         Ok(self.sum)
     }

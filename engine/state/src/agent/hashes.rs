@@ -1,13 +1,15 @@
 //! Compares the hashes of this node's saved states with those of the voters.
 //!
-//! A node stops if a majority of the voters has another hash at the same offset. If hashes differ
-//! and none has a majority, all nodes raise an alarm and continue.
+//! A node stops if a majority of the voters has another hash at the same offset. Each of them must
+//! have computed it from a state that this node shared, because a loaded snapshot repeats the fault
+//! of its maker. After any other difference, the node raises an alarm and continues.
 
 use super::context::Context;
 use quorate_raft::Offset;
 use quorate_storage::StateSave;
 use quorate_wire::propose::{NodeState, StateHash};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 const HASHES_MAX: usize = 16;
 
@@ -16,6 +18,7 @@ pub(super) struct Hashes {
     own: Vec<StateHash>,
     /// The views that the replica still has.
     awaited: Vec<Arc<StateSave>>,
+    loaded: Offset,
     pub checked: Offset,
     pub differs_at: Option<Offset>,
 }
@@ -26,7 +29,8 @@ impl Hashes {
     }
 
     /// A snapshot has replaced the state.
-    pub(super) fn on_loaded(&mut self, hash: Option<(Offset, u64)>) {
+    pub(super) fn on_loaded(&mut self, end: Offset, hash: Option<(Offset, u64)>) {
+        self.loaded = end;
         self.awaited.clear();
         self.own.clear();
         self.own.extend(hash.map(|(end, hash)| StateHash {
@@ -59,6 +63,7 @@ impl Hashes {
         NodeState {
             node_id: cx.raft().node_id(),
             version: cx.setup.spec.version,
+            loaded: self.loaded,
             hashes: self.own.clone(),
         }
     }
@@ -70,26 +75,36 @@ impl Hashes {
             let alike = voters
                 .iter()
                 .filter(|voter| voter.version == cx.setup.spec.version);
-            let hashes = alike.filter_map(|voter| voter.hashes.iter().find(|one| one.end == end));
-            let hashes: Vec<i64> = hashes.map(|one| one.hash).collect();
-            let is_agreed =
-                |one: &&i64| hashes.iter().filter(|other| other == one).count() >= majority;
-            match hashes.iter().find(is_agreed) {
-                Some(agreed) if *agreed != hash => {
-                    return Err(format!(
-                        "the state of this node differs from that of a majority at offset {end}. \
-                         See \"Replicas that differ\" in docs/state-machines.md"
-                    ));
-                }
-                Some(_) => (self.checked, differs_at) = (end, None),
-                None if hashes.iter().any(|other| *other != hash) => differs_at = Some(end),
-                None => {}
+            let votes = alike.filter_map(|voter| {
+                let found = voter.hashes.iter().find(|one| one.end == end)?;
+                // A restored backup has no hash, but all nodes have begun with the same one.
+                let is_own = voter.loaded <= self.checked
+                    || voter.loaded == self.loaded && self.own[0].end > self.loaded;
+                Some((found.hash, is_own))
+            });
+            let (equal, others): (Vec<_>, Vec<_>) = votes.partition(|(other, _)| *other == hash);
+            let witnesses = |hash| others.iter().filter(|vote| **vote == (hash, true)).count();
+            if others
+                .iter()
+                .any(|(other, _)| witnesses(*other) >= majority)
+            {
+                cx.progress.differs.store(true, Ordering::Release);
+                return Err(format!(
+                    "the state of this node differs from that of a majority at offset {end}. See \
+                     \"Replicas that differ\" in docs/state-machines.md"
+                ));
+            }
+            if equal.len() >= majority {
+                (self.checked, differs_at) = (self.checked.max(end), None);
+            }
+            if !others.is_empty() {
+                differs_at = Some(end);
             }
         }
         if let Some(offset) = differs_at.filter(|_| differs_at != self.differs_at) {
             tracing::error!(
                 %offset,
-                "the states of the voters differ, and no majority agrees yet. See \
+                "the states of the voters differ, and this node goes on. See \
                  \"Replicas that differ\" in docs/state-machines.md"
             );
         }

@@ -16,7 +16,8 @@ use std::sync::Arc;
 
 /// The bytes that one turn appends, and that one request has. A larger batch goes alone.
 pub(super) const STEP_BYTES: usize = 1024 * 1024;
-const QUOTA: &str = "the log of the leader has reached log.max.bytes. Raise it on all voters";
+const QUOTA: &str = "the log of the leader has reached log.max.bytes. Raise it on all voters, \
+                     unless the next snapshot makes room";
 
 pub(super) struct Open {
     pub batch: Vec<u8>,

@@ -17,11 +17,13 @@ use crate::spec::Spec;
 use quorate_raft::{Instant, Offset, OffsetAndEpoch};
 use quorate_replica::replica::{MachineReport, Replica};
 use quorate_wire::propose::ProposeResponse;
+use std::sync::atomic::Ordering;
 
 /// Between two looks at the work that no call waits for.
 const TICK_MS: u64 = 100;
 /// Between two snapshots that a repair or a lack of space asks for.
 const SAVE_EVERY_MS: u64 = 1_000;
+const STALL_MS: u64 = 10_000;
 const STATE_IS_BEHIND: &str = "the state of this node is behind";
 
 #[derive(Default)]
@@ -42,6 +44,8 @@ pub(super) struct Parts {
     tick_at: Instant,
     append_at: Option<Instant>,
     save_at: Instant,
+    /// The work that the state had done, and when it last moved or had nothing to do.
+    moved: Option<(u64, Instant)>,
     view: View,
     /// The high watermark at the last turn.
     seen: Option<Offset>,
@@ -261,16 +265,37 @@ impl Parts {
         );
         let voters = raft.voters().voters().iter().map(|voter| voter.key.id);
         if new != (told.leader, told.leads, told.epoch, told.lowest_version)
+            || told.is_voter != raft.is_voter()
             || !voters.clone().eq(told.voters.iter().copied())
         {
             (told.leader, told.leads, told.epoch, told.lowest_version) = new;
-            told.voters = voters.collect();
+            (told.voters, told.is_voter) = (voters.collect(), raft.is_voter());
             cx.progress.published().clone_from(told);
             cx.out.order(Step::Status(Box::new(told.clone())));
         }
     }
 
+    fn warn_of_stall(&mut self, cx: &Context) {
+        let (now, done) = (
+            cx.now.instant,
+            cx.progress.done_bytes.load(Ordering::Acquire),
+        );
+        let (before, since) = *self.moved.get_or_insert((done, now));
+        if done != before || cx.backlog() == 0 || self.feed.is_loading() {
+            self.moved = None;
+        } else if now.ms_since(since) >= STALL_MS {
+            self.moved = None;
+            tracing::warn!(
+                            offset = %cx.progress.applied(),
+                            "a method of the state or a read does not return. If this node leads, no \
+                             ask_leader gets a response: run `quorate quorum transfer`"
+            );
+        }
+    }
+
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        cx.progress.failure.get().cloned().map_or(Ok(()), Err)?;
+        self.warn_of_stall(cx);
         if !is_named(cx.replica) || self.is_leaving {
             return Ok(());
         }
@@ -315,7 +340,7 @@ impl Parts {
             Some(trouble) => trouble,
             None if self.feed.next.offset < self.feed.committed => STATE_IS_BEHIND,
             None if self.view.leads && !cx.raft().leads_for_sure(now) => NO_MAJORITY,
-            None => "the leader or a majority of the voters has not responded in time",
+            None => "the leader, its state or a majority has not responded in time",
         };
         let unavailable = |cause: &str| Error::Unavailable(cause.to_owned());
         let next = Instant::earliest([

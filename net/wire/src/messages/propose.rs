@@ -34,6 +34,8 @@ message! {
         node_id: i32 [0 +];
         /// The version of its state machine.
         version: u16 [0 +];
+        /// The end of the snapshot that it has loaded last. That may be the copy of another state.
+        loaded: Offset [0 +];
         /// Ascending.
         hashes: Vec<StateHash> [0 +];
     }

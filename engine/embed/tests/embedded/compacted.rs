@@ -1,0 +1,81 @@
+//! A state that is the latest record of each key.
+
+use crate::quorum::{Quorum, until};
+use quorate_engine::{Committed, Config, Node, Record, Snapshot, StateMachine};
+use std::collections::BTreeSet;
+use std::io;
+
+#[derive(Default)]
+struct Keys {
+    keys: BTreeSet<Vec<u8>>,
+    tombstones: usize,
+}
+
+impl StateMachine for Keys {
+    const NAME: &'static str = "keys";
+    const COMPACTED: bool = true;
+    type Output = ();
+
+    fn apply(&mut self, batch: &Committed<'_>) -> io::Result<()> {
+        for (_, record) in batch.records {
+            let key = record.key.as_deref().unwrap();
+            self.tombstones += usize::from(record.value.is_none());
+            match record.value {
+                Some(_) => self.keys.insert(key.to_vec()),
+                None => self.keys.remove(key),
+            };
+        }
+        Ok(())
+    }
+
+    fn restore(&mut self, _: &mut Snapshot<'_>) -> io::Result<()> {
+        self.keys.clear();
+        Ok(())
+    }
+}
+
+fn put(node: &Node<Keys>, key: &str, value: Option<&[u8]>) {
+    let (key, value) = (Some(key.as_bytes().into()), value.map(Into::into));
+    node.propose(Record {
+        key,
+        value,
+        ..Record::default()
+    })
+    .wait()
+    .unwrap();
+}
+
+#[tokio::test]
+async fn a_replica_that_missed_an_expired_tombstone_loses_the_key() {
+    // Tombstones wait for each voter, so the replica is an observer.
+    let (quorum, network) = Quorum::relayed(1);
+    let observer = Config::join(quorum.dir(1), 1, &quorum.address(5), &quorum.address(0));
+    let nodes = [quorum.config(0), observer]
+        .map(|config| Node::start(config.format_if_empty(), Keys::default()).unwrap());
+    let mut client = nodes[0].client().await.unwrap();
+    let setting = [("delete.retention.ms".to_owned(), Some("1".to_owned()))];
+    let compacted = async { while client.change_log_settings(&setting).await.is_err() {} };
+    tokio::time::timeout(std::time::Duration::from_secs(30), compacted)
+        .await
+        .unwrap();
+    put(&nodes[1], "deleted", Some(b"value"));
+    network.cut_off(1, [0]);
+    let fill = || put(&nodes[0], "kept", Some(&[0; 20_000]));
+    quorum.fill_until_trimmed(0, fill);
+    put(&nodes[0], "deleted", None);
+    until("the expiry", || {
+        fill();
+        let files = quorum.files(0, ".checkpoint");
+        let lacks_key = |bytes: Vec<u8>| !bytes.windows(7).any(|key| key == b"deleted");
+        files
+            .iter()
+            .flat_map(std::fs::read)
+            .any(lacks_key)
+            .then_some(())
+    });
+    quorum.fill_until_trimmed(0, fill);
+    network.break_connections(1);
+    network.heal();
+    let read = nodes[1].read(|state| (state.keys.clone(), state.tombstones));
+    assert_eq!(read.await, Ok(([b"kept".to_vec()].into(), 0)));
+}

@@ -1,0 +1,99 @@
+//! Calls of a node whose links fail.
+
+use crate::quorum::{Counter, Quorum, add, count, leader, until};
+use quorate_engine::{Error, Node, Proposal};
+use quorate_testbed::Way;
+use std::time::Duration;
+
+fn within(ms: u64) -> Proposal<'static> {
+    Proposal {
+        timeout: Duration::from_millis(ms),
+        .."+1".into()
+    }
+}
+
+fn cut() -> Way {
+    Way {
+        is_cut: true,
+        ..Way::default()
+    }
+}
+
+/// Waits until all nodes have linked to the leader. Returns it and its followers.
+fn roles(nodes: &[Node<Counter>]) -> [usize; 3] {
+    nodes.iter().for_each(|node| assert_eq!(count(node), 0));
+    let first = leader(nodes);
+    [0, 1, 2].map(|step| (first + step) % 3)
+}
+
+#[test]
+fn a_proposal_applies_once_if_the_leader_is_lost_after_its_commit() {
+    let (quorum, network) = Quorum::relayed(3);
+    let nodes = quorum.start_all();
+    let [old, proposer, other] = roles(&nodes);
+    network.set_way(old as i32, proposer as i32, cut());
+    let open = nodes[proposer].propose(within(60_000));
+    until("the commit", || (count(&nodes[other]) == 1).then_some(()));
+    network.cut_off(old as i32, 0..3);
+    assert_eq!(open.wait().unwrap().output, 1);
+    assert_eq!(add(&nodes[proposer]), 2);
+}
+
+#[test]
+fn a_proposal_that_timed_out_never_applies_after_a_later_one() {
+    let (quorum, network) = Quorum::relayed(3);
+    let nodes = quorum.start_all();
+    let [_, proposer, other] = roles(&nodes);
+    network.cut_off(proposer as i32, 0..3);
+    let sent = nodes[proposer].propose(within(200)).wait();
+    assert!(matches!(sent, Err(Error::Unknown(_))), "{sent:?}");
+    network.heal();
+    let later = add(&nodes[proposer]);
+    assert!(later <= 2);
+    for step in 1..=50 {
+        assert_eq!(add(&nodes[other]), later + step);
+    }
+}
+
+#[test]
+fn a_replaced_leader_reads_no_old_state_and_decides_nothing() {
+    let (quorum, network) = Quorum::relayed(3);
+    let nodes = quorum.start_all();
+    let [old, other, _] = roles(&nodes);
+    let only_in_epoch = Some(nodes[old].status().epoch);
+    network.cut_off(old as i32, 0..3);
+    assert_eq!(add(&nodes[other]), 1);
+    let read = nodes[old].read(|state| state.count);
+    let asked = nodes[old].ask_leader("count ");
+    let decision = nodes[old].propose(Proposal {
+        only_in_epoch,
+        .."+1".into()
+    });
+    assert_eq!(nodes[old].read_stale(|state| state.count).wait(), Ok(0));
+    network.heal();
+    assert_eq!(read.wait(), Ok(1));
+    assert_eq!(asked.wait().unwrap(), b"count 1");
+    assert!(matches!(decision.wait(), Err(Error::NotCommitted(_))));
+    assert_eq!(count(&nodes[other]), 1);
+}
+
+#[test]
+fn a_proposal_that_a_loaded_snapshot_covers_is_unknown() {
+    let (quorum, network) = Quorum::relayed(3);
+    let nodes = quorum.start_all();
+    let [first, proposer, other] = roles(&nodes);
+    network.set_way(first as i32, proposer as i32, cut());
+    let open = nodes[proposer].propose(within(120_000));
+    until("the commit", || (count(&nodes[other]) == 1).then_some(()));
+    network.cut_off(proposer as i32, 0..3);
+    quorum.fill(first as u16, &nodes[first]);
+    let total = add(&nodes[first]);
+    network.break_connections(proposer as i32);
+    network.heal();
+    let outcome = open.wait();
+    assert!(
+        matches!(&outcome, Err(Error::Unknown(why)) if why.contains("snapshot")),
+        "{outcome:?}"
+    );
+    assert_eq!(add(&nodes[proposer]), total + 1);
+}

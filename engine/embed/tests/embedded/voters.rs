@@ -1,0 +1,73 @@
+//! Voters that come, go, lose their disk or get a new version.
+
+use crate::quorum::{Counter, Quorum, add, count, counter, until};
+use quorate_engine::{Config, Node, Proposal};
+use std::time::Duration;
+
+#[tokio::test]
+async fn a_new_voter_gets_the_snapshot_and_replaces_the_first() {
+    let quorum = Quorum::of(1);
+    let first = quorum.start(0, None);
+    quorum.fill(0, &first);
+    let total = first.propose("+1").await.unwrap().output;
+    let config = Config::join(quorum.dir(1), 1, &quorum.address(1), &quorum.address(0));
+    let second = Node::start(config.format_if_empty(), counter(None)).unwrap();
+    assert_eq!(
+        second.read(|state| (state.count, state.restores > 0)).await,
+        Ok((total, true))
+    );
+    second
+        .client()
+        .await
+        .unwrap()
+        .reassign_voters(Some(&[1]))
+        .await
+        .unwrap();
+    until("the new voters", || {
+        (second.status().voters == [1]).then_some(())
+    });
+    first.stop().await.unwrap();
+    assert_eq!(second.propose("+1").await.unwrap().output, total + 1);
+}
+
+#[test]
+fn an_emptied_voter_makes_no_majority_with_one_that_is_behind() {
+    let quorum = Quorum::of(3);
+    let mut nodes = quorum.start_all();
+    nodes.iter().for_each(|node| assert!(add(node) > 0));
+    drop(nodes.pop());
+    assert_eq!(add(&nodes[0]), 4);
+    drop(nodes);
+    std::fs::remove_dir_all(quorum.dir(1)).unwrap();
+    let (emptied, behind) = (quorum.start(1, None), quorum.start(2, None));
+    let brief = Proposal {
+        timeout: Duration::from_secs(5),
+        .."+1".into()
+    };
+    assert!(behind.propose(brief).wait().is_err());
+    let _whole = quorum.start(0, None);
+    assert_eq!(count(&behind), 4);
+    assert_eq!(
+        until("a read", || emptied.read(|state| state.count).wait().ok()),
+        4
+    );
+}
+
+#[test]
+fn the_lowest_version_rises_with_the_last_voter() {
+    let quorum = Quorum::of(3);
+    let (old, mut new) = (quorum.start_all(), Vec::new());
+    old.iter().for_each(|node| assert_eq!(count(node), 0));
+    for (id, node) in (0..).zip(old) {
+        assert_eq!(add(&node), u64::from(id) + 1);
+        assert_eq!(node.status().lowest_version, 1);
+        drop(node);
+        new.push(Node::start(quorum.config(id), Counter::<2>::default()).unwrap());
+    }
+    until("version 2", || {
+        new.iter()
+            .all(|node| node.status().lowest_version == 2)
+            .then_some(())
+    });
+    assert_eq!(new[2].propose("+1").wait().unwrap().output, 4);
+}

@@ -1,0 +1,179 @@
+//! The commands, the status page and Kafka's clients on a quorum inside a program.
+
+#[allow(dead_code)]
+#[path = "../../../embed/tests/embedded/quorum.rs"]
+mod quorum;
+
+use crate::common::{Finished, get, quorate, read_all, s, scrape};
+use quorate_engine::{Config, Node};
+use quorum::{Quorum, add, count, counter, until};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+fn run(line: &str, input: &str) -> Finished {
+    quorate(&line.split('|').collect::<Vec<_>>(), input, s(60))
+}
+
+#[test]
+fn clients_see_the_commands_and_append_only_admitted_records() {
+    let quorum = Quorum::of(1);
+    let [controller, client, admin] = [0, 1, 2].map(|number| quorum.address(number));
+    let config = quorum
+        .config(0)
+        .format_if_empty()
+        .set("admin.listener", &admin)
+        .set(
+            "listeners",
+            format!("CONTROLLER://{controller},CLIENT://{client}"),
+        );
+    let node = Node::start(config, counter(None)).unwrap();
+    add(&node);
+    let append = format!("append|--bootstrap-server={client}");
+    run(&append, "admitted\n").expect_success();
+    let refused = run(&append, "other\n");
+    assert!(
+        !refused.status.success() && refused.stderr.contains("admit"),
+        "{refused:?}"
+    );
+    assert_eq!((count(&node), read_all(&client).len()), (2, 2));
+    run(
+        &format!("quorum|describe|--bootstrap-controller={controller}"),
+        "",
+    )
+    .expect_success();
+    let policy = run(
+        &format!("quorum|policy|--bootstrap-server={client}|--set|cleanup.policy=delete"),
+        "",
+    );
+    assert!(
+        !policy.status.success() && policy.stderr.contains("state machine"),
+        "{policy:?}"
+    );
+    until("the state's check", || {
+        get(&admin, "/readyz?verbose")
+            .unwrap()
+            .body
+            .contains("counter, version 1")
+            .then_some(())
+    });
+    assert_eq!(scrape(&admin)["quorate_state_version"], 1.0);
+}
+
+#[test]
+fn a_backup_under_load_restores_the_state_of_its_end() {
+    let (old, new) = (Quorum::of(3), Quorum::of(3));
+    let (nodes, backup, is_saved) = (old.start_all(), old.dir(9), AtomicBool::new(false));
+    old.fill(0, &nodes[0]);
+    let propose = || nodes[1].propose(vec![0; 2000]).wait().unwrap();
+    let mut applied = vec![propose()];
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            while !is_saved.load(Ordering::Relaxed) {
+                applied.push(propose())
+            }
+        });
+        let saved = run(
+            &format!(
+                "snapshot|save|--bootstrap-controller={}|{}",
+                old.address(2),
+                backup.display()
+            ),
+            "",
+        );
+        is_saved.store(true, Ordering::Relaxed);
+        saved.expect_success();
+    });
+    let end = quorate_storage::inspect_snapshot(&backup, &mut drop)
+        .unwrap()
+        .info
+        .id
+        .offset
+        .0 as u64;
+    let total = applied.iter().rfind(|one| one.offset < end).unwrap().output;
+    let nodes = [0, 1, 2]
+        .map(|id| Node::start(new.config(id).restore_if_empty(&backup), counter(None)).unwrap());
+    for node in &nodes {
+        assert_eq!(
+            node.read(|state| (state.count, state.backups)).wait(),
+            Ok((total, 1))
+        );
+    }
+    assert_eq!(add(&nodes[0]), total + 1);
+}
+
+#[test]
+fn a_recovered_survivor_keeps_the_state() {
+    let quorum = Quorum::of(3);
+    let nodes = quorum.start_all();
+    quorum.fill(0, &nodes[0]);
+    let total = add(&nodes[0]);
+    drop(nodes);
+    run(
+        &format!(
+            "recover|--dir={0}|--config={0}/commands.properties",
+            quorum.dir(0).display()
+        ),
+        "",
+    )
+    .expect_success();
+    let survivor = quorum.start(0, None);
+    assert_eq!(
+        survivor.read(|state| (state.count, state.backups)).wait(),
+        Ok((total, 1))
+    );
+    let config = Config::join(quorum.dir(3), 3, &quorum.address(3), &quorum.address(0));
+    assert_eq!(
+        add(&Node::start(config.format_if_empty(), counter(None)).unwrap()),
+        total + 1
+    );
+}
+
+#[test]
+fn nodes_propose_over_mutual_tls_and_a_node_without_it_cannot() {
+    let quorum = Quorum::of(3);
+    let certs = quorum.dir(9).display().to_string();
+    run(&format!("certs|--dir={certs}|--node=127.0.0.1"), "").expect_success();
+    let nodes = [0, 1].map(|id| {
+        let config = quorum
+            .config(id)
+            .format_if_empty()
+            .set("listener.security.protocol.map", "CONTROLLER:SSL")
+            .set("ssl.client.auth", "required")
+            .set("ssl.keystore.location", format!("{certs}/127.0.0.1.pem"))
+            .set("ssl.truststore.location", format!("{certs}/ca.pem"));
+        Node::start(config, counter(None)).unwrap()
+    });
+    assert_eq!(nodes.each_ref().map(add), [1, 2]);
+    let brief = quorate_engine::Proposal {
+        timeout: s(2),
+        .."+1".into()
+    };
+    assert!(quorum.start(2, None).propose(brief).wait().is_err());
+    assert_eq!(nodes.each_ref().map(count), [2, 2]);
+}
+
+#[test]
+fn own_files_that_are_ahead_of_a_recovered_log_are_refused() {
+    let quorum = Quorum::of(1);
+    let end = quorum.start(0, None).propose("+1").wait().unwrap().offset + 1;
+    run(
+        &format!(
+            "recover|--dir={0}|--config={0}/commands.properties",
+            quorum.dir(0).display()
+        ),
+        "",
+    )
+    .expect_success();
+    let start = |stored_end| {
+        Node::start(
+            quorum.config(0),
+            quorum::Counter {
+                count: 1,
+                stored_end,
+                ..counter(None)
+            },
+        )
+    };
+    let refusal = start(end + 9).unwrap_err().to_string();
+    assert!(refusal.contains("own files"), "{refusal}");
+    assert_eq!(add(&start(end).unwrap()), 2);
+}
