@@ -147,7 +147,9 @@ impl Raft {
     /// Whether other logs may name other voters. A replica that has passed the gate may have
     /// missed the switch.
     pub(crate) fn may_voters_have_changed(&self) -> bool {
-        self.has_voters_in_log() || self.formats.stored >= VOTERS_IN_LOG
+        self.has_voters_in_log()
+            || self.formats.stored >= VOTERS_IN_LOG
+            || self.awaits_existing_quorum()
     }
 
     /// The version that a node needs to read this log.

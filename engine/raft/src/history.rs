@@ -23,6 +23,7 @@
 //! It also keeps the epoch in which the log was last empty under a leader. An emptied voter may get
 //! its old directory id again, and fetch a past in which it was the only voter. It must not lead.
 
+use crate::founding::Founding;
 use crate::message::FetchResponse;
 use crate::mutant::Mutant;
 use crate::progress::Progress;
@@ -144,7 +145,7 @@ impl Raft {
         }
         self.formats.stored = log_version;
         let is_new = self.is_founding() || self.log.last_epoch() <= stored.origin_epoch;
-        if self.is_only_voter() && is_new && self.history.lacks_id() {
+        if self.is_only_voter() && is_new && !self.listens_first() && self.history.lacks_id() {
             self.history.has_founded = true;
             self.draw_id();
         }
@@ -280,9 +281,12 @@ impl Raft {
     /// Whether the log names this replica as the only voter, but in a past before it joined. That
     /// voter had another disk, and the quorum has gone on without it.
     pub(crate) fn is_only_voter_of_the_past(&self) -> bool {
-        self.log.last_epoch() < self.history.current.joined_epoch
-            && self.has_voters_in_log()
-            && self.is_only_voter()
+        let joined = self.history.current.joined_epoch;
+        let is_past = match self.has_voters_in_log() {
+            true => self.log.last_epoch() < joined,
+            false => self.founding != Founding::Ordered && joined > Epoch(0),
+        };
+        is_past && self.is_only_voter()
     }
 
     /// Whether the first records of this log came from a release that stores no joined epoch.

@@ -41,6 +41,7 @@ mod early;
 mod error_code;
 mod follower;
 mod formats;
+mod founding;
 mod full_disk;
 mod handover;
 mod held;

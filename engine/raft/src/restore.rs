@@ -6,6 +6,7 @@ use crate::config::{Config, LogState};
 use crate::discovery::Discovery;
 use crate::follower::Follower;
 use crate::formats::Formats;
+use crate::founding::Founding;
 use crate::held::Election;
 use crate::history::{History, HistoryWrite, StoredHistory};
 use crate::identity::{Holder, Introduction};
@@ -43,6 +44,8 @@ pub struct StoredState {
     pub may_lead: bool,
     /// A voter may give up a silent leader before the fetch timeout.
     pub notices_silence: bool,
+    /// Its program formats an empty directory, and no operator has checked that this is safe.
+    pub formats_itself: bool,
     /// The simulator has the replica act as the release that reads this log version.
     #[cfg(feature = "mutants")]
     pub older_release: Option<u8>,
@@ -62,6 +65,7 @@ impl StoredState {
             process: None,
             may_lead: true,
             notices_silence: false,
+            formats_itself: false,
             #[cfg(feature = "mutants")]
             older_release: None,
         }
@@ -87,6 +91,12 @@ impl Raft {
     ) -> Self {
         let mut raft = Self::restored(config, stored.election, stored.log, stored.voters, now);
         raft.may_lead = stored.may_lead;
+        if stored.formats_itself {
+            raft.founding = Founding::Listening;
+        }
+        if raft.listens_first() {
+            raft.state = raft.restored_state(now);
+        }
         raft.delays = stored.notices_silence.then(Default::default);
         if let Some(epoch) = stored.start_epoch {
             raft.know_start_epoch(epoch);
@@ -155,6 +165,7 @@ impl Raft {
             shutdown: Shutdown::NotAsked,
             has_storage_failed: false,
             may_lead: true,
+            founding: Founding::Ordered,
             delays: None,
             is_disk_full: false,
             damaged: None,
@@ -174,7 +185,7 @@ impl Raft {
     fn start(&mut self, now: Instant, out: &mut Outputs) {
         self.election.touch();
         self.push_become("started", out);
-        if self.is_only_voter() && self.may_stand() {
+        if self.is_only_voter() && self.may_stand() && !self.listens_first() {
             self.become_prospective(now, "this is the only voter", out);
         }
         self.settle(now, out);
@@ -209,7 +220,7 @@ impl Raft {
             // Also for a candidate: a copy of its directory may stand in that epoch as well.
             None => {}
         }
-        let deadline = self.random_election_deadline(now);
+        let deadline = self.first_election_deadline(now);
         State::Unattached(Unattached {
             election_deadline: self.is_voter().then_some(deadline),
         })

@@ -215,6 +215,7 @@ impl Raft {
         };
         let id = sender.map_or(id, |sender| sender.replica.id);
         let endpoint = sender.map(|sender| &sender.endpoint);
+        self.on_peer_stamp(stamp.filter(|_| !wants_records));
         let too_old = || self.too_old_to_serve(stamp).filter(|_| wants_records);
         if let Some(mismatch) = self.other_history(stamp).or_else(too_old) {
             self.reject(now, id, endpoint.cloned(), mismatch, out);
@@ -247,6 +248,7 @@ impl Raft {
         voters: Vec<VotersRecord>,
         out: &mut Outputs,
     ) {
+        self.on_peer_stamp(stamp);
         if let Some(mismatch) = self.other_history(stamp) {
             self.reject_peer(now, from, mismatch, out);
             // For this quorum, nobody listens at that address.

@@ -247,6 +247,7 @@ impl Raft {
             && !self.has_storage_failed
             && self.may_lead
             && !self.is_only_voter_of_the_past()
+            && !self.awaits_existing_quorum()
     }
 
     pub(crate) fn is_only_voter(&self) -> bool {

@@ -90,6 +90,7 @@ fn run_with_state(scenario: Scenario, subject: Box<dyn Subject>, tell: bool) -> 
     run_once(
         Scenario {
             lone_voter: None,
+            is_embedded: true,
             ..scenario
         },
         Some(Program::new(subject)),

@@ -43,6 +43,8 @@ pub struct Scenario {
     pub without_pre_vote: Option<usize>,
     /// A voter whose configuration names no other voter, until everything heals.
     pub lone_voter: Option<usize>,
+    /// The nodes run inside programs.
+    pub is_embedded: bool,
     /// How long messages take.
     pub network: Delays,
     /// Messages of 1000 whose connection breaks.
@@ -181,6 +183,7 @@ impl Scenario {
             fetch_pipeline_depth: rng.pick(&[1, 1, 2, 4, 8]),
             hand_over: hand_over(&mut rng),
             without_pre_vote: rng.chance(50).then(|| rng.index(3)),
+            is_embedded: false,
             lone_voter: rng.chance(50).then(|| rng.index(3)),
             has_slow_votes: rng.chance(200),
             voters_change_at: Some(rng.between(1, 20) * S),
@@ -223,6 +226,7 @@ impl Scenario {
             election_timeout_ms: 1000,
             hand_over: HandOver::default(),
             without_pre_vote: None,
+            is_embedded: false,
             lone_voter: None,
             voters_change_at: None,
             first_command: FirstCommand::FixedVoters,

@@ -78,8 +78,9 @@ impl Config {
 
     /// Creates the log if the directory has none. A directory with a log stays as it is.
     ///
-    /// Ask for this only at a node's first start. A voter that returns empty does not count. But a
-    /// majority of empty first voters begins a second quorum.
+    /// Ask for this only at a node's first start. An empty voter listens for 2 s, and begins no
+    /// quorum if it hears of one. If all nodes with a log are out of reach, a majority of empty
+    /// first voters begins a second quorum.
     pub fn format_if_empty(self) -> Self {
         Self {
             if_empty: IfEmpty::Format,
@@ -111,9 +112,10 @@ impl Config {
                 .map_err(|fault| format!("the address {text:?} is wrong: {fault}"))
         };
         // The slash keeps spaces at the end of the name.
-        let text = dir
-            .to_str()
-            .filter(|text| !text.is_empty())
+        let whole = absolute(dir).ok();
+        let text = whole
+            .as_deref()
+            .and_then(Path::to_str)
             .map(|text| format!("{text}/"));
         let text = text.ok_or_else(|| format!("the path {dir:?} is empty or no UTF-8"));
         match (address.and_then(parse), text) {

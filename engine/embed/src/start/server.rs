@@ -435,6 +435,7 @@ impl Node {
             first_batch: first.map(|first| (first.epoch, first.crc)),
             process: Some((introduction.clone(), opened.holders)),
             may_lead: !self.guard.is_locked(),
+            formats_itself: self.state.is_some(),
             notices_silence: self.config.is_fetch_timeout_adaptive(),
             ..StoredState::plain(opened.election, log_state)
         };

@@ -71,3 +71,58 @@ fn the_lowest_version_rises_with_the_last_voter() {
     });
     assert_eq!(new[2].propose("+1").wait().unwrap().output, 4);
 }
+
+#[tokio::test]
+async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
+    let quorum = Quorum::of(1);
+    let first = quorum.start(0, None);
+    let others = [1, 2].map(|id| {
+        let config = Config::join(
+            quorum.dir(id),
+            id.into(),
+            &quorum.address(id),
+            &quorum.address(0),
+        );
+        Node::start(config.format_if_empty(), counter(None)).unwrap()
+    });
+    quorum.fill(0, &first);
+    let [_, total] = others.each_ref().map(add);
+    let reassign = async || {
+        others[0]
+            .client()
+            .await
+            .unwrap()
+            .reassign_voters(Some(&[0, 1, 2]))
+            .await
+            .unwrap()
+    };
+    reassign().await;
+    until("three voters", || {
+        others
+            .iter()
+            .all(|node| node.status().voters.len() == 3)
+            .then_some(())
+    });
+    drop(first);
+    std::fs::remove_dir_all(quorum.dir(0)).unwrap();
+    let emptied = quorum.start(0, None);
+    assert_eq!(count(&emptied), total);
+    assert!(!emptied.status().is_voter);
+    reassign().await;
+    until("its vote", || emptied.status().is_voter.then_some(()));
+}
+
+#[test]
+fn two_empty_voters_begin_no_quorum_beside_one_with_a_log() {
+    let quorum = Quorum::of(3);
+    let mut nodes = quorum.start_all();
+    nodes.iter().rev().for_each(|node| assert!(add(node) > 0));
+    nodes.truncate(1);
+    let empty = [1, 2].map(|id| {
+        std::fs::remove_dir_all(quorum.dir(id)).unwrap();
+        quorum.start(id, None)
+    });
+    let read = empty[0].read(|state| state.count).wait();
+    assert!(matches!(read, Err(_) | Ok(3)), "{read:?}");
+    assert!(empty.iter().all(|node| !node.status().leads));
+}

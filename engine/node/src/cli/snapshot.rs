@@ -268,6 +268,9 @@ impl<'a> Shown<'a> {
             self.batches,
             self.bytes
         )];
+        if self.settings.contains_key("state.saved.offset") {
+            lines.push("it also holds the saved state from before these records".to_owned());
+        }
         if let Some(id) = self.cluster_id {
             lines.push(format!("cluster id: {id}"));
         }

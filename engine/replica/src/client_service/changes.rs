@@ -452,7 +452,7 @@ fn named(ids: &[NodeId]) -> String {
 
 fn configured_voters() -> Refusal {
     let message = "controller.quorum.voters names the voters of this quorum (kraft.version 0), so \
-                   they cannot change. Run quorate quorum upgrade first";
+                   they cannot change. Run quorate quorum upgrade first, while all voters run";
     Refusal::new(ErrorCode::UNSUPPORTED_VERSION, message)
 }
 
