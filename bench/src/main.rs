@@ -12,6 +12,7 @@ mod consumer;
 mod costs;
 mod disturbed;
 mod echo;
+mod etcd_api;
 mod failover;
 mod floor;
 mod key_calls;
@@ -97,6 +98,11 @@ enum Command {
     ///
     /// Run `bench/peers/get` first.
     Libraries(libraries::Arguments),
+    /// Compare `quorate-etcd` with etcd, in one run
+    ///
+    /// Run `bench/peers/get` first, and build with `--features peers`. `quorate-etcd` must lie
+    /// beside this program.
+    Etcd(etcd_api::Arguments),
     /// One of the nodes that `libraries` starts
     #[command(hide = true)]
     LibraryNode(libraries::node::Arguments),
@@ -168,6 +174,7 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         Command::Keys(arguments) => keys::run(&arguments),
         Command::Libraries(arguments) => libraries::run(&arguments),
         Command::LibraryNode(arguments) => libraries::node::run(&arguments),
+        Command::Etcd(arguments) => compare::peers::etcd_api(&arguments),
         Command::Log(arguments) => log::run(&arguments),
         Command::Open(arguments) => open::run(&arguments),
         Command::Report(arguments) => report::run(&arguments),

@@ -12,6 +12,7 @@ pub(crate) struct Processes {
     /// Where they keep their data, and each its output in `NAME.log`.
     pub(crate) directory: PathBuf,
     children: Vec<Child>,
+    commands: Vec<Command>,
 }
 
 impl Processes {
@@ -23,6 +24,7 @@ impl Processes {
         Ok(Processes {
             directory: directory.canonicalize()?,
             children: Vec::new(),
+            commands: Vec::new(),
         })
     }
 
@@ -30,7 +32,23 @@ impl Processes {
     pub(crate) fn start(&mut self, name: &str, mut command: Command) -> Result<(), Box<dyn Error>> {
         let output = File::create(self.log(name))?;
         command.stdin(Stdio::null()).stderr(output.try_clone()?);
-        self.spawn(command.stdout(output))
+        command.stdout(output);
+        self.spawn(command)
+    }
+
+    #[cfg(feature = "peers")]
+    pub(crate) fn signal(&self, index: usize, signal: Signal) -> rustix::io::Result<()> {
+        kill_process(Pid::from_child(&self.children[index]), signal)
+    }
+
+    /// Kills a process, and starts it again.
+    #[cfg(feature = "peers")]
+    pub(crate) fn restart(&mut self, index: usize) -> std::io::Result<()> {
+        self.children[index].kill()?;
+        self.children[index].wait()?;
+        self.commands[index]
+            .spawn()
+            .map(|child| self.children[index] = child)
     }
 
     /// Starts a process for [`Self::ask`].
@@ -40,7 +58,8 @@ impl Processes {
         mut command: Command,
     ) -> Result<(), Box<dyn Error>> {
         command.stderr(File::create(self.log(name))?);
-        self.spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        self.spawn(command)
     }
 
     /// Gives a process one line, and returns its next one.
@@ -60,11 +79,12 @@ impl Processes {
             .ok_or("a node has ended")??)
     }
 
-    fn spawn(&mut self, command: &mut Command) -> Result<(), Box<dyn Error>> {
+    fn spawn(&mut self, mut command: Command) -> Result<(), Box<dyn Error>> {
         let child = command.spawn();
         let program = command.get_program().to_string_lossy();
         self.children
             .push(child.map_err(|error| format!("{program}: {error}"))?);
+        self.commands.push(command);
         Ok(())
     }
 

@@ -4,6 +4,7 @@
 //! `origin` describes where and when figures were measured, and `table` writes them.
 //! `plot` and `flame` draw.
 
+mod etcd;
 mod failover;
 mod flame;
 mod functions;
@@ -29,8 +30,9 @@ const PUBLISHED: &str = "perf-reports";
 const QUICK: &str = "target/perf-reports";
 
 /// The published pages.
-const PAGES: [&str; 7] = [
+const PAGES: [&str; 8] = [
     "performance",
+    "etcd",
     "libraries",
     "failover",
     "keys",
@@ -39,7 +41,7 @@ const PAGES: [&str; 7] = [
     "storage",
 ];
 
-const TOPICS: [&str; 11] = [
+const TOPICS: [&str; 12] = [
     "all",
     "performance",
     "scale",
@@ -51,6 +53,7 @@ const TOPICS: [&str; 11] = [
     "security",
     "keys",
     "libraries",
+    "etcd",
 ];
 
 #[derive(clap::Args)]
@@ -128,6 +131,7 @@ fn write(report: Report<'_>) -> Result<(), Box<dyn Error>> {
         "snapshots" => snapshots::write(&report)?,
         "security" => security::write(&report)?,
         "libraries" => libraries::write(&report)?,
+        "etcd" => etcd::write(&report)?,
         "keys" => keys::write(&report)?,
         _ => failover::write(&report)?,
     };

@@ -39,3 +39,7 @@ pub(crate) fn producer(
 ) -> Result<crate::failover::Commit, Box<dyn Error>> {
     Err(NOT_BUILT.into())
 }
+
+pub(crate) fn etcd_api(_: &crate::etcd_api::Arguments) -> Result<(), Box<dyn Error>> {
+    Err(NOT_BUILT.into())
+}

@@ -4,6 +4,7 @@
 //! `librdkafka` are clients. `etcd_keys` and `nats_keys` make calls by key.
 
 mod etcd;
+mod etcd_api;
 mod etcd_keys;
 mod grpc;
 mod kafka;
@@ -20,6 +21,7 @@ use std::error::Error;
 use std::path::Path;
 use std::rc::Rc;
 
+pub(crate) use etcd_api::etcd_api;
 pub(super) use kafka_raft::kafka_raft;
 pub(crate) use librdkafka::producer;
 

@@ -9,6 +9,7 @@ mod admin;
 mod batches;
 pub mod corpus;
 mod encrypted;
+mod etcd;
 mod frames;
 mod messages;
 mod node;
@@ -21,6 +22,7 @@ mod state_files;
 pub use admin::admin;
 pub use batches::{batches, marks};
 pub use encrypted::encrypted;
+pub use etcd::etcd;
 pub use frames::frames;
 pub use messages::{addressee, apis, requests, responses};
 pub use node::{node, storm};
@@ -44,4 +46,5 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("state_files", state_files),
     ("settings", settings),
     ("admin", admin),
+    ("etcd", etcd),
 ];

@@ -9,7 +9,7 @@ use std::process::Command;
 const PEER_PORT_DISTANCE: u16 = 10;
 
 /// Port of the first member's clients.
-const BASE_PORT: u16 = 32_379;
+pub(super) const BASE_PORT: u16 = 32_379;
 
 const MEMBERS: u16 = 3;
 
@@ -18,9 +18,20 @@ pub(super) fn start(
     peers: &Path,
     parent: &Path,
 ) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
-    let program = brought(peers, "etcd")?;
-    let mut processes = Processes::new(parent, "etcd")?;
-    let ports = BASE_PORT..BASE_PORT + MEMBERS;
+    start_program(
+        &brought(peers, "etcd")?,
+        Processes::new(parent, "etcd")?,
+        BASE_PORT,
+    )
+}
+
+/// The same with any program that takes etcd's flags.
+pub(super) fn start_program(
+    program: &Path,
+    mut processes: Processes,
+    base_port: u16,
+) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
+    let ports = base_port..base_port + MEMBERS;
     let members = ports.clone().map(|port| {
         let peer_port = port + PEER_PORT_DISTANCE;
         format!("m{port}=http://127.0.0.1:{peer_port}")
@@ -30,7 +41,7 @@ pub(super) fn start(
         let client = format!("http://127.0.0.1:{port}");
         let peer = format!("http://127.0.0.1:{}", port + PEER_PORT_DISTANCE);
         let name = format!("m{port}");
-        let mut command = Command::new(&program);
+        let mut command = Command::new(program);
         command.args(["--name", &name, "--log-level", "error"]);
         command.args(["--initial-cluster", &members]);
         command.args(["--listen-client-urls", &client]);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use h2::client::SendRequest;
 use prost::Message;
 
-const TXN: &str = "/etcdserverpb.KV/Txn";
+pub(super) const TXN: &str = "/etcdserverpb.KV/Txn";
 const RANGE: &str = "/etcdserverpb.KV/Range";
 
 /// The target of a comparison with `mod_revision`.

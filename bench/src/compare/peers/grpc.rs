@@ -26,7 +26,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_local;
 
-const PUT: &str = "/etcdserverpb.KV/Put";
+pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 /// Keys that one client writes in turn.
@@ -191,7 +191,7 @@ impl Run {
 }
 
 /// The endpoint that leads.
-async fn leader(endpoints: &[String]) -> Result<&str, Failure> {
+pub(super) async fn leader(endpoints: &[String]) -> Result<&str, Failure> {
     for endpoint in endpoints {
         let status: Response = ask(&connect(endpoint).await?, STATUS, &()).await?;
         if status.leader != 0
@@ -205,7 +205,7 @@ async fn leader(endpoints: &[String]) -> Result<&str, Failure> {
     Err("etcd has no leader".into())
 }
 
-async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>, Failure> {
+pub(super) async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>, Failure> {
     let stream = TcpStream::connect(endpoint).await?;
     stream.set_nodelay(true)?;
     let (requests, connection) = h2::client::handshake(stream).await?;

@@ -36,6 +36,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("engine/node", "quorate"),
     ("engine/testbed", "quorate-testbed"),
     ("engine/sim", "quorate-sim"),
+    ("engine/etcd", "quorate-etcd"),
     ("bench", "quorate-bench"),
     ("fuzz/targets", "quorate-fuzz"),
 ];
@@ -172,6 +173,35 @@ fn dependencies_point_one_way() {
         while let Some(needed) = open.pop() {
             assert!(!forbidden.contains(&&*needed), "{name} needs {needed}");
             open.extend(needs(&needed));
+        }
+    }
+}
+
+#[test]
+fn the_etcd_server_uses_only_the_public_api_of_the_engine() {
+    assert_eq!(needs("quorate-etcd"), ["quorate-engine"]);
+    for (path, text) in files("rs")
+        .iter()
+        .filter(|(path, _)| path.starts_with("engine/etcd"))
+    {
+        for used in text
+            .split("quorate_engine::")
+            .skip(1)
+            .filter_map(|rest| rest.split([';', '(']).next())
+        {
+            let hidden = [
+                "loops",
+                "machine::",
+                "start::",
+                "Process",
+                "Controls",
+                "StopRequest",
+            ];
+            assert!(
+                !hidden.iter().any(|name| used.contains(name)),
+                "{}",
+                path.display()
+            );
         }
     }
 }

@@ -1,0 +1,51 @@
+//! The report on etcd's API.
+
+use super::origin::{Origin, command, versions};
+use super::{Report, table};
+use crate::etcd_api::SYSTEMS;
+use std::error::Error;
+
+const INTRODUCTION: &str = "\
+# etcd's API
+
+This page compares [`quorate-etcd`](../docs/etcd.md) with etcd on equal work.\n\n";
+
+const METHOD: &str = "\
+- Each system has three members with the same flags and its defaults. They share the CPUs and the
+  disk with the client. No process is pinned.
+- One client thread calls the leader over gRPC, on up to 16 connections. Values have 256 bytes.
+- A **Txn** compares `mod_revision` and puts. A **Range** reads one key linearizably. **Watch** is
+  the time from the sending of a put to its event. **CPU** is that of all three members for one put.
+- A **kill** is SIGKILL of the leader, and a **hang** is SIGSTOP. For **the first put**, a follower
+  gets one every 10 ms. **One client** begins after 10 ms, and waits for each response.
+- New clusters get the keys, of 16 bytes each and in their order. Memory is the resident size of a
+  member. That of etcd includes the pages of its file that it has touched, which Linux can reclaim.
+- A **start** follows SIGKILL of a follower, with a warm page cache. It ends with a linearizable
+  Range. Faults and starts have three rounds.\n";
+
+pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
+    let (rounds, ms) = (report.either("5", "1"), report.either("600", "200"));
+    let peers = format!("--peers-dir={}", report.arguments.peers_dir.display());
+    let keys = report.either("100000,1000000", "10000");
+    let figures = report.measure(&[
+        "etcd", "--rounds", rounds, "--millis", ms, "--keys", keys, &peers,
+    ])?;
+    let others = versions(&report.arguments.peers_dir)
+        .into_iter()
+        .filter(|one| one.starts_with("etcd"))
+        .collect();
+    let origin = Origin {
+        others,
+        ..Origin::now(report, "etcd")?
+    };
+    Ok(format!(
+        "{INTRODUCTION}{}\n## Method\n\n{origin}\n\n\
+         Run `bench/peers/get` and `cargo build --release -p quorate-etcd` first.\n\n{}\n\
+         The systems take turns, in {rounds} rounds with blocks of {ms} ms.\n\n{METHOD}",
+        table::compared(&serde_json::from_value(figures)?, &SYSTEMS),
+        command(&format!(
+            "--features peers -- report etcd --date {}",
+            origin.date
+        )),
+    ))
+}

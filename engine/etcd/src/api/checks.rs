@@ -1,0 +1,113 @@
+//! The checks of an operation that need no state.
+
+use super::error::{Error, Result};
+use super::interval::Interval;
+use super::messages::{Empty, Op, RequestOp, TxnRequest, order, sort};
+use super::schema::messages;
+use prost::Message;
+use std::collections::BTreeSet;
+
+const DEPTH_MAX: usize = 32;
+/// The compares and operations in all lists of a request.
+pub const PARTS_MAX: usize = 32 * 1024;
+
+messages! {
+    /// A Txn without its contents. Two bytes of a request can decode to a hundred.
+    Shape { 1 compare: many(Empty), 2 success: many(OpShape), 3 failure: many(OpShape) }
+    OpShape { 4 txn: boxed(Shape) }
+}
+
+/// Refuses a Txn in protobuf that has too many parts, before it takes their memory.
+pub fn check_shape(txn: &[u8]) -> Result<()> {
+    fn parts(shape: &Shape) -> usize {
+        let ops = shape.success.iter().chain(&shape.failure);
+        shape.compare.len()
+            + ops
+                .map(|op| 1 + op.txn.as_deref().map_or(0, parts))
+                .sum::<usize>()
+    }
+    Error::TOO_MANY_OPS
+        .unless(txn.len() <= 2 * PARTS_MAX || parts(&Shape::decode(txn)?) <= PARTS_MAX)
+}
+
+pub fn check(op: Op<'_>, ops_max: usize) -> Result<()> {
+    check_fields(op, ops_max, DEPTH_MAX)?;
+    match op {
+        Op::Txn(txn) => writes_of_txn(txn).map(drop),
+        _ => Ok(()),
+    }
+}
+
+fn check_fields(op: Op<'_>, ops_max: usize, depth: usize) -> Result<()> {
+    let has = |key: &[u8]| Error::EMPTY_KEY.unless(!key.is_empty());
+    match op {
+        Op::Range(range) => {
+            has(&range.key)?;
+            Error::INVALID_SORT.unless(
+                (0..=order::DESCEND).contains(&range.sort_order)
+                    && (0..=sort::VALUE).contains(&range.sort_target),
+            )
+        }
+        Op::Put(put) => {
+            has(&put.key)?;
+            Error::VALUE_PROVIDED.unless(!put.ignore_value || put.value.is_empty())?;
+            Error::LEASE_PROVIDED.unless(!put.ignore_lease || put.lease == 0)
+        }
+        Op::Delete(delete) => has(&delete.key),
+        Op::Txn(TxnRequest {
+            compare,
+            success,
+            failure,
+        }) => {
+            let used = compare.len().max(success.len()).max(failure.len());
+            Error::TOO_MANY_OPS.unless(used <= ops_max && depth > 0)?;
+            compare.iter().try_for_each(|one| has(&one.key))?;
+            success.iter().chain(failure).try_for_each(|one| {
+                check_fields(
+                    one.op().ok_or(Error::KEY_NOT_FOUND)?,
+                    ops_max - used,
+                    depth - 1,
+                )
+            })
+        }
+    }
+}
+
+#[derive(Default)]
+struct Writes<'a> {
+    puts: BTreeSet<&'a [u8]>,
+    deletes: Vec<Interval<'a>>,
+}
+
+/// Opposite branches may write the same key.
+fn writes_of_txn(txn: &TxnRequest) -> Result<Writes<'_>> {
+    let (mut writes, other) = (writes_of(&txn.success)?, writes_of(&txn.failure)?);
+    writes.puts.extend(other.puts);
+    writes.deletes.extend(other.deletes);
+    Ok(writes)
+}
+
+/// As in etcd, a nested Txn may delete a key that an earlier nested Txn has put.
+fn writes_of(branch: &[RequestOp]) -> Result<Writes<'_>> {
+    let mut all = Writes::default();
+    let mut ops: Vec<Op<'_>> = branch.iter().filter_map(RequestOp::op).collect();
+    // Backwards, so that each delete is one search among the puts that it forbids.
+    ops.sort_by_key(|op| (matches!(op, Op::Put(_)), matches!(op, Op::Txn(_))));
+    for op in ops.into_iter().rev() {
+        let mut own = Writes::default();
+        match op {
+            Op::Range(_) => {}
+            Op::Put(put) => own.puts.extend([&*put.key]),
+            Op::Delete(delete) => own.deletes.push(Interval(&delete.key, &delete.range_end)),
+            Op::Txn(txn) => own = writes_of_txn(txn)?,
+        }
+        let is_apart = own
+            .deletes
+            .iter()
+            .all(|keys| all.puts.range::<[u8], _>(*keys).next().is_none());
+        Error::DUPLICATE_KEY
+            .unless(is_apart && own.puts.into_iter().all(|key| all.puts.insert(key)))?;
+        all.deletes.extend(own.deletes);
+    }
+    Ok(all)
+}

@@ -1,0 +1,147 @@
+//! Cuts the body of a call into messages, and decodes them.
+
+use super::checks::PARTS_MAX;
+use super::error::{Error, INTERNAL, INVALID_ARGUMENT, RESOURCE_EXHAUSTED, Result, UNIMPLEMENTED};
+use super::schema::Message;
+use bytes::{Buf, Bytes, BytesMut};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// Protobuf behind a flag for compression and a length.
+    Grpc,
+    /// One object after the other.
+    Json,
+}
+
+impl Format {
+    /// No bytes are the empty message.
+    pub fn decode<M: Message>(self, bytes: Bytes) -> Result<M> {
+        if self == Self::Grpc || bytes.is_empty() {
+            return Ok(M::decode(bytes)?);
+        }
+        (serde_json::from_slice(&bytes).map_err(|error| error.to_string()))
+            .and_then(|value| M::read(&value, &[]))
+            .map_err(|cause| Error::new(INVALID_ARGUMENT, cause))
+    }
+}
+
+pub struct Framer {
+    format: Format,
+    bytes_max: usize,
+    buffer: BytesMut,
+    scan: Scan,
+}
+
+/// The search for the end of a JSON object. It reads each byte once.
+#[derive(Default)]
+struct Scan {
+    at: usize,
+    depth: usize,
+    parts: usize,
+    is_in_text: bool,
+}
+
+impl Framer {
+    /// JSON may take half as many bytes more, for its base64.
+    pub fn new(format: Format, bytes_max: usize) -> Self {
+        let bytes_max = bytes_max
+            + if format == Format::Json {
+                bytes_max / 2
+            } else {
+                0
+            };
+        Self {
+            format,
+            bytes_max,
+            buffer: BytesMut::new(),
+            scan: Scan::default(),
+        }
+    }
+
+    pub fn push(&mut self, bytes: &[u8]) {
+        self.buffer.extend_from_slice(bytes);
+    }
+
+    pub fn buffered(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// The next message, if all of it has arrived.
+    pub fn pop(&mut self) -> Result<Option<Bytes>> {
+        let length = match self.format {
+            Format::Grpc => self.grpc_length()?,
+            Format::Json => self.json_length()?,
+        };
+        let message = length.map(|length| self.buffer.split_to(length).freeze());
+        if length > Some(self.buffer.len()) {
+            // An idle stream must not keep the memory of a large message.
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
+        Ok(message)
+    }
+
+    /// The body has ended.
+    pub fn finish(&self) -> Result<()> {
+        match (self.buffered(), self.format) {
+            (0, _) => Ok(()),
+            (_, Format::Grpc) => Err(Error::new(INTERNAL, "unexpected EOF")),
+            (_, Format::Json) => Err(Error::new(INVALID_ARGUMENT, "unexpected EOF")),
+        }
+    }
+
+    fn check(&self, length: usize) -> Result<()> {
+        match self.bytes_max {
+            max if length <= max => Ok(()),
+            max => Err(Error::new(
+                RESOURCE_EXHAUSTED,
+                format!("grpc: received message larger than max ({length} vs. {max})"),
+            )),
+        }
+    }
+
+    fn grpc_length(&mut self) -> Result<Option<usize>> {
+        let Some(&[flag, ref length @ ..]) = self.buffer.first_chunk::<5>() else {
+            return Ok(None);
+        };
+        let length = u32::from_be_bytes(*length) as usize;
+        self.check(length)?;
+        if flag != 0 {
+            return Err(Error::new(
+                UNIMPLEMENTED,
+                "grpc: the message is compressed. Turn that off",
+            ));
+        }
+        Ok((self.buffer.len() >= 5 + length)
+            .then_some(length)
+            .inspect(|_| self.buffer.advance(5)))
+    }
+
+    fn json_length(&mut self) -> Result<Option<usize>> {
+        self.buffer
+            .advance(self.buffer.len() - self.buffer.trim_ascii_start().len());
+        if self.buffer.first().is_some_and(|first| *first != b'{') {
+            return Err(Error::new(
+                INVALID_ARGUMENT,
+                "the request must be a JSON object",
+            ));
+        }
+        while let Some(byte) = self.buffer.get(self.scan.at) {
+            self.check(self.scan.at + 1)?;
+            let scan = &mut self.scan;
+            scan.at += 1;
+            match (scan.is_in_text, byte) {
+                (true, b'\\') => scan.at += 1,
+                (_, b'"') => scan.is_in_text ^= true,
+                (false, b'{' | b'[') => (scan.depth, scan.parts) = (scan.depth + 1, scan.parts + 1),
+                (false, b'}' | b']') => scan.depth -= 1,
+                (false, b',') => scan.parts += 1,
+                _ => {}
+            }
+            if scan.depth == 0 {
+                Error::TOO_MANY_OPS.unless(scan.parts <= 2 * PARTS_MAX)?;
+                return Ok(Some(std::mem::take(scan).at));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,43 @@
+//! The keys that `key` and `range_end` of a request name.
+
+use std::ops::{Bound, RangeBounds};
+
+#[derive(Clone, Copy)]
+pub struct Interval<'a>(pub &'a [u8], pub &'a [u8]);
+
+impl RangeBounds<[u8]> for Interval<'_> {
+    fn start_bound(&self) -> Bound<&[u8]> {
+        Bound::Included(self.0)
+    }
+
+    /// A reversed interval ends at its start.
+    fn end_bound(&self) -> Bound<&[u8]> {
+        match self.1 {
+            [] => Bound::Included(self.0),
+            [0] => Bound::Unbounded,
+            end => Bound::Excluded(end.max(self.0)),
+        }
+    }
+}
+
+impl<'a> Interval<'a> {
+    pub fn has(self, key: &[u8]) -> bool {
+        self.contains(key)
+    }
+
+    /// All its keys begin with these bytes.
+    pub fn prefix(self) -> &'a [u8] {
+        let Self(key, end) = self;
+        let shared = key
+            .iter()
+            .zip(end)
+            .take_while(|(one, other)| one == other)
+            .count();
+        match (end, &key[shared..], &end[shared..]) {
+            ([], ..) => key,
+            ([0], ..) => &[],
+            (_, [next, ..], [last]) if next.checked_add(1) == Some(*last) => &key[..=shared],
+            _ => &key[..shared],
+        }
+    }
+}

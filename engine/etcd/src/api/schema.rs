@@ -1,0 +1,239 @@
+//! Declares a message once, for protobuf and for JSON. So a build needs no `protoc`.
+
+use base64::Engine;
+use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
+use bytes::Bytes;
+use serde_json::Value;
+
+/// A value in the JSON of etcd's gateway. `names` are those of an enumeration.
+pub trait Json: Sized {
+    fn write(&self, names: &[&str], out: &mut Vec<u8>);
+    fn read(value: &Value, names: &[&str]) -> Result<Self, String>;
+}
+
+pub trait Message: prost::Message + Json + Clone + Default + 'static {}
+
+impl<T: prost::Message + Json + Clone + Default + 'static> Message for T {}
+
+/// Each field has its tag, its name, its name in JSON if that differs, and its kind.
+macro_rules! messages {
+    ($($(#[$doc:meta])* $name:ident {
+        $($tag:tt $field:ident $($json:literal)?: $kind:ident $(($of:ident))? $([$names:ident])?),*
+    })*) => {$(
+        messages!(@struct [$(#[$doc])* pub struct $name] [] $($kind $(($of))? $tag $field)*);
+
+        #[allow(unused_mut, unused_variables)]
+        impl $crate::api::schema::Json for $name {
+            fn write(&self, _: &[&str], out: &mut Vec<u8>) {
+                out.push(b'{');
+                $($crate::api::schema::write_field(
+                    [$($json,)? stringify!($field)][0], &self.$field, [$($names,)? &[]][0], out,
+                );)*
+                out.push(b'}');
+            }
+
+            fn read(value: &serde_json::Value, _: &[&str]) -> std::result::Result<Self, String> {
+                let mut message = Self::default();
+                for member in value.as_object().ok_or("expected an object")? {
+                    $($crate::api::schema::read_field(
+                        [$($json,)? stringify!($field)][0],
+                        &mut message.$field,
+                        [$($names,)? &[]][0],
+                        member,
+                    )?;)*
+                }
+                Ok(message)
+            }
+        }
+    )*};
+    (@struct [$($head:tt)*] [$($fields:tt)*]) => {
+        #[derive(Clone, PartialEq, prost::Message)]
+        $($head)* { $($fields)* }
+    };
+    (@struct $head:tt [$($fields:tt)*] [$($prost:tt)*] $type:ty; $tag:tt $field:tt $($r:tt)*) => {
+        messages!(@struct $head [
+            $($fields)* #[prost($($prost)*, tag = $tag)] pub $field: $type,
+        ] $($r)*);
+    };
+    (@struct $h:tt $f:tt bytes $($r:tt)*) => {
+        messages!(@struct $h $f [bytes = "bytes"] Bytes; $($r)*);
+    };
+    (@struct $h:tt $f:tt string $($r:tt)*) => { messages!(@struct $h $f [string] String; $($r)*); };
+    (@struct $h:tt $f:tt bool $($r:tt)*) => { messages!(@struct $h $f [bool] bool; $($r)*); };
+    (@struct $h:tt $f:tt int32 $($r:tt)*) => { messages!(@struct $h $f [int32] i32; $($r)*); };
+    (@struct $h:tt $f:tt uint32 $($r:tt)*) => { messages!(@struct $h $f [uint32] u32; $($r)*); };
+    (@struct $h:tt $f:tt int64 $($r:tt)*) => { messages!(@struct $h $f [int64] i64; $($r)*); };
+    (@struct $h:tt $f:tt uint64 $($r:tt)*) => { messages!(@struct $h $f [uint64] u64; $($r)*); };
+    (@struct $h:tt $f:tt one(int64) $($r:tt)*) => {
+        messages!(@struct $h $f [int64, optional] Option<i64>; $($r)*);
+    };
+    (@struct $h:tt $f:tt one(bytes) $($r:tt)*) => {
+        messages!(@struct $h $f [bytes = "bytes", optional] Option<Bytes>; $($r)*);
+    };
+    (@struct $h:tt $f:tt one($of:ident) $($r:tt)*) => {
+        messages!(@struct $h $f [message, optional] Option<$of>; $($r)*);
+    };
+    (@struct $h:tt $f:tt boxed($of:ident) $($r:tt)*) => {
+        messages!(@struct $h $f [message, optional, boxed] Option<Box<$of>>; $($r)*);
+    };
+    (@struct $h:tt $f:tt many(bytes) $($r:tt)*) => {
+        messages!(@struct $h $f [bytes = "bytes", repeated] Vec<Bytes>; $($r)*);
+    };
+    (@struct $h:tt $f:tt many(string) $($r:tt)*) => {
+        messages!(@struct $h $f [string, repeated] Vec<String>; $($r)*);
+    };
+    (@struct $h:tt $f:tt many(int32) $($r:tt)*) => {
+        messages!(@struct $h $f [int32, repeated] Vec<i32>; $($r)*);
+    };
+    (@struct $h:tt $f:tt many($of:ident) $($r:tt)*) => {
+        messages!(@struct $h $f [message, repeated] Vec<$of>; $($r)*);
+    };
+}
+pub(crate) use messages;
+
+/// Begins a member of the object at the end of `out`.
+pub(crate) fn write_name(name: &str, out: &mut Vec<u8>) {
+    if out.last() != Some(&b'{') {
+        out.push(b',');
+    }
+    write_plain(name, out);
+    out.push(b':');
+}
+
+pub(crate) fn write_field<T: Json + Default + PartialEq>(
+    name: &str,
+    field: &T,
+    names: &[&str],
+    out: &mut Vec<u8>,
+) {
+    if *field != T::default() {
+        write_name(name, out);
+        field.write(names, out);
+    }
+}
+
+/// Clients write `range_end` or `rangeEnd`.
+pub(crate) fn read_field<T: Json>(
+    name: &str,
+    field: &mut T,
+    names: &[&str],
+    (given, value): (&String, &Value),
+) -> Result<(), String> {
+    let [own, given] = [name, given].map(|text| {
+        text.bytes()
+            .filter(|byte| *byte != b'_')
+            .map(|byte| byte.to_ascii_lowercase())
+    });
+    if own.eq(given) && !value.is_null() {
+        *field = T::read(value, names).map_err(|cause| format!("{name}: {cause}"))?;
+    }
+    Ok(())
+}
+
+fn write_plain(value: impl serde::Serialize, out: &mut Vec<u8>) {
+    serde_json::to_writer(out, &value).expect("memory takes a plain value");
+}
+
+fn number<T: std::str::FromStr>(value: &Value) -> Result<T, String> {
+    let text = value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned);
+    text.strip_suffix(".0")
+        .unwrap_or(&text)
+        .parse()
+        .map_err(|_| "expected a whole number".to_owned())
+}
+
+/// Either alphabet, with or without padding.
+fn base64(value: &Value) -> Option<Bytes> {
+    let text = value
+        .as_str()?
+        .replace('-', "+")
+        .replace('_', "/")
+        .replace(['\r', '\n'], "");
+    BASE64_STANDARD_NO_PAD
+        .decode(text.trim_end_matches('='))
+        .ok()
+        .map(Bytes::from)
+}
+
+macro_rules! plain {
+    ($type:ty, |$own:ident| $write:expr, |$value:ident| $read:expr) => {
+        impl Json for $type {
+            fn write(&self, _: &[&str], out: &mut Vec<u8>) {
+                let $own = self;
+                write_plain($write, out);
+            }
+
+            fn read($value: &Value, _: &[&str]) -> Result<Self, String> {
+                $read.map_err(String::from)
+            }
+        }
+    };
+}
+
+plain! { i64, |own| own.to_string(), |value| number(value) }
+plain! { u64, |own| own.to_string(), |value| number(value) }
+plain! { u32, |own| own, |value| number(value) }
+plain! { bool, |own| own, |value| value.as_bool().ok_or("expected true or false") }
+plain! { String, |own| own, |value| value.as_str().map(str::to_owned).ok_or("expected a string") }
+plain! { Bytes, |own| BASE64_STANDARD.encode(own), |value| base64(value).ok_or("expected base64") }
+
+impl Json for i32 {
+    fn write(&self, names: &[&str], out: &mut Vec<u8>) {
+        match names.get(*self as usize) {
+            Some(name) => write_plain(name, out),
+            None => write_plain(self, out),
+        }
+    }
+
+    fn read(value: &Value, names: &[&str]) -> Result<Self, String> {
+        let named = (0..)
+            .zip(names)
+            .find(|(_, name)| value == **name)
+            .map(|(number, _)| number);
+        named
+            .or_else(|| number(value).ok())
+            .ok_or_else(|| format!("expected one of {}", names.join(", ")))
+    }
+}
+
+impl<T: Json> Json for Option<T> {
+    fn write(&self, names: &[&str], out: &mut Vec<u8>) {
+        self.iter().for_each(|inner| inner.write(names, out));
+    }
+
+    fn read(value: &Value, names: &[&str]) -> Result<Self, String> {
+        T::read(value, names).map(Some)
+    }
+}
+
+impl<T: Json> Json for Box<T> {
+    fn write(&self, names: &[&str], out: &mut Vec<u8>) {
+        T::write(self, names, out);
+    }
+
+    fn read(value: &Value, names: &[&str]) -> Result<Self, String> {
+        T::read(value, names).map(Box::new)
+    }
+}
+
+impl<T: Json> Json for Vec<T> {
+    fn write(&self, names: &[&str], out: &mut Vec<u8>) {
+        out.push(b'[');
+        for (index, item) in self.iter().enumerate() {
+            out.extend((index > 0).then_some(b','));
+            item.write(names, out);
+        }
+        out.push(b']');
+    }
+
+    fn read(value: &Value, names: &[&str]) -> Result<Self, String> {
+        value
+            .as_array()
+            .ok_or("expected a list")?
+            .iter()
+            .map(|item| T::read(item, names))
+            .collect()
+    }
+}

@@ -1,0 +1,56 @@
+//! Chooses between a member and the commands.
+
+#![forbid(unsafe_code)]
+
+use quorate_etcd::api::messages::VERSION;
+use quorate_etcd::start::flags::{Flags, USAGE};
+use quorate_etcd::{start, transfer};
+use std::error::Error;
+use std::io::{self, Write};
+use std::process::ExitCode;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+fn run() -> Result<(), Box<dyn Error>> {
+    let arguments: Result<Vec<_>, _> = std::env::args_os()
+        .skip(1)
+        .map(|one| one.into_string())
+        .collect();
+    let arguments = arguments.map_err(|one| format!("{one:?} is not in UTF-8"))?;
+    let has = |words: &[&str]| arguments.iter().any(|one| words.contains(&one.as_str()));
+    if arguments
+        .first()
+        .is_some_and(|first| !first.starts_with('-'))
+    {
+        transfer::run()
+    } else if has(&["--help", "-help", "-h"]) {
+        Ok(write!(io::stdout(), "{USAGE}")?)
+    } else if has(&["--version", "-version"]) {
+        let own = env!("CARGO_PKG_VERSION");
+        Ok(writeln!(
+            io::stdout(),
+            "etcd Version: {VERSION}\nquorate-etcd {own}"
+        )?)
+    } else {
+        let variables = std::env::vars_os()
+            .map(|(name, value)| (name.display().to_string(), value.display().to_string()));
+        start::run(&Flags::read(&arguments, variables)?)
+    }
+}
+
+fn main() -> ExitCode {
+    // A member without one of its tasks would go on, and perhaps end no lease.
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::abort();
+    }));
+    run().map_or_else(
+        |error| {
+            eprintln!("quorate-etcd: {error}");
+            ExitCode::FAILURE
+        },
+        |()| ExitCode::SUCCESS,
+    )
+}

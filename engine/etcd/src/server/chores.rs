@@ -1,0 +1,161 @@
+//! The work that no client asks for. Each function runs as long as the member.
+
+use super::member::{Member, in_time, member_id, random_id};
+use crate::api::error::Result;
+use crate::api::messages::{MemberInfo, Revision};
+use crate::state::machine::Question;
+use crate::state::store::{Announcement, Command};
+use prost::Message;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+const TICK: Duration = Duration::from_millis(100);
+/// Streams that need a leader end after this time without one.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(3);
+const EXPIRIES_PER_TICK: usize = 2000;
+
+/// The history that automatic compaction keeps.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Retention {
+    Time(Duration),
+    Revisions(i64),
+}
+
+pub fn start(member: &Arc<Member>, retention: Option<Retention>) {
+    tokio::spawn(announce(Arc::clone(member)));
+    tokio::spawn(follow_leader(Arc::clone(member)));
+    tokio::spawn(expire(Arc::clone(member)));
+    retention.map(|retention| tokio::spawn(compact(Arc::clone(member), retention)));
+}
+
+/// Keeps this member in the list.
+async fn announce(member: Arc<Member>) {
+    loop {
+        if announce_once(&member).await.is_err() && !member.cluster.initialized() {
+            tracing::warn!("this member serves no keys yet. It waits for a majority of the voters");
+        }
+        sleep(5 * TICK).await;
+    }
+}
+
+async fn announce_once(member: &Member) -> Result<()> {
+    if !member.cluster.initialized() {
+        member.catch_up().await?;
+    }
+    let own = MemberInfo {
+        is_learner: !member.node.status().is_voter,
+        ..member.info.clone()
+    };
+    if own.is_learner {
+        let question = Question {
+            member: own.id,
+            ..Question::default()
+        };
+        in_time(member.node.ask_leader(question.encode_to_vec())).await?;
+    }
+    if !member.machine.lock().store.cluster.members.contains(&own) {
+        if own.is_learner {
+            tracing::warn!(
+                "member {:x} is no voter. `quorate quorum reassign` makes it one",
+                own.id
+            );
+        }
+        let announcement = Announcement {
+            member: Some(own),
+            cluster_id: random_id().unsigned_abs(),
+        };
+        member
+            .propose(|command| command.announce = Some(announcement.into()))
+            .await?;
+    }
+    let cluster = &member.machine.lock().store.cluster;
+    let _ = member.cluster.set((cluster.id, cluster.earlier_terms));
+    Ok(())
+}
+
+async fn follow_leader(member: Arc<Member>) {
+    let (mut led_at, mut epoch) = (Instant::now(), 0);
+    loop {
+        let status = member.node.status();
+        if status.leader.is_some() {
+            member
+                .leader_changes
+                .fetch_add((status.epoch != epoch).into(), Ordering::Relaxed);
+            (led_at, epoch) = (Instant::now(), status.epoch);
+        }
+        let is_cut_off = led_at.elapsed() > CUT_OFF_AFTER;
+        member
+            .is_cut_off
+            .send_if_modified(|known| std::mem::replace(known, is_cut_off) != is_cut_off);
+        sleep(TICK).await;
+    }
+}
+
+/// The leader ends leases, and forgets members that have left.
+async fn expire(member: Arc<Member>) {
+    loop {
+        sleep(TICK).await;
+        if member.node.status().leads
+            && member.catch_up().await.is_ok()
+            && let Some((epoch, due)) = tick(&member)
+        {
+            // After an error, the next tick finds them again.
+            let _ = member
+                .propose_in(Some(epoch), |command| *command = due)
+                .await;
+        }
+    }
+}
+
+fn tick(member: &Member) -> Option<(u32, Command)> {
+    let (voters, state) = (member.node.status().voters, &mut *member.machine.lock());
+    let (deadlines, store) = (state.deadlines.as_mut()?, &state.store);
+    deadlines.tick();
+    let mut others = store
+        .cluster
+        .members
+        .iter()
+        .map(|one| one.id)
+        .filter(|id| voters.iter().all(|voter| member_id(*voter) != *id));
+    let due = Command {
+        expire: deadlines
+            .ended()
+            .take(EXPIRIES_PER_TICK)
+            .map(|id| store.leases[&id].clone())
+            .collect(),
+        forget_member: others.find(|id| deadlines.is_silent(*id)).unwrap_or(0),
+        ..Command::default()
+    };
+    (due != Command::default()).then_some((deadlines.epoch, due))
+}
+
+/// Each member notes revisions, so that a new leader knows their age.
+async fn compact(member: Arc<Member>, retention: Retention) {
+    // Watches that lag get some time, also if few revisions are kept.
+    let (age, kept) = match retention {
+        Retention::Time(age) => (age, 0),
+        Retention::Revisions(kept) => (Duration::from_secs(10), kept),
+    };
+    let mut noted = VecDeque::new();
+    member.cluster.wait().await;
+    loop {
+        let (revision, compacted) = {
+            let keys = &member.machine.lock().store.keys;
+            (keys.revision, keys.compacted)
+        };
+        noted.push_back((Instant::now(), revision - kept));
+        let old = std::iter::from_fn(|| noted.pop_front_if(|(at, _)| at.elapsed() >= age)).last();
+        if let Some((_, revision)) = old
+            && revision > compacted.max(1)
+            && member.node.status().leads
+        {
+            let _ = member
+                .propose(|command| command.compact = Some(Revision { revision }))
+                .await;
+        }
+        sleep((age / 10).clamp(TICK, Duration::from_secs(60))).await;
+    }
+}

@@ -1,0 +1,253 @@
+//! The service KV.
+
+use super::budget::Charge;
+use super::call::{Answer, Call, Sink};
+use crate::api::checks::check;
+use crate::api::error::{Error, Result, UNIMPLEMENTED};
+use crate::api::framing::Format;
+use crate::api::messages::{
+    DeleteRequest, DeleteResponse, Done, Header, Op, PutRequest, RangeRequest, RangeResponse,
+    Revision, TxnRequest, TxnResponse, order, sort,
+};
+use crate::api::reply::{Field, Reply};
+use crate::state::keys::Entry;
+use crate::state::range::{Found, Shown};
+use crate::state::txn::{self, Effect, Outcome};
+use prost::Message;
+
+/// A response of RangeStream has this many bytes, and one key more.
+const STREAM_BYTES: i64 = 512 << 10;
+
+pub async fn range(call: &Call, request: RangeRequest) -> Result<Answer> {
+    answer(call, read(call, &request).await?).await
+}
+
+pub async fn put(call: &Call, request: PutRequest) -> Result<Answer> {
+    answer(call, run_put(call, request).await?).await
+}
+
+pub async fn run_put(call: &Call, request: PutRequest) -> Result<Outcome> {
+    check_write(call, Op::Put(&request), &request)?;
+    call.member
+        .propose(|command| command.put = Some(request))
+        .await
+}
+
+pub async fn delete(call: &Call, request: DeleteRequest) -> Result<Answer> {
+    check_write(call, Op::Delete(&request), &request)?;
+    answer(
+        call,
+        call.member
+            .propose(|command| command.delete = Some(request.into()))
+            .await?,
+    )
+    .await
+}
+
+pub async fn compact(call: &Call, request: Revision) -> Result<Answer> {
+    answer(
+        call,
+        call.member
+            .propose(|command| command.compact = Some(request))
+            .await?,
+    )
+    .await
+}
+
+pub async fn txn(call: &Call, request: TxnRequest) -> Result<Answer> {
+    answer(call, run_txn(call, request).await?).await
+}
+
+pub async fn run_txn(call: &Call, request: TxnRequest) -> Result<Outcome> {
+    check_write(call, Op::Txn(&request), &request)?;
+    let mut ops = request.success.iter().chain(&request.failure);
+    let reads = ops.try_fold(false, |is_linearizable, one| match one.op() {
+        Some(Op::Range(range)) => Some(is_linearizable || !range.serializable),
+        _ => None,
+    });
+    match reads {
+        None => {
+            return call
+                .member
+                .propose(|command| command.txn = Some(request.into()))
+                .await;
+        }
+        Some(false) if !(request.success.is_empty() && request.failure.is_empty()) => {}
+        Some(_) => call.member.catch_up().await?,
+    }
+    if request
+        .compare
+        .iter()
+        .all(|compare| compare.range_end.is_empty())
+    {
+        return txn::read(
+            Op::Txn(&request),
+            &mut call.member.machine.lock().store.keys,
+        );
+    }
+    let mut view = call.member.machine.lock().store.keys.clone();
+    Ok(call
+        .scan(0, move || txn::read(Op::Txn(&request), &mut view))
+        .await?
+        .0)
+}
+
+pub async fn range_stream(call: Call, request: RangeRequest, sink: Sink) -> Result<()> {
+    check(Op::Range(&request), 0)?;
+    let unsupported = |what| {
+        Error::new(
+            UNIMPLEMENTED,
+            format!("RangeStream does not support {what}"),
+        )
+    };
+    unsupported("custom sort orders").unless(matches!(
+        (request.sort_order, request.sort_target),
+        (order::NONE, _) | (order::ASCEND, sort::KEY)
+    ))?;
+    let filters = [
+        request.min_mod_revision,
+        request.max_mod_revision,
+        request.min_create_revision,
+        request.max_create_revision,
+    ];
+    unsupported("revision filters").unless(filters == [0; 4])?;
+    let (revision, mut found, _lists) = find(&call, &request).await?;
+    let mut bytes = 0;
+    for entry in std::mem::take(&mut found.entries) {
+        if bytes >= STREAM_BYTES {
+            let part = Found {
+                entries: std::mem::take(&mut found.entries),
+                shown: found.shown,
+                ..Found::default()
+            };
+            sink.send(reply(call.format, None, Effect::Range(part)).inside(1, "range_response"))
+                .await?;
+            bytes = 0;
+        }
+        bytes += entry.bytes();
+        found.entries.push(entry);
+    }
+    sink.send(
+        reply(
+            call.format,
+            call.member.header(revision),
+            Effect::Range(found),
+        )
+        .inside(1, "range_response"),
+    )
+    .await
+}
+
+/// The revision of the store, and the result of a Range.
+pub async fn find(call: &Call, request: &RangeRequest) -> Result<(i64, Found, Charge)> {
+    let (outcome, charge) = complete(call, read(call, request).await?, |outcome| outcome).await?;
+    let Effect::Range(found) = outcome.effect else {
+        unreachable!("a Range finds keys")
+    };
+    Ok((outcome.revision, found, charge))
+}
+
+fn check_write(call: &Call, op: Op<'_>, request: &impl Message) -> Result<()> {
+    check(op, call.member.limits.txn_ops)?;
+    Error::TOO_LARGE.unless(request.encoded_len() <= call.member.limits.request_bytes)
+}
+
+async fn read(call: &Call, request: &RangeRequest) -> Result<Outcome> {
+    check(Op::Range(request), 0)?;
+    if !request.serializable {
+        call.member.catch_up().await?;
+    }
+    txn::read(
+        Op::Range(request),
+        &mut call.member.machine.lock().store.keys,
+    )
+}
+
+/// Carries out what is left of a long outcome, and `then`, on another thread.
+async fn complete<T: Send + 'static>(
+    call: &Call,
+    mut outcome: Outcome,
+    then: impl FnOnce(Outcome) -> T + Send + 'static,
+) -> Result<(T, Charge)> {
+    if !outcome.is_long() {
+        return Ok((then(outcome), Charge::default()));
+    }
+    let bytes = |outcome: &Outcome| outcome.keys() * size_of::<Entry>();
+    let work = (bytes(&outcome), move || {
+        outcome
+            .complete(&mut None)
+            .map(|()| (bytes(&outcome), then(outcome)))
+    });
+    let ((needed, result), mut charge) = call.scan(work.0, work.1).await?;
+    charge.shrink_to(needed);
+    Ok((result, charge))
+}
+
+pub async fn answer(call: &Call, outcome: Outcome) -> Result<Answer> {
+    let (format, header) = (call.format, call.member.header(outcome.revision));
+    let (reply, charge) = complete(call, outcome, move |outcome| {
+        reply(format, header, outcome.effect)
+    })
+    .await?;
+    Ok(Answer(reply, charge))
+}
+
+fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
+    let with_keys = |reply: Reply, field, entries, shown: Shown| {
+        reply.with_items(field, entries, move |entry| shown.of(entry))
+    };
+    match effect {
+        Effect::None | Effect::Put(None) => Reply::of(format, &Done { header }),
+        Effect::Put(Some(old)) => with_keys(
+            Reply::of(format, &Done { header }),
+            Field::One(2, "prev_kv"),
+            vec![old],
+            Shown::All,
+        ),
+        Effect::Range(found) => {
+            let head = Reply::of(
+                format,
+                &RangeResponse {
+                    header,
+                    kvs: Vec::new(),
+                    more: found.more,
+                    count: found.count,
+                },
+            );
+            with_keys(head, Field::Many(2, "kvs"), found.entries, found.shown)
+        }
+        Effect::Delete(deleted, old) => {
+            let head = Reply::of(
+                format,
+                &DeleteResponse {
+                    header,
+                    deleted,
+                    prev_kvs: Vec::new(),
+                },
+            );
+            with_keys(head, Field::Many(3, "prev_kvs"), old, Shown::All)
+        }
+        Effect::Txn(succeeded, all) => {
+            let inner = all.into_iter().map(|Outcome { revision, effect }| {
+                let (tag, name, revision) = match effect {
+                    Effect::Put(_) => (2, "response_put", revision),
+                    Effect::Delete(..) => (3, "response_delete_range", revision),
+                    Effect::Txn(..) => (4, "response_txn", 0),
+                    _ => (1, "response_range", revision),
+                };
+                let header = Header {
+                    revision,
+                    ..Header::default()
+                };
+                reply(format, Some(header), effect).inside(tag, name)
+            });
+            let head = TxnResponse {
+                header,
+                succeeded,
+                responses: Vec::new(),
+            };
+            Reply::of(format, &head).with_replies(Field::Many(3, "responses"), inner.collect())
+        }
+        Effect::Deferred(_) => unreachable!("the outcome is complete"),
+    }
+}

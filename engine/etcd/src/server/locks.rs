@@ -1,0 +1,311 @@
+//! The services Lock and Election. They use the keys of the Go client's recipes, so both can mix.
+//!
+//! Each claim is the key `NAME/LEASE`. The oldest one holds the lock, or leads.
+
+use super::call::{Answer, Call, Sink};
+use super::watch::Watcher;
+use super::{kv, leases, member};
+use crate::api::error::{Error, Result, UNKNOWN};
+use crate::api::messages::{
+    CampaignResponse, Claim, Compare, DeleteRequest, Done, GrantRequest, LeaderKey, LeaderResponse,
+    LockResponse, Op, Proclamation, PutRequest, RangeRequest, TxnRequest, UnlockRequest,
+    WatchCreate, order, sort, target,
+};
+use crate::state::keys::Entry;
+use crate::state::txn::Effect;
+use crate::state::watches::Progress;
+use bytes::Bytes;
+
+/// The lease of a claim that names none.
+const DEFAULT_TTL: i64 = 60;
+
+pub async fn lock(call: &Call, claim: Claim) -> Result<Answer> {
+    let (revision, LeaderKey { key, .. }) = acquire(call, claim).await?;
+    Ok(call.answer(&LockResponse {
+        header: call.member.header(revision),
+        key,
+    }))
+}
+
+pub async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result<Answer> {
+    kv::delete(
+        call,
+        DeleteRequest {
+            key,
+            ..DeleteRequest::default()
+        },
+    )
+    .await?;
+    Ok(call.answer(&Done {
+        header: call.member.header_of_now(),
+    }))
+}
+
+pub async fn campaign(call: &Call, claim: Claim) -> Result<Answer> {
+    let (revision, leader) = acquire(call, claim).await?;
+    Ok(call.answer(&CampaignResponse {
+        header: call.member.header(revision),
+        leader: Some(leader),
+    }))
+}
+
+pub async fn proclaim(call: &Call, Proclamation { leader, value }: Proclamation) -> Result<Answer> {
+    let (revision, is_set) = set(call, &given(leader)?, Some(value)).await?;
+    Error::new(UNKNOWN, "election: not leader").unless(is_set)?;
+    Ok(call.answer(&Done {
+        header: call.member.header(revision),
+    }))
+}
+
+pub async fn resign(call: &Call, request: Proclamation) -> Result<Answer> {
+    let (revision, _) = set(call, &given(request.leader)?, None).await?;
+    Ok(call.answer(&Done {
+        header: call.member.header(revision),
+    }))
+}
+
+pub async fn leader(call: &Call, claim: Claim) -> Result<Answer> {
+    let (revision, first) = first_of(call, &claims(&claim.name, order::ASCEND)).await?;
+    Ok(call.answer(&show(
+        call,
+        revision,
+        &first.ok_or(Error::new(UNKNOWN, "election: no leader"))?,
+    )))
+}
+
+pub async fn observe(call: Call, claim: Claim, sink: Sink) -> Result<()> {
+    let mut oldest = claims(&claim.name, order::ASCEND);
+    let mut shown = None;
+    loop {
+        let (now, first) = match first_of(&call, &oldest).await {
+            Err(error) if error == Error::COMPACTED => {
+                oldest.revision = 0;
+                continue;
+            }
+            found => found?,
+        };
+        let revision = if oldest.revision > 0 {
+            oldest.revision
+        } else {
+            now
+        };
+        if let Some(first) = first.filter(|first| shown.as_ref() != Some(first)) {
+            sink.send(call.reply(&show(&call, revision, shown.insert(first))))
+                .await?;
+        }
+        oldest.revision = next_change(&call, &[(&oldest.key, &oldest.range_end)], revision).await?;
+        oldest.serializable = true;
+    }
+}
+
+fn show(call: &Call, revision: i64, first: &Entry) -> LeaderResponse {
+    LeaderResponse {
+        header: call.member.header(revision),
+        kv: Some(first.kv.clone()),
+    }
+}
+
+fn given(leader: Option<LeaderKey>) -> Result<LeaderKey> {
+    leader.ok_or(Error::new(UNKNOWN, "\"leader\" field must be provided"))
+}
+
+/// The oldest or the newest claim.
+fn claims(name: &[u8], sort_order: i32) -> RangeRequest {
+    let [key, range_end] = [b"/", b"0"].map(|end| [name, end].concat().into());
+    RangeRequest {
+        key,
+        range_end,
+        sort_order,
+        sort_target: sort::CREATE,
+        limit: 1,
+        ..RangeRequest::default()
+    }
+}
+
+async fn first_of(call: &Call, range: &RangeRequest) -> Result<(i64, Option<Entry>)> {
+    kv::find(call, range)
+        .await
+        .map(|(revision, mut found, _)| (revision, found.entries.pop()))
+}
+
+/// Waits for a change after `revision` in these intervals, and returns its revision. That is 0 if
+/// Compact has passed it.
+async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64) -> Result<i64> {
+    let watcher = Watcher::open(call);
+    for &(key, end) in intervals {
+        let create = WatchCreate {
+            key: key.clone(),
+            range_end: end.clone(),
+            start_revision: revision + 1,
+            ..WatchCreate::default()
+        };
+        watcher.create(create).0.map_err(|_| Error::BUSY)?;
+    }
+    loop {
+        tokio::select! {
+            () = watcher.wake.notified() => {}
+            error = call.interrupted() => return Err(error),
+        }
+        let (due, _) = watcher.take_due(call, Progress::None).await?;
+        let first = due.queued.iter().find_map(|(_, changes)| changes.first());
+        if let Some(revision) = first
+            .map(|change| change.new.mod_revision)
+            .or(due.compacted.map(|_| 0))
+        {
+            return Ok(revision);
+        }
+    }
+}
+
+/// Puts or deletes the key of a claim, if it was created at its revision.
+async fn set(call: &Call, own: &LeaderKey, value: Option<Bytes>) -> Result<(i64, bool)> {
+    let key = own.key.clone();
+    let compare = Compare {
+        target: target::CREATE,
+        key: key.clone(),
+        create_revision: Some(own.rev),
+        ..Compare::default()
+    };
+    let write = match value {
+        Some(value) => Op::Put(&PutRequest {
+            key,
+            value,
+            lease: own.lease,
+            ..PutRequest::default()
+        })
+        .into(),
+        None => Op::Delete(&DeleteRequest {
+            key,
+            ..DeleteRequest::default()
+        })
+        .into(),
+    };
+    let outcome = kv::run_txn(
+        call,
+        TxnRequest {
+            compare: vec![compare],
+            success: vec![write],
+            failure: Vec::new(),
+        },
+    )
+    .await?;
+    Ok((
+        outcome.revision,
+        matches!(outcome.effect, Effect::Txn(true, _)),
+    ))
+}
+
+/// A claim that its call has made. It is withdrawn if the call ends without the lock.
+struct Waiting(Option<(Call, LeaderKey)>);
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        if let Some((call, own)) = self.0.take() {
+            tokio::spawn(async move { withdraw(&call, own).await });
+        }
+    }
+}
+
+/// A later call with the same lease writes the claim again, and so keeps it.
+async fn withdraw(call: &Call, LeaderKey { key, rev, .. }: LeaderKey) -> Result<()> {
+    let compare = Compare {
+        target: target::MOD,
+        key: key.clone(),
+        mod_revision: Some(rev),
+        ..Compare::default()
+    };
+    let success = vec![
+        Op::Delete(&DeleteRequest {
+            key,
+            ..DeleteRequest::default()
+        })
+        .into(),
+    ];
+    kv::run_txn(
+        call,
+        TxnRequest {
+            compare: vec![compare],
+            success,
+            failure: Vec::new(),
+        },
+    )
+    .await
+    .map(drop)
+}
+
+/// Writes a claim, or writes it again.
+async fn enter(call: Call, claim: Claim) -> Result<(LeaderKey, Waiting)> {
+    let Claim {
+        name,
+        mut lease,
+        value,
+    } = claim;
+    if lease == 0 {
+        lease = member::random_id();
+        leases::grant(
+            &call,
+            GrantRequest {
+                ttl: DEFAULT_TTL,
+                id: lease,
+            },
+        )
+        .await?;
+    }
+    let end = format!(
+        "/{}{:x}",
+        if lease < 0 { "-" } else { "" },
+        lease.unsigned_abs()
+    );
+    let key = Bytes::from([&name, end.as_bytes()].concat());
+    let put = PutRequest {
+        key: key.clone(),
+        value,
+        lease,
+        prev_kv: true,
+        ..PutRequest::default()
+    };
+    let outcome = kv::run_put(&call, put).await?;
+    let own = LeaderKey {
+        name,
+        key,
+        rev: outcome.revision,
+        lease,
+    };
+    Ok(match outcome.effect {
+        Effect::Put(Some(old)) => (
+            LeaderKey {
+                rev: old.create_revision,
+                ..own
+            },
+            Waiting(None),
+        ),
+        _ => (own.clone(), Waiting(Some((call, own)))),
+    })
+}
+
+async fn acquire(call: &Call, claim: Claim) -> Result<(i64, LeaderKey)> {
+    // The task goes on if the client leaves during the write, and then withdraws the claim.
+    let (own, mut waiting) = tokio::spawn(enter(call.clone(), claim))
+        .await
+        .map_err(|_| Error::STOPPED)??;
+    let mut newest = claims(&own.name, order::DESCEND);
+    (newest.max_create_revision, newest.limit) = (own.rev, 2);
+    loop {
+        let (revision, found, _) = kv::find(call, &newest).await?;
+        match &found.entries[..] {
+            [first] if first.key == own.key => {
+                waiting.0 = None;
+                return Ok((revision, own));
+            }
+            [first, before] if first.key == own.key => {
+                next_change(
+                    call,
+                    &[(&own.key, &Bytes::new()), (&before.key, &Bytes::new())],
+                    revision,
+                )
+                .await?
+            }
+            _ => return Err(Error::new(UNKNOWN, "mutex: session is expired")),
+        };
+    }
+}

@@ -1,0 +1,229 @@
+//! The services Maintenance and Cluster.
+
+use super::budget::Pool;
+use super::call::{Answer, Call, Sink};
+use super::member::{Member, TIMEOUT, member_id};
+use crate::api::error::{Error, INTERNAL, Result, UNAVAILABLE, UNIMPLEMENTED};
+use crate::api::interval::Interval;
+use crate::api::messages::{
+    Alarm, AlarmRequest, AlarmResponse, Done, Empty, HashResponse, HealthResponse, MemberInfo,
+    MemberListRequest, MemberListResponse, MoveLeaderRequest, Revision, SnapshotResponse,
+    StatusResponse, VERSION, action, alarm,
+};
+use crate::state::backup;
+use prost::Message;
+use std::hash::Hasher;
+use std::io::{self, BufWriter, Write};
+
+/// The quota is an alarm of each member for as long as the store is full.
+pub fn alarms(member: &Member) -> Vec<Alarm> {
+    let store = &member.machine.lock().store;
+    let full = Alarm {
+        member_id: member.info.id,
+        alarm: alarm::NOSPACE,
+    };
+    store
+        .cluster
+        .alarms
+        .iter()
+        .cloned()
+        .chain((store.bytes() >= member.limits.quota).then_some(full))
+        .collect()
+}
+
+pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer> {
+    let (member, action) = (&call.member, request.action);
+    let named = Alarm {
+        member_id: request.member_id,
+        alarm: request.alarm,
+    };
+    member.catch_up().await?;
+    let mut listed = alarms(member);
+    if action == action::GET {
+        listed.retain(|one| [alarm::NONE, one.alarm].contains(&named.alarm));
+    } else {
+        Error::new(UNIMPLEMENTED, "only the alarm NOSPACE can be raised")
+            .unless(action == action::DEACTIVATE || named.alarm == alarm::NOSPACE)?;
+        member
+            .propose(|command| command.alarm = Some(request))
+            .await?;
+        Error::NO_SPACE.unless(action == action::ACTIVATE || !alarms(member).contains(&named))?;
+        listed = Vec::from_iter(
+            (action == action::ACTIVATE || listed.contains(&named)).then_some(named),
+        );
+    }
+    Ok(call.answer(&AlarmResponse {
+        header: member.header_of_now(),
+        alarms: listed,
+    }))
+}
+
+pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
+    let (member, status) = (&call.member, call.member.node.status());
+    let (header, alarms) = (member.header_of_now(), alarms(member));
+    let alarms = alarms
+        .iter()
+        .map(|one| format!("memberID:{} alarm:NOSPACE", one.member_id));
+    let bytes = member.machine.lock().store.bytes().max(1);
+    Ok(call.answer(&StatusResponse {
+        version: VERSION.to_owned(),
+        storage_version: VERSION.to_owned(),
+        db_size: bytes,
+        db_size_in_use: bytes,
+        db_size_quota: member.limits.quota,
+        leader: status.leader.map_or(0, member_id),
+        raft_index: status.committed,
+        raft_applied_index: status.applied,
+        raft_term: header.as_ref().map_or(0, |header| header.raft_term),
+        errors: status
+            .leader
+            .is_none()
+            .then(|| Error::NO_LEADER.to_string())
+            .into_iter()
+            .chain(alarms)
+            .collect(),
+        is_learner: !status.is_voter,
+        downgrade_info: Some(Empty {}),
+        header,
+    }))
+}
+
+/// Defragment has nothing to do, and AuthStatus nothing to say.
+pub async fn nothing(call: &Call, _: Empty) -> Result<Answer> {
+    Ok(call.answer(&Done {
+        header: call.member.header_of_now(),
+    }))
+}
+
+pub async fn health(call: &Call, _: Empty) -> Result<Answer> {
+    const SERVING: i32 = 1;
+    Ok(call.answer(&HealthResponse { status: SERVING }))
+}
+
+pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer> {
+    let keys = call.member.machine.lock().store.keys.clone();
+    let (header, hash_revision) = (call.member.header(keys.revision), keys.readable(revision)?);
+    let (response, _) = call
+        .scan(0, move || {
+            let mut hasher = siphasher::sip::SipHasher13::new();
+            keys.scan(
+                Interval(&[0], &[0]),
+                hash_revision,
+                &mut keys.steps_max(),
+                |entry| hasher.write(&entry.encode_to_vec()),
+            )?;
+            Ok(HashResponse {
+                header,
+                hash: hasher.finish() as u32,
+                compact_revision: keys.compacted,
+                hash_revision,
+            })
+        })
+        .await?;
+    Ok(call.answer(&response))
+}
+
+pub async fn members(call: &Call, request: MemberListRequest) -> Result<Answer> {
+    if request.linearizable {
+        call.member.catch_up().await?;
+    }
+    let voters: Vec<u64> = call
+        .member
+        .node
+        .status()
+        .voters
+        .into_iter()
+        .map(member_id)
+        .collect();
+    let mut members = call.member.machine.lock().store.cluster.members.clone();
+    members
+        .iter_mut()
+        .for_each(|member| member.is_learner |= !voters.contains(&member.id));
+    // A voter that has never run has no name.
+    members.extend(voters.into_iter().map(|id| MemberInfo {
+        id,
+        ..MemberInfo::default()
+    }));
+    members.sort_by_key(|member| member.id);
+    members.dedup_by_key(|member| member.id);
+    Ok(call.answer(&MemberListResponse {
+        header: call.member.header(0),
+        members,
+    }))
+}
+
+pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Answer> {
+    let (node, status) = (&call.member.node, call.member.node.status());
+    Error::NOT_LEADER.unless(status.leads)?;
+    let target = status
+        .voters
+        .into_iter()
+        .find(|id| member_id(*id) == request.target_id)
+        .ok_or(Error::BAD_TRANSFEREE)?;
+    let order = async {
+        node.client()
+            .await?
+            .end_epoch(target)
+            .await
+            .map_err(|error| Error::new(UNAVAILABLE, error))
+    };
+    tokio::time::timeout(TIMEOUT, order)
+        .await
+        .map_err(|_| Error::TIMEOUT)??;
+    call.member.catch_up().await?;
+    Error::new(
+        UNAVAILABLE,
+        "another member has won the election. Try again",
+    )
+    .unless(node.status().leader == Some(target))?;
+    nothing(call, Empty {}).await
+}
+
+/// Passes bytes from a thread to a task.
+struct Blobs(tokio::sync::mpsc::Sender<Vec<u8>>);
+
+impl Write for Blobs {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let blob = &bytes[..bytes.len().min(64 << 10)];
+        self.0
+            .blocking_send(blob.to_vec())
+            .map(|()| blob.len())
+            .map_err(io::Error::other)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+pub async fn snapshot(call: Call, _: Empty, sink: Sink) -> Result<()> {
+    // It takes a thread and keeps a view, so few may run at once.
+    let _lists = call.account.take(Pool::Lists, 8 << 20).await?;
+    // A survivor of a lost majority must still give its keys away.
+    if call.member.catch_up().await.is_err() {
+        tracing::warn!("this member reaches no majority, so its backup may lack the last writes");
+    }
+    let mut store = call.member.machine.lock().store.clone();
+    store.cluster.earlier_terms = call.member.header(0).unwrap_or_default().raft_term;
+    let (blobs, mut written) = tokio::sync::mpsc::channel(2);
+    let writer = tokio::task::spawn_blocking(move || {
+        backup::write(&store, BufWriter::with_capacity(64 << 10, Blobs(blobs)))
+    });
+    let mut next = written.recv().await;
+    while let Some(blob) = next {
+        next = written.recv().await;
+        // Some clients stop at 0.
+        let remaining_bytes = next.as_ref().map_or(0, Vec::len) as u64;
+        sink.send(call.reply(&SnapshotResponse {
+            remaining_bytes,
+            blob: blob.into(),
+            version: VERSION.to_owned(),
+        }))
+        .await?;
+    }
+    writer
+        .await
+        .map_err(io::Error::from)
+        .flatten()
+        .map_err(|error| Error::new(INTERNAL, error))
+}

@@ -1,0 +1,145 @@
+//! One member as the calls see it: its node, its state, and its limits.
+
+use crate::api::error::{Error, Result};
+use crate::api::messages::{Header, MemberInfo};
+use crate::state::machine::Machine;
+use crate::state::store::Command;
+use crate::state::txn::Outcome;
+use prost::Message;
+use quorate_engine::{Node, Pending, Proposal};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+use tokio::sync::{Semaphore, SetOnce, watch};
+
+/// A call fails after this time without a quorum.
+pub const TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Clone)]
+pub struct Limits {
+    pub quota: i64,
+    pub txn_ops: usize,
+    pub request_bytes: usize,
+    pub progress_interval: Duration,
+}
+
+pub struct Member {
+    pub node: Node<Machine>,
+    pub machine: Machine,
+    pub limits: Limits,
+    pub info: MemberInfo,
+    /// The cluster's id and its earlier terms. They are set when the state has caught up.
+    pub cluster: SetOnce<(u64, u64)>,
+    /// Whether it has had no leader for some seconds.
+    pub is_cut_off: watch::Sender<bool>,
+    pub is_stopping: watch::Sender<bool>,
+    pub leader_changes: AtomicU64,
+    pub failed_proposals: AtomicU64,
+    /// The threads for long reads.
+    pub scans: std::sync::Arc<Semaphore>,
+}
+
+/// etcd's tools print a member's id in hex, and it then has the digits of the node's id.
+pub fn member_id(node_id: i32) -> u64 {
+    u64::from_str_radix(&node_id.to_string(), 16).unwrap_or(0)
+}
+
+pub fn random_id() -> i64 {
+    (getrandom::u64().expect("the kernel has random numbers") >> 1)
+        .cast_signed()
+        .max(1)
+}
+
+pub async fn in_time<T>(call: Pending<T>) -> Result<T> {
+    Ok(tokio::time::timeout(TIMEOUT, call)
+        .await
+        .map_err(|_| Error::TIMEOUT)??)
+}
+
+impl Member {
+    pub fn new(node: Node<Machine>, machine: Machine, limits: Limits, info: MemberInfo) -> Self {
+        let (cluster, is_cut_off, is_stopping, leader_changes, failed_proposals) =
+            Default::default();
+        let scans =
+            Semaphore::new(1 + tokio::runtime::Handle::current().metrics().num_workers()).into();
+        Self {
+            node,
+            machine,
+            limits,
+            info,
+            cluster,
+            is_cut_off,
+            is_stopping,
+            leader_changes,
+            failed_proposals,
+            scans,
+        }
+    }
+
+    pub fn header(&self, revision: i64) -> Option<Header> {
+        let (cluster_id, earlier_terms) = self.cluster.get().copied().unwrap_or_default();
+        Some(Header {
+            cluster_id,
+            member_id: self.info.id,
+            revision,
+            raft_term: earlier_terms + u64::from(self.node.status().epoch),
+        })
+    }
+
+    pub fn header_of_now(&self) -> Option<Header> {
+        let revision = self.machine.lock().store.keys.revision;
+        self.header(revision)
+    }
+
+    /// After a start the state is older than before, until it has caught up.
+    pub async fn ready(&self) -> Result<()> {
+        if !self.cluster.initialized() {
+            tokio::time::timeout(TIMEOUT, self.cluster.wait())
+                .await
+                .map_err(|_| Error::TIMEOUT)?;
+        }
+        Ok(())
+    }
+
+    /// Makes the next look at the state linearizable.
+    pub async fn catch_up(&self) -> Result<()> {
+        in_time(self.node.read(|_| ())).await
+    }
+
+    pub async fn propose(&self, fill: impl FnOnce(&mut Command)) -> Result<Outcome> {
+        self.propose_in(None, fill).await
+    }
+
+    pub async fn propose_in(
+        &self,
+        only_in_epoch: Option<u32>,
+        fill: impl FnOnce(&mut Command),
+    ) -> Result<Outcome> {
+        let bytes = Command {
+            quota: self.limits.quota,
+            ..Command::with(fill)
+        }
+        .encode_to_vec();
+        let start = Instant::now();
+        loop {
+            let timeout = TIMEOUT.saturating_sub(start.elapsed());
+            match self
+                .node
+                .propose(Proposal {
+                    only_in_epoch,
+                    timeout,
+                    ..Proposal::from(&bytes)
+                })
+                .await
+            {
+                Ok(applied) => return applied.output,
+                Err(quorate_engine::Error::Busy) if !timeout.is_zero() => {
+                    Box::pin(tokio::time::sleep(Duration::from_millis(50))).await
+                }
+                Err(error) => {
+                    self.failed_proposals.fetch_add(1, Ordering::Relaxed);
+                    return Err(error.into());
+                }
+            }
+        }
+    }
+}

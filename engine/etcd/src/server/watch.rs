@@ -1,0 +1,209 @@
+//! The service Watch. `state/watches.rs` decides what is due.
+
+use super::budget::Charge;
+use super::call::{Call, Sink, Source};
+use crate::api::error::Result;
+use crate::api::messages::{Event, WatchCreate, WatchRequest, WatchResponse};
+use crate::api::reply::Field;
+use crate::state::keys::Change;
+use crate::state::machine::Machine;
+use crate::state::watches::{Due, Progress, Watch};
+use std::borrow::Cow;
+use std::sync::Arc;
+use tokio::sync::Notify;
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
+
+/// A response takes no further revision after this many bytes.
+const RESPONSE_BYTES: i64 = 256 << 10;
+/// A longer part of the history is read on another thread.
+const QUICK_CHANGES: usize = 4096;
+
+/// A stream in the member's list, until this is dropped.
+pub struct Watcher {
+    machine: Machine,
+    number: u64,
+    pub wake: Arc<Notify>,
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        self.machine.lock().watches.close(self.number);
+    }
+}
+
+impl Watcher {
+    pub fn open(call: &Call) -> Self {
+        let machine = call.member.machine.clone();
+        let (number, wake) = machine.lock().watches.open();
+        Self {
+            machine,
+            number,
+            wake,
+        }
+    }
+
+    /// Also returns the revision of that moment.
+    pub fn create(&self, request: WatchCreate) -> (std::result::Result<i64, &'static str>, i64) {
+        let state = &mut *self.machine.lock();
+        (
+            state
+                .watches
+                .create(self.number, request, &state.store.keys),
+            state.store.keys.revision,
+        )
+    }
+
+    /// The span is read into `queued` here, so a stalled client keeps no view of the keys.
+    pub async fn take_due(&self, call: &Call, progress: Progress) -> Result<(Due, Charge)> {
+        let mut due = {
+            let state = &mut *self.machine.lock();
+            state
+                .watches
+                .take_due(self.number, &state.store.keys, progress)
+        };
+        let Some((watch, keys, revisions)) = due.span.take() else {
+            return Ok((due, Charge::default()));
+        };
+        let (is_long, known) = (
+            keys.changes(revisions.clone()).nth(QUICK_CHANGES).is_some(),
+            keys.known(),
+        );
+        let read = move || {
+            let changes: Vec<_> = keys
+                .changes(revisions)
+                .filter(|change| watch.wants(&change.new))
+                .map(|change| watch.show(change, &keys))
+                .collect();
+            Ok((watch, changes))
+        };
+        let (read, mut charge) = match is_long {
+            true => call.scan(known * size_of::<Change>(), read).await?,
+            false => (read()?, Charge::default()),
+        };
+        charge.shrink_to(size_of_val(&read.1[..]));
+        due.queued.push(read);
+        tokio::task::yield_now().await;
+        Ok((due, charge))
+    }
+}
+
+fn response(call: &Call, watch_id: i64, revision: i64) -> WatchResponse {
+    WatchResponse {
+        header: call.member.header(revision),
+        watch_id,
+        ..WatchResponse::default()
+    }
+}
+
+pub async fn serve(call: Call, mut source: Source, sink: Sink) -> Result<()> {
+    let (watcher, interval) = (Watcher::open(&call), call.member.limits.progress_interval);
+    let (mut ticks, mut has_requests) = (interval_at(Instant::now() + interval, interval), true);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let progress = tokio::select! {
+            () = watcher.wake.notified() => Progress::None,
+            _ = ticks.tick() => Progress::Periodic,
+            request = source.next(), if has_requests => {
+                let request = request?;
+                has_requests = request.is_some();
+                let request = call.format.decode(request.unwrap_or_default())?;
+                obey(&call, &watcher, request, &sink).await?
+            }
+        };
+        let (due, _lists) = watcher.take_due(&call, progress).await?;
+        for (watch, changes) in due.queued {
+            send_events(&call, &watch, &changes, &sink).await?;
+        }
+        if let Some((id, compact_revision)) = due.compacted {
+            sink.send(call.reply(&WatchResponse {
+                canceled: true,
+                compact_revision,
+                ..response(&call, id, 0)
+            }))
+            .await?;
+        }
+        for id in due.progress {
+            sink.send(call.reply(&response(&call, id, due.revision)))
+                .await?;
+        }
+    }
+}
+
+async fn obey(
+    call: &Call,
+    watcher: &Watcher,
+    request: WatchRequest,
+    sink: &Sink,
+) -> Result<Progress> {
+    if let Some(create) = request.create_request {
+        let (id, revision) = watcher.create(create);
+        let cancel_reason = id.err().unwrap_or_default().to_owned();
+        sink.send(call.reply(&WatchResponse {
+            created: true,
+            canceled: id.is_err(),
+            cancel_reason,
+            ..response(call, id.unwrap_or(-1), revision)
+        }))
+        .await?;
+    } else if let Some(cancel) = request.cancel_request {
+        let existed = watcher
+            .machine
+            .lock()
+            .watches
+            .cancel(watcher.number, cancel.watch_id);
+        if existed {
+            sink.send(call.reply(&WatchResponse {
+                header: call.member.header_of_now(),
+                canceled: true,
+                ..response(call, cancel.watch_id, 0)
+            }))
+            .await?;
+        }
+    }
+    Ok(request
+        .progress_request
+        .map_or(Progress::None, |_| Progress::Requested))
+}
+
+/// Each header has the revision of its last event, so a client may resume after either.
+async fn send_events(
+    call: &Call,
+    watch: &Watch,
+    mut changes: &[Change],
+    sink: &Sink,
+) -> Result<()> {
+    let is_one_revision =
+        |one: &Change, other: &Change| one.new.mod_revision == other.new.mod_revision;
+    while !changes.is_empty() {
+        let mut bytes = changes[0].bytes();
+        let end = changes.windows(2).position(|pair| {
+            bytes += pair[1].bytes();
+            match is_one_revision(&pair[0], &pair[1]) {
+                true => watch.0.fragment && bytes > call.member.limits.request_bytes as i64,
+                false => bytes > RESPONSE_BYTES,
+            }
+        });
+        let (part, rest) = changes.split_at(end.map_or(changes.len(), |last| last + 1));
+        let last = &part[part.len() - 1];
+        let head = WatchResponse {
+            fragment: rest.first().is_some_and(|next| is_one_revision(last, next)),
+            ..response(call, watch.0.watch_id, last.new.mod_revision)
+        };
+        let (head, events) = (call.reply(&head), part.to_vec());
+        let encode = move || {
+            Ok(
+                head.with_items(Field::Many(11, "events"), events, |change| {
+                    Cow::<Event>::Owned(change.event())
+                }),
+            )
+        };
+        sink.send(if part.len() > QUICK_CHANGES {
+            call.scan(0, encode).await?.0
+        } else {
+            encode()?
+        })
+        .await?;
+        changes = rest;
+    }
+    Ok(())
+}

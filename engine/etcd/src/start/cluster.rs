@@ -1,0 +1,115 @@
+//! The place of this member in its cluster, from the flags of now and of its first start.
+
+use super::directory::FirstFlags;
+use super::flags::Flags;
+use crate::url::Url;
+use std::collections::BTreeMap;
+
+pub struct Cluster {
+    pub id: i32,
+    pub name: String,
+    pub listener: Url,
+    pub advertised: Url,
+    /// The first voters, or the members that this one joins. It is among them.
+    pub members: BTreeMap<i32, Url>,
+    pub first: FirstFlags,
+    pub is_first_start: bool,
+}
+
+/// Nine digits. They are stored, so they are the same in each release.
+pub fn node_id(name: &str) -> i32 {
+    (100_000_000 + siphasher::sip::SipHasher13::new().hash(name.as_bytes()) % 900_000_000) as i32
+}
+
+fn members(text: &str) -> Result<BTreeMap<i32, Url>, String> {
+    let mut members = BTreeMap::new();
+    for entry in text.split_terminator(',') {
+        let (name, url) = entry.split_once('=').ok_or("each member needs NAME=URL")?;
+        if members.insert(node_id(name.trim()), url.parse()?).is_some() {
+            return Err(format!("{name} has two URLs, or the id of another name"));
+        }
+    }
+    Ok(members)
+}
+
+impl Cluster {
+    pub fn of(flags: &Flags, stored: Option<FirstFlags>) -> Result<Self, String> {
+        let name = flags
+            .get("name")?
+            .or(stored.as_ref().map(|first| first.name.clone()))
+            .unwrap_or("default".to_owned());
+        let (id, is_first_start) = (node_id(&name), stored.is_none());
+        let only = |flag| {
+            flags.parse(flag, |text| match text.contains(',') {
+                true => Err("name one URL. The host 0.0.0.0 listens on all addresses".to_owned()),
+                false => text.parse::<Url>(),
+            })
+        };
+        let listener = only("listen-peer-urls")?.unwrap_or("http://127.0.0.1:2380".parse()?);
+        let advertised = only("initial-advertise-peer-urls")?;
+        let alone = format!(
+            "{name}={}",
+            advertised.as_ref().unwrap_or(&listener).reachable()
+        );
+        let given = flags
+            .parse("initial-cluster", members)?
+            .map_or_else(|| members(&alone), Ok)?;
+        let first = stored.unwrap_or(FirstFlags {
+            name: name.clone(),
+            cluster: flags.get("initial-cluster")?.unwrap_or(alone),
+            joins: flags.choice(
+                "initial-cluster-state",
+                &[("new", false), ("existing", true)],
+            )? == Some(true),
+        });
+        let mut members = members(&first.cluster)?;
+        // Later flags can move members. Only the log adds or removes a voter.
+        if !flags.text("initial-cluster").is_empty()
+            || members.len() == 1
+                && !flags.text("listen-peer-urls").is_empty()
+                && listener == listener.reachable()
+        {
+            let moved: Vec<_> = given
+                .into_iter()
+                .filter(|(id, _)| first.joins || members.contains_key(id))
+                .collect();
+            members.extend(moved);
+        }
+        if first.name != name {
+            return Err(format!(
+                "the data directory belongs to the member {}. Correct --name or --data-dir",
+                first.name
+            ));
+        }
+        let own = members.get_mut(&id).ok_or_else(|| {
+            format!("--initial-cluster has no member {name}. Correct it or --name")
+        })?;
+        if let Some(other) = advertised
+            .as_ref()
+            .filter(|url| is_first_start && url.reachable() != own.reachable())
+        {
+            return Err(format!(
+                "--initial-advertise-peer-urls has {other}, but --initial-cluster has {own}"
+            ));
+        }
+        let advertised = advertised.as_ref().unwrap_or(own).reachable();
+        own.clone_from(&advertised);
+        if let Some(other) = members.values().find(|url| url.is_tls != listener.is_tls) {
+            return Err(format!(
+                "the peers {listener} and {other} differ. Use https for all, or for none"
+            ));
+        }
+        if first.joins && members.len() == 1 {
+            return Err("a member that joins needs the others in --initial-cluster".to_owned());
+        }
+        Ok(Self {
+            id,
+            name,
+            listener,
+            advertised,
+            members,
+            first,
+            is_first_start,
+        })
+    }
+}

@@ -1,0 +1,76 @@
+//! The files of this program in a data directory, beside those of the engine.
+
+use serde::{Deserialize, Serialize};
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, absolute};
+
+/// The first start begins the log with it, and removes it.
+pub const BACKUP: &str = "restore.backup";
+const FIRST_FLAGS: &str = "first-flags.json";
+
+/// As with etcd, later starts need not repeat them.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct FirstFlags {
+    pub name: String,
+    pub cluster: String,
+    pub joins: bool,
+}
+
+/// `None` before the first start.
+pub fn first_flags(dir: &Path) -> Result<Option<FirstFlags>, String> {
+    if ["member", "snap", "wal"]
+        .iter()
+        .any(|name| dir.join(name).exists())
+    {
+        return Err(format!(
+            "{} is a data directory of etcd, and stays untouched. Start etcd on it, run \
+             `quorate-etcd import`, and restore that file into another directory",
+            dir.display()
+        ));
+    }
+    let path = dir.join(FIRST_FLAGS);
+    match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
+            format!(
+                "{}: {error}. Remove it, and start with the first flags",
+                path.display()
+            )
+        }),
+    }
+}
+
+/// Only its owner can read the keys.
+pub fn create(dir: &Path) -> Result<(), String> {
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(dir)
+        .map_err(|error| format!("cannot create {}: {error}", dir.display()))
+}
+
+/// The engine has its log now.
+pub fn note_start(dir: &Path, flags: &FirstFlags) -> Result<(), String> {
+    write_whole(&dir.join(FIRST_FLAGS), |file| {
+        if dir.join(BACKUP).exists() {
+            fs::remove_file(dir.join(BACKUP))?;
+        }
+        Ok(serde_json::to_writer(file, flags)?)
+    })
+}
+
+/// The file is whole and durable, or as it was.
+pub fn write_whole(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) -> Result<(), String> {
+    let replace = || {
+        let dir = absolute(path)?.with_file_name(".");
+        let file = tempfile::NamedTempFile::new_in(&dir)?;
+        write(file.as_file())?;
+        file.as_file().sync_all()?;
+        file.persist(path)?;
+        File::open(dir)?.sync_all()
+    };
+    replace().map_err(|error| format!("cannot write {}: {error}", path.display()))
+}

@@ -1,0 +1,117 @@
+//! Starts the node of the engine.
+
+use super::cluster::Cluster;
+use super::flags::Flags;
+use super::{directory, settings};
+use crate::state::machine::Machine;
+use crate::tls::{self, Files};
+use quorate_engine::{Config, Node};
+use rustix::fs::{MemfdFlags, memfd_create};
+use std::error::Error;
+use std::fs::{self, File};
+use std::os::fd::AsRawFd;
+use std::path::Path;
+
+pub fn start(
+    flags: &Flags,
+    dir: &Path,
+    cluster: &Cluster,
+    machine: Machine,
+) -> Result<Node<Machine>, Box<dyn Error>> {
+    let (own, joins) = (cluster.advertised.address(), cluster.first.joins);
+    let listed = cluster
+        .members
+        .iter()
+        .filter(|(id, _)| !joins || **id != cluster.id);
+    let listed = listed
+        .map(|(id, url)| format!("{id}@{}", url.address()))
+        .collect::<Vec<_>>()
+        .join(",");
+    let config = match joins {
+        true => Config::join(dir, cluster.id, &own, &listed),
+        false => Config::new(dir, cluster.id, &listed),
+    };
+    let mut config = config
+        .set(
+            "listeners",
+            format!("CONTROLLER://{}", cluster.listener.address()),
+        )
+        .set("advertised.listeners", format!("CONTROLLER://{own}"));
+    let mut key_store = None;
+    if let Some(files) = settings::tls_files(flags, "peer-", cluster.listener.is_tls)? {
+        config = with_tls(
+            config,
+            &files,
+            key_store.insert(join_in_memory(files.clone())?),
+        );
+    }
+    for setting in &flags.engine {
+        let (key, value) = setting.split_once('=').ok_or("--quorate needs KEY=VALUE")?;
+        config = config.set(key, value);
+    }
+    let backup = dir.join(directory::BACKUP);
+    config = match (cluster.is_first_start, backup.exists()) {
+        (true, false) => config.format_if_empty(),
+        (false, false) => config,
+        (true, true) if !joins => config.restore_if_empty(backup),
+        (_, true) => {
+            return Err(format!(
+                "{} needs an empty directory and --initial-cluster-state=new",
+                backup.display()
+            )
+            .into());
+        }
+    };
+    directory::create(dir)?;
+    let node = Node::start(config, machine).map_err(|error| {
+        let text = error
+            .to_string()
+            .replace("Config::format_if_empty", "an empty directory")
+            .replace("log.dirs", "--data-dir");
+        key_store.map_or(text.clone(), |path| {
+            text.replace(&path, flags.text("peer-cert-file"))
+        })
+    })?;
+    if cluster.is_first_start {
+        directory::note_start(dir, &cluster.first)?;
+    }
+    Ok(node)
+}
+
+fn with_tls(config: Config, files: &Files, key_store: &str) -> Config {
+    let versions: Vec<_> = files
+        .versions
+        .iter()
+        .map(|one| {
+            if *one == &rustls::version::TLS12 {
+                "TLSv1.2"
+            } else {
+                "TLSv1.3"
+            }
+        })
+        .collect();
+    let config = config
+        .set("listener.security.protocol.map", "CONTROLLER:SSL")
+        .set("ssl.keystore.location", key_store)
+        .set("ssl.enabled.protocols", versions.join(","));
+    match &*files.authority {
+        "" => config,
+        path => config
+            .set("ssl.truststore.location", path)
+            .set("ssl.client.auth", "required"),
+    }
+}
+
+/// The engine follows one file with certificate and key. This one never reaches a disk.
+fn join_in_memory(files: Files) -> Result<String, Box<dyn Error>> {
+    let file = File::from(memfd_create("peer certificate", MemfdFlags::CLOEXEC)?);
+    let path = move || format!("/proc/self/fd/{}", file.as_raw_fd());
+    let joined = path();
+    files.follow(move |files| {
+        files.for_server()?;
+        let mut parts = vec![tls::read(&files.cert)?, tls::read(&files.key)?];
+        parts.dedup();
+        fs::write(path(), parts.join(&b'\n')).map_err(|error| format!("{}: {error}", path()))
+    })?;
+    Ok(joined)
+}

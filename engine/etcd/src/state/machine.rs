@@ -1,0 +1,126 @@
+//! Connects the state to `quorate-engine`.
+
+use super::deadlines::Deadlines;
+use super::saved::{load, save};
+use super::store::{Command, Store};
+use super::txn::Outcome;
+use super::watches::Watches;
+use crate::api::error::Result;
+use crate::api::messages::LeaseResponse;
+use crate::api::schema::messages;
+use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
+use prost::Message;
+use quorate_engine::{Committed, Save, Snapshot, StateMachine, Status};
+use std::io;
+use std::sync::Arc;
+
+messages! {
+    /// A request to the leader: about a lease, or a sign of life of a member.
+    Question { 1 lease: int64, 2 renews: bool, 3 member: uint64 }
+}
+
+#[derive(Default)]
+pub struct State {
+    pub store: Store,
+    pub watches: Watches,
+    /// Only a leader has them.
+    pub deadlines: Option<Deadlines>,
+}
+
+/// The engine and the server share the state. The server holds its lock only for short steps.
+#[derive(Clone, Default)]
+pub struct Machine(Arc<Mutex<State>>);
+
+impl Machine {
+    pub fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock()
+    }
+
+    pub fn replace(&self, store: Store) {
+        let mut state = self.lock();
+        let old = std::mem::replace(&mut state.store, store);
+        state.watches.on_replaced(old.keys.revision);
+        state.deadlines = state
+            .deadlines
+            .take()
+            .map(|old| Deadlines::new(old.epoch, state.store.leases.values()));
+        // Freeing the old store needs no lock.
+        drop(state);
+    }
+}
+
+impl StateMachine for Machine {
+    const NAME: &'static str = "etcd";
+    type Output = Result<Outcome>;
+
+    fn apply(&mut self, batch: &Committed<'_>) -> io::Result<Self::Output> {
+        let command = match Command::decode(Bytes::copy_from_slice(batch.value)) {
+            Ok(command) => command,
+            Err(error) => return Ok(Err(error.into())),
+        };
+        let State {
+            store,
+            watches,
+            deadlines,
+        } = &mut *self.lock();
+        let (known, outcome) = (store.keys.revision, store.apply(&command));
+        watches.on_changes(&store.keys, known);
+        if let Some(deadlines) = deadlines {
+            command
+                .leases()
+                .for_each(|id| deadlines.follow(id, store.leases.get(&id)));
+        }
+        Ok(outcome)
+    }
+
+    fn snapshot(&self) -> Option<Save> {
+        let view = self.lock().store.clone();
+        Some(Box::new(move |out| save(&view, out)))
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
+        load(snapshot).map(|store| self.replace(store))
+    }
+
+    fn on_backup_restored(&mut self, _: u64) -> io::Result<()> {
+        let mut store = self.lock().store.clone();
+        store.on_restored();
+        self.replace(store);
+        Ok(())
+    }
+
+    fn on_status(&mut self, status: &Status) {
+        let state = &mut *self.lock();
+        let led = status.leads.then_some(status.epoch);
+        if led != state.deadlines.as_ref().map(|deadlines| deadlines.epoch) {
+            state.deadlines = led.map(|epoch| Deadlines::new(epoch, state.store.leases.values()));
+        }
+    }
+
+    fn on_request(&mut self, request: &[u8]) -> Vec<u8> {
+        let question = Question::decode(request).unwrap_or_default();
+        let (state, id) = (&mut *self.lock(), question.lease);
+        let deadlines = state.deadlines.as_mut().expect("this member leads");
+        deadlines.hear(question.member);
+        let (ttl, granted_ttl) = match (state.store.leases.get(&id), question.renews) {
+            (Some(lease), true) if deadlines.left(id).is_some() => {
+                deadlines.renew(lease);
+                (lease.ttl, 0)
+            }
+            (_, true) => (0, 0),
+            (Some(lease), false) => (
+                deadlines.left(id).unwrap_or_default().as_secs() as i64,
+                lease.ttl,
+            ),
+            (None, false) => (-1, 0),
+        };
+        LeaseResponse {
+            id,
+            ttl,
+            granted_ttl,
+            ..LeaseResponse::default()
+        }
+        .encode_to_vec()
+    }
+}

@@ -1,0 +1,170 @@
+//! The replicated state, and the commands of the log. No command makes it fail.
+
+use super::keys::{ITEM_BYTES, Keys};
+use super::txn::{Effect, Outcome, Plan};
+use crate::api::error::{Error, Result};
+use crate::api::messages::{
+    Alarm, AlarmRequest, DeleteRequest, GrantRequest, LeaseId, MemberInfo, Op, PutRequest,
+    Revision, TxnRequest, action, alarm,
+};
+use crate::api::schema::messages;
+use imbl::OrdMap;
+
+pub const TTL_MIN: i64 = 2;
+const TTL_MAX: i64 = 9_000_000_000;
+/// The write that reaches the quota may pass it by this much.
+const OVERSHOOT_BYTES: i64 = 16 << 20;
+const ALARMS_MAX: usize = 64;
+const RESTORE_BUMP: i64 = 1_000_000_000;
+
+messages! {
+    /// The value of a record: one request, and the proposer's quota. Tags 4 to 10 are those of
+    /// etcd's own log.
+    Command {
+        4 put: one(PutRequest), 5 delete: boxed(DeleteRequest), 6 txn: boxed(TxnRequest),
+        7 compact: one(Revision), 8 grant: one(GrantRequest), 9 revoke: one(LeaseId),
+        10 alarm: one(AlarmRequest), 15 quota: int64, 16 expire: many(Lease),
+        17 announce: boxed(Announcement), 18 forget_member: uint64
+    }
+    /// The first announcement gives the cluster its id.
+    Announcement { 1 member: one(MemberInfo), 2 cluster_id: uint64 }
+    /// `serial` tells it from a later lease with the same id.
+    Lease { 1 id: int64, 2 ttl: int64, 3 serial: uint64 }
+    /// `earlier_terms` are those before a restore or an import. `bump` is for the next restore.
+    Cluster {
+        1 id: uint64, 2 members: many(MemberInfo), 3 alarms: many(Alarm), 4 grants: uint64,
+        5 earlier_terms: uint64, 6 bump: one(int64)
+    }
+}
+
+impl Command {
+    /// The command that `fill` makes of an empty one.
+    pub fn with(fill: impl FnOnce(&mut Self)) -> Self {
+        let mut command = Self::default();
+        fill(&mut command);
+        command
+    }
+
+    pub fn op(&self) -> Option<Op<'_>> {
+        (self.put.as_ref().map(Op::Put))
+            .or(self.delete.as_deref().map(Op::Delete))
+            .or(self.txn.as_deref().map(Op::Txn))
+    }
+
+    /// The leases that it may begin or end.
+    pub fn leases(&self) -> impl Iterator<Item = i64> {
+        let expired = self.expire.iter().map(|lease| lease.id);
+        expired
+            .chain(self.grant.as_ref().map(|grant| grant.id))
+            .chain(self.revoke.as_ref().map(|lease| lease.id))
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Store {
+    pub keys: Keys,
+    pub leases: OrdMap<i64, Lease>,
+    pub cluster: Cluster,
+}
+
+impl Store {
+    /// The size that counts against the quota.
+    pub fn bytes(&self) -> i64 {
+        self.keys.bytes + self.leases.len() as i64 * ITEM_BYTES
+    }
+
+    pub fn apply(&mut self, command: &Command) -> Result<Outcome> {
+        if let Some(op) = command.op() {
+            let mut plan = Plan::of(op, &self.keys, &|id| self.leases.contains_key(&id))?;
+            self.check_room(plan.growth, command.quota)?;
+            return Ok(plan.run(op, &mut self.keys));
+        } else if let Some(Revision { revision }) = command.compact {
+            Error::COMPACTED.unless(revision > self.keys.compacted)?;
+            Error::FUTURE.unless(revision <= self.keys.revision)?;
+            self.keys.compact(revision);
+        } else if let Some(grant) = &command.grant {
+            self.check_room(ITEM_BYTES, command.quota)?;
+            self.grant(grant.id, grant.ttl)?;
+        } else if let Some(lease) = &command.revoke {
+            self.revoke(lease.id)?;
+        } else if let Some(request) = &command.alarm {
+            self.set_alarm(request)?;
+        } else if let Some(announcement) = &command.announce {
+            self.announce(announcement);
+        } else {
+            self.cluster
+                .members
+                .retain(|member| member.id != command.forget_member);
+            for lease in &command.expire {
+                if self.leases.get(&lease.id) == Some(lease) {
+                    self.revoke(lease.id)?;
+                }
+            }
+        }
+        Ok(Outcome {
+            revision: self.keys.revision,
+            effect: Effect::None,
+        })
+    }
+
+    pub fn grant(&mut self, id: i64, ttl: i64) -> Result<()> {
+        Error::NO_LEASE.unless(id != 0)?;
+        Error::TTL_TOO_LARGE.unless(ttl <= TTL_MAX)?;
+        Error::LEASE_EXISTS.unless(!self.leases.contains_key(&id))?;
+        self.cluster.grants += 1;
+        let (ttl, serial) = (ttl.max(TTL_MIN), self.cluster.grants);
+        self.leases.insert(id, Lease { id, ttl, serial });
+        Ok(())
+    }
+
+    /// The revision at which a restore of this state continues.
+    pub fn restored_revision(&self) -> i64 {
+        self.keys.revision + self.cluster.bump.unwrap_or(RESTORE_BUMP)
+    }
+
+    /// Clients may have seen later revisions, so they must list again.
+    pub fn on_restored(&mut self) {
+        let revision = self.restored_revision();
+        if std::mem::replace(&mut self.keys.revision, revision) < revision {
+            self.keys.compact(revision);
+        }
+        (self.cluster.bump, self.cluster.members, self.cluster.alarms) = Default::default();
+    }
+
+    fn check_room(&self, growth: i64, quota: i64) -> Result<()> {
+        let fits = self.bytes() + (growth - OVERSHOOT_BYTES).max(0) < quota;
+        Error::NO_SPACE.unless(growth == 0 || fits && self.cluster.alarms.is_empty())
+    }
+
+    fn revoke(&mut self, id: i64) -> Result<()> {
+        self.leases.remove(&id).ok_or(Error::NO_LEASE)?;
+        let keys: Vec<_> = self.keys.of_lease(id).cloned().collect();
+        let revision = self.keys.revision + 1;
+        keys.iter().for_each(|key| self.keys.delete(key, revision));
+        Ok(())
+    }
+
+    fn set_alarm(&mut self, request: &AlarmRequest) -> Result<()> {
+        let alarms = &mut self.cluster.alarms;
+        let named = Alarm {
+            member_id: request.member_id,
+            alarm: request.alarm,
+        };
+        alarms.retain(|other| *other != named);
+        if (request.action, request.alarm) == (action::ACTIVATE, alarm::NOSPACE) {
+            Error::BUSY.unless(alarms.len() < ALARMS_MAX)?;
+            alarms.push(named);
+        }
+        Ok(())
+    }
+
+    fn announce(&mut self, Announcement { member, cluster_id }: &Announcement) {
+        if self.cluster.id == 0 {
+            self.cluster.id = *cluster_id;
+        }
+        if let Some(member) = member {
+            self.cluster.members.retain(|other| other.id != member.id);
+            self.cluster.members.push(member.clone());
+        }
+    }
+}

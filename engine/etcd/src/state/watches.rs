@@ -1,0 +1,345 @@
+//! The watches of this member.
+//!
+//! A watch that keeps up gets each change into a short queue. Any other one is *behind*: it has
+//! only a revision, and reads the history when its client is ready. So it costs a write nothing.
+
+use super::keys::{Change, Keys, Version};
+use crate::api::interval::Interval;
+use crate::api::messages::{WatchCreate, filter};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::mem::take;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use tokio::sync::Notify;
+
+/// The bytes of queued changes, for a stream and for all. The history shares their memory.
+const QUEUED_MAX: (i64, i64) = (4 << 20, 256 << 20);
+/// The bytes of the watches themselves, for a stream and for all.
+const WATCHES_MAX: (usize, usize) = (64 << 20, 256 << 20);
+/// A watch that is behind takes this much of the history at a time, and the rest of that revision.
+const SPAN_BYTES: i64 = 512 << 10;
+const PREFIX_BYTES_MAX: usize = 256;
+
+/// The request of a client, with the id that it got.
+pub struct Watch(pub WatchCreate);
+
+impl Watch {
+    fn interval(&self) -> Interval<'_> {
+        Interval(&self.0.key, &self.0.range_end)
+    }
+
+    fn prefix(&self) -> &[u8] {
+        &self.0.key[..self.interval().prefix().len().min(PREFIX_BYTES_MAX)]
+    }
+
+    fn bytes(&self) -> usize {
+        self.0.key.len() + self.0.range_end.len() + 640
+    }
+
+    pub fn wants(&self, new: &Version) -> bool {
+        let unwanted = if new.is_live() {
+            filter::NOPUT
+        } else {
+            filter::NODELETE
+        };
+        self.interval().has(&new.key)
+            && !self.0.filters.contains(&unwanted)
+            && new.mod_revision >= self.0.start_revision
+    }
+
+    pub fn show(&self, change: &Change, keys: &Keys) -> Change {
+        Change {
+            new: change.new.clone(),
+            old: self.0.prev_kv.then(|| keys.before(change)).flatten(),
+        }
+    }
+}
+
+/// The number of a stream, and the id of a watch in it.
+type Name = (u64, i64);
+
+/// The watches that keep up, by the prefix of their keys. A change visits few others.
+#[derive(Default)]
+struct Index(BTreeMap<usize, HashMap<Box<[u8]>, BTreeSet<Name>>>);
+
+impl Index {
+    fn set(&mut self, stream: u64, watch: &Watch, is_listed: bool) {
+        let (prefix, name) = (watch.prefix(), (stream, watch.0.watch_id));
+        let of_length = self.0.entry(prefix.len()).or_default();
+        let names = of_length.entry(prefix.into()).or_default();
+        match is_listed {
+            true => names.insert(name),
+            false => names.remove(&name),
+        };
+        if names.is_empty() {
+            of_length.remove(prefix);
+        }
+        if of_length.is_empty() {
+            self.0.remove(&prefix.len());
+        }
+    }
+
+    fn near(&self, key: &[u8]) -> impl Iterator<Item = Name> {
+        self.0
+            .range(..=key.len())
+            .filter_map(|(length, names)| names.get(&key[..*length]))
+            .flatten()
+            .copied()
+    }
+}
+
+#[derive(Default)]
+struct Stream {
+    watches: BTreeMap<i64, Arc<Watch>>,
+    watch_bytes: usize,
+    next_id: i64,
+    queues: BTreeMap<i64, Vec<Change>>,
+    queued_bytes: i64,
+    /// Each with the next revision that it needs.
+    behind: VecDeque<(i64, i64)>,
+    /// Those that had events since the last notification of progress.
+    active: BTreeSet<i64>,
+    wake: Arc<Notify>,
+}
+
+/// The next responses of a stream, in the order of the fields.
+#[derive(Default)]
+pub struct Due {
+    pub queued: Vec<(Arc<Watch>, Vec<Change>)>,
+    /// One watch that is behind must read these revisions.
+    pub span: Option<(Arc<Watch>, Keys, RangeInclusive<i64>)>,
+    /// Or it has ended, because the history begins at this revision.
+    pub compacted: Option<(i64, i64)>,
+    /// These ids then have all events up to `revision`. -1 stands for the whole stream.
+    pub progress: Vec<i64>,
+    pub revision: i64,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Progress {
+    None,
+    Requested,
+    Periodic,
+}
+
+#[derive(Default)]
+pub struct Watches {
+    streams: BTreeMap<u64, Stream>,
+    index: Index,
+    watch_bytes: usize,
+    queued_bytes: i64,
+}
+
+const OPEN: &str = "the stream is open";
+
+impl Watches {
+    /// The streams, the watches, and those that are behind.
+    pub fn counts(&self) -> [usize; 3] {
+        let sum = |count: fn(&Stream) -> usize| self.streams.values().map(count).sum();
+        [
+            self.streams.len(),
+            sum(|stream| stream.watches.len()),
+            sum(|stream| stream.behind.len()),
+        ]
+    }
+
+    /// Returns the number of a new stream, and the signal that something is due.
+    pub fn open(&mut self) -> (u64, Arc<Notify>) {
+        let number = self
+            .streams
+            .last_key_value()
+            .map_or(0, |(last, _)| last + 1);
+        (number, self.streams.entry(number).or_default().wake.clone())
+    }
+
+    pub fn close(&mut self, number: u64) {
+        let stream = self.streams.remove(&number).expect(OPEN);
+        stream
+            .watches
+            .values()
+            .for_each(|watch| self.index.set(number, watch, false));
+        self.watch_bytes -= stream.watch_bytes;
+        self.queued_bytes -= stream.queued_bytes;
+    }
+
+    /// Returns the id of the watch, or etcd's reason for a refusal.
+    pub fn create(
+        &mut self,
+        number: u64,
+        request: WatchCreate,
+        keys: &Keys,
+    ) -> Result<i64, &'static str> {
+        let stream = self.streams.get_mut(&number).expect(OPEN);
+        let start = request.start_revision;
+        let mut watch = Watch(WatchCreate {
+            key: Bytes::copy_from_slice(std::cmp::max(&request.key, &[0])),
+            range_end: Bytes::copy_from_slice(&request.range_end),
+            filters: (filter::NOPUT..=filter::NODELETE)
+                .filter(|one| request.filters.contains(one))
+                .collect(),
+            ..request
+        });
+        if start < 0 {
+            return Err("etcdserver: mvcc: required revision has been compacted");
+        } else if !watch.interval().has(&watch.0.key) {
+            return Err("mvcc: watcher range is empty");
+        } else if stream.watch_bytes > WATCHES_MAX.0 || self.watch_bytes > WATCHES_MAX.1 {
+            return Err("etcdserver: too many requests");
+        } else if watch.0.watch_id == 0 {
+            watch.0.watch_id = (stream.next_id..)
+                .find(|id| !stream.watches.contains_key(id))
+                .expect("a free id");
+            stream.next_id = watch.0.watch_id + 1;
+        } else if watch.0.watch_id == -1 || stream.watches.contains_key(&watch.0.watch_id) {
+            return Err("mvcc: duplicate watch ID provided on the WatchStream");
+        }
+        let id = watch.0.watch_id;
+        if (1..=keys.revision).contains(&start) {
+            stream.behind.push_back((id, start));
+            stream.wake.notify_one();
+        } else {
+            self.index.set(number, &watch, true);
+        }
+        stream.watch_bytes += watch.bytes();
+        self.watch_bytes += watch.bytes();
+        stream.watches.insert(id, Arc::new(watch));
+        Ok(id)
+    }
+
+    /// Returns whether the watch existed.
+    pub fn cancel(&mut self, number: u64, id: i64) -> bool {
+        self.streams
+            .get_mut(&number)
+            .expect(OPEN)
+            .behind
+            .retain(|(other, _)| *other != id);
+        self.remove(number, id).is_some()
+    }
+
+    fn remove(&mut self, number: u64, id: i64) -> Option<()> {
+        let stream = self.streams.get_mut(&number).expect(OPEN);
+        let watch = stream.watches.remove(&id)?;
+        self.index.set(number, &watch, false);
+        stream.queues.remove(&id);
+        stream.active.remove(&id);
+        stream.watch_bytes -= watch.bytes();
+        self.watch_bytes -= watch.bytes();
+        Some(())
+    }
+
+    /// Queues the changes after the revision `known`.
+    pub fn on_changes(&mut self, keys: &Keys, known: i64) {
+        if self.index.0.is_empty() {
+            return;
+        }
+        for change in keys.changes(known + 1..=keys.revision) {
+            let mut full = Vec::new();
+            for (number, id) in self.index.near(&change.new.key) {
+                let stream = self.streams.get_mut(&number).expect(OPEN);
+                let watch = &stream.watches[&id];
+                if !watch.wants(&change.new) {
+                    continue;
+                } else if stream.queued_bytes > QUEUED_MAX.0 || self.queued_bytes > QUEUED_MAX.1 {
+                    full.push((number, id));
+                    continue;
+                }
+                let shown = watch.show(change, keys);
+                stream.queued_bytes += shown.bytes();
+                self.queued_bytes += shown.bytes();
+                stream.queues.entry(id).or_default().push(shown);
+                stream.wake.notify_one();
+            }
+            full.into_iter()
+                .for_each(|name| self.leave_behind(name, change.new.mod_revision));
+        }
+    }
+
+    /// A snapshot has replaced the keys of the revision `known`.
+    pub fn on_replaced(&mut self, known: i64) {
+        let all = take(&mut self.index)
+            .0
+            .into_values()
+            .flat_map(HashMap::into_values)
+            .flatten();
+        all.for_each(|name| self.leave_behind(name, known + 1));
+    }
+
+    fn leave_behind(&mut self, (number, id): Name, from: i64) {
+        let stream = self.streams.get_mut(&number).expect(OPEN);
+        let watch = &stream.watches[&id];
+        self.index.set(number, watch, false);
+        // A response holds whole revisions.
+        stream
+            .queues
+            .entry(id)
+            .or_default()
+            .retain(|change| change.new.mod_revision < from);
+        stream
+            .behind
+            .push_back((id, from.max(watch.0.start_revision)));
+        stream.wake.notify_one();
+    }
+
+    pub fn take_due(&mut self, number: u64, keys: &Keys, progress: Progress) -> Due {
+        let stream = self.streams.get_mut(&number).expect(OPEN);
+        let mut due = Due {
+            revision: keys.revision,
+            ..Due::default()
+        };
+        self.queued_bytes -= take(&mut stream.queued_bytes);
+        stream.active.extend(stream.queues.keys());
+        due.queued.extend(
+            take(&mut stream.queues)
+                .into_iter()
+                .map(|(id, queue)| (stream.watches[&id].clone(), queue)),
+        );
+        due.progress = stream.progress(progress, keys.revision);
+        let Some((id, from)) = stream.behind.pop_front() else {
+            return due;
+        };
+        stream.wake.notify_one();
+        if from < keys.history_from {
+            self.remove(number, id);
+            due.compacted = Some((id, keys.history_from));
+            return due;
+        }
+        let mut bytes = 0;
+        let last = keys.changes(from..=keys.revision).find(|change| {
+            bytes += change.bytes();
+            bytes > SPAN_BYTES
+        });
+        let last = last.map_or(keys.revision, |change| change.new.mod_revision);
+        match last < keys.revision {
+            true => stream.behind.push_back((id, last + 1)),
+            false => self.index.set(number, &stream.watches[&id], true),
+        }
+        due.span = Some((stream.watches[&id].clone(), keys.clone(), from..=last));
+        due
+    }
+}
+
+impl Stream {
+    fn progress(&mut self, progress: Progress, revision: i64) -> Vec<i64> {
+        let begun = self
+            .watches
+            .values()
+            .map(|watch| &watch.0)
+            .filter(|watch| watch.start_revision <= revision);
+        match progress {
+            Progress::None => Vec::new(),
+            Progress::Requested => Vec::from_iter(
+                (self.behind.is_empty() && begun.count() == self.watches.len().max(1))
+                    .then_some(-1),
+            ),
+            Progress::Periodic => {
+                let mut busy = take(&mut self.active);
+                busy.extend(self.behind.iter().map(|(id, _)| id));
+                begun
+                    .filter(|watch| watch.progress_notify && !busy.contains(&watch.watch_id))
+                    .map(|watch| watch.watch_id)
+                    .collect()
+            }
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Certificates and keys in the files that etcd takes.
+
+use parking_lot::Mutex;
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::WebPkiClientVerifier;
+use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use std::sync::Arc;
+use std::{fs, io};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+/// Paths. An empty one is not given.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Files {
+    pub cert: String,
+    pub key: String,
+    /// With it, the other side needs a certificate of this authority.
+    pub authority: String,
+    pub versions: Vec<&'static SupportedProtocolVersion>,
+}
+
+pub fn read(path: &str) -> Result<Vec<u8>, String> {
+    let bytes = fs::read(path).map_err(|error| format!("cannot read {path}: {error}"))?;
+    Ok(bytes
+        .strip_prefix("\u{feff}".as_bytes())
+        .unwrap_or(&bytes)
+        .to_vec())
+}
+
+fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
+    all.ok()
+        .filter(|all| !all.is_empty())
+        .ok_or_else(|| format!("{path} has no whole certificate in PEM"))
+}
+
+impl Files {
+    fn private_key(&self) -> Result<PrivateKeyDer<'static>, String> {
+        PrivateKeyDer::from_pem_slice(&read(&self.key)?)
+            .map_err(|_| format!("{} has no unencrypted private key in PEM", self.key))
+    }
+
+    fn roots(&self) -> Result<RootCertStore, String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(match &*self.authority {
+            "" => rustls_native_certs::load_native_certs().certs,
+            path => certificates(path)?,
+        });
+        Ok(roots)
+    }
+
+    fn misfit(&self, error: rustls::Error) -> String {
+        format!("cannot use {} with {}: {error}", self.cert, self.key)
+    }
+
+    pub fn for_server(&self) -> Result<ServerConfig, String> {
+        let verifier = match &*self.authority {
+            "" => WebPkiClientVerifier::no_client_auth(),
+            path => WebPkiClientVerifier::builder_with_provider(
+                self.roots()?.into(),
+                default_provider().into(),
+            )
+            .build()
+            .map_err(|error| format!("cannot use {path}: {error}"))?,
+        };
+        let builder = ServerConfig::builder_with_provider(default_provider().into())
+            .with_protocol_versions(&self.versions)
+            .map_err(|error| error.to_string())?
+            .with_client_cert_verifier(verifier);
+        let mut config = builder
+            .with_single_cert(certificates(&self.cert)?, self.private_key()?)
+            .map_err(|error| self.misfit(error))?;
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        Ok(config)
+    }
+
+    pub fn for_client(&self) -> Result<ClientConfig, String> {
+        let builder = ClientConfig::builder_with_provider(default_provider().into())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?
+            .with_root_certificates(self.roots()?);
+        let mut config = match &*self.cert {
+            "" => builder.with_no_client_auth(),
+            path => builder
+                .with_client_auth_cert(certificates(path)?, self.private_key()?)
+                .map_err(|error| self.misfit(error))?,
+        };
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        Ok(config)
+    }
+
+    /// Calls `load` now, and on a thread whenever the files have changed.
+    pub fn follow(
+        self,
+        mut load: impl FnMut(&Self) -> Result<(), String> + Send + 'static,
+    ) -> Result<(), String> {
+        let contents =
+            |files: &Self| [&files.cert, &files.key, &files.authority].map(|path| read(path));
+        let mut known = contents(&self);
+        load(&self)?;
+        std::thread::spawn(move || {
+            loop {
+                std::thread::sleep(std::time::Duration::from_secs(1));
+                if std::mem::replace(&mut known, contents(&self)) != known
+                    && let Err(error) = load(&self)
+                {
+                    tracing::warn!("{error}. The earlier certificate stays");
+                }
+            }
+        });
+        Ok(())
+    }
+}
+
+/// Shakes hands with the newest sound contents of its files.
+pub struct Acceptor(Mutex<Arc<ServerConfig>>);
+
+impl Acceptor {
+    pub fn new(files: Files) -> Result<Arc<Self>, String> {
+        let acceptor = Arc::new(Self(Mutex::new(files.for_server()?.into())));
+        let own = Arc::clone(&acceptor);
+        files.follow(move |files| {
+            files
+                .for_server()
+                .map(|config| *own.0.lock() = config.into())
+        })?;
+        Ok(acceptor)
+    }
+
+    pub async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        let config = Arc::clone(&self.0.lock());
+        TlsAcceptor::from(config).accept(stream).await
+    }
+}

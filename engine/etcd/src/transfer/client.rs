@@ -1,0 +1,179 @@
+//! A small client of etcd's API, on one connection.
+
+use crate::api::error::{Error, Result, UNAVAILABLE, UNKNOWN};
+use crate::api::framing::{Format, Framer};
+use crate::api::messages::{LoginRequest, LoginResponse};
+use crate::api::reply::Reply;
+use crate::api::schema::Message;
+use crate::tls::Files;
+use crate::url::Url;
+use bytes::Bytes;
+use h2::client::{ResponseFuture, SendRequest};
+use h2::{RecvStream, SendStream};
+use hyper::{HeaderMap, Request};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+#[derive(Clone)]
+pub struct Client {
+    requests: SendRequest<Bytes>,
+    url: Url,
+    pub metadata: HeaderMap,
+}
+
+pub struct Stream {
+    pub requests: SendStream<Bytes>,
+    response: ResponseFuture,
+    body: Option<RecvStream>,
+    framer: Framer,
+}
+
+fn broken(error: impl ToString) -> Error {
+    Error::new(UNAVAILABLE, error)
+}
+
+async fn begin(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+) -> Result<SendRequest<Bytes>> {
+    let mut builder = h2::client::Builder::new();
+    builder
+        .initial_window_size(1 << 20)
+        .initial_connection_window_size(16 << 20);
+    let (requests, connection) = builder.handshake(stream).await.map_err(broken)?;
+    tokio::spawn(connection);
+    Ok(requests)
+}
+
+impl Client {
+    /// Without a scheme, as for etcdctl, the URL has https if there are `files`.
+    pub async fn connect(url: &str, files: &Files) -> Result<Self> {
+        let scheme = match url.contains("://") {
+            true => "",
+            false if *files == Files::default() => "http://",
+            false => "https://",
+        };
+        let url: Url = format!("{scheme}{url}").parse().map_err(broken)?;
+        let open = async {
+            let stream = TcpStream::connect(url.address()).await.map_err(broken)?;
+            stream.set_nodelay(true).map_err(broken)?;
+            if !url.is_tls {
+                return begin(stream).await;
+            }
+            let name = url
+                .host
+                .trim_matches(['[', ']'])
+                .to_owned()
+                .try_into()
+                .map_err(broken)?;
+            let connector =
+                tokio_rustls::TlsConnector::from(Arc::new(files.for_client().map_err(broken)?));
+            begin(connector.connect(name, stream).await.map_err(broken)?).await
+        };
+        let requests = timeout(SILENCE_MAX / 6, open).await.map_err(broken)??;
+        Ok(Self {
+            requests,
+            url,
+            metadata: HeaderMap::new(),
+        })
+    }
+
+    pub async fn log_in(&mut self, user: &str) -> Result<()> {
+        let (name, password) = user.split_once(':').unwrap_or((user, ""));
+        let LoginResponse { token } = self
+            .call(
+                "Auth/Authenticate",
+                &LoginRequest {
+                    name: name.into(),
+                    password: password.into(),
+                },
+            )
+            .await?;
+        self.metadata
+            .insert("token", token.parse().map_err(broken)?);
+        Ok(())
+    }
+
+    /// `method` needs its package only if that is not `etcdserverpb`.
+    pub async fn open(&self, method: &str) -> Result<Stream> {
+        let package = if method.contains('.') {
+            ""
+        } else {
+            "etcdserverpb."
+        };
+        let request = Request::post(format!("{}/{package}{method}", self.url))
+            .header("content-type", "application/grpc")
+            .header("te", "trailers");
+        let mut request = request.body(()).map_err(broken)?;
+        request.headers_mut().extend(self.metadata.clone());
+        let mut connection = self.requests.clone().ready().await.map_err(broken)?;
+        let (response, requests) = connection.send_request(request, false).map_err(broken)?;
+        Ok(Stream {
+            requests,
+            response,
+            body: None,
+            framer: Framer::new(Format::Grpc, i32::MAX as usize),
+        })
+    }
+
+    pub async fn call<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
+        let mut stream = self.open(method).await?;
+        stream.send(request, true);
+        let response = stream.next().await?.ok_or_else(|| broken("no response"))?;
+        stream.next::<R>().await.map(|_| response)
+    }
+}
+
+impl Stream {
+    /// [`Self::next`] reports a failure, with the server's reason.
+    pub fn send(&mut self, request: &impl Message, is_last: bool) {
+        let mut framed = Reply::of(Format::Grpc, request)
+            .framed(true)
+            .expect("a request is below 2 GiB");
+        let _ = self.requests.send_data(framed.next_chunk().into(), is_last);
+    }
+
+    pub async fn next<R: Message>(&mut self) -> Result<Option<R>> {
+        let silent = |_| broken("no response within a minute");
+        if self.body.is_none() {
+            let response = timeout(SILENCE_MAX, &mut self.response)
+                .await
+                .map_err(silent)?
+                .map_err(broken)?;
+            check(response.headers())?;
+            self.body = Some(response.into_body());
+        }
+        let body = self.body.as_mut().expect("it was just set");
+        loop {
+            if let Some(message) = self.framer.pop()? {
+                return Format::Grpc.decode(message).map(Some);
+            }
+            let Some(data) = timeout(SILENCE_MAX, body.data())
+                .await
+                .map_err(silent)?
+                .transpose()
+                .map_err(broken)?
+            else {
+                check(&body.trailers().await.map_err(broken)?.unwrap_or_default())?;
+                return self.framer.finish().map(|()| None);
+            };
+            let _ = body.flow_control().release_capacity(data.len());
+            self.framer.push(&data);
+        }
+    }
+}
+
+fn check(headers: &HeaderMap) -> Result<()> {
+    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    match text("grpc-status") {
+        None | Some("0") => Ok(()),
+        Some(code) => Err(Error::new(
+            code.parse().unwrap_or(UNKNOWN),
+            text("grpc-message").unwrap_or(code),
+        )),
+    }
+}

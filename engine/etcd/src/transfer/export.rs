@@ -1,0 +1,105 @@
+//! Writes a store into an empty etcd.
+
+use super::client::Client;
+use super::copy::ALL;
+use super::progress::Progress;
+use crate::api::error::Result;
+use crate::api::messages::{
+    Done, GrantRequest, Op, PutRequest, RangeRequest, RangeResponse, TxnRequest,
+};
+use crate::state::keys::Entry;
+use crate::state::store::Store;
+use std::collections::BTreeSet;
+
+/// Within etcd's default limits for a Txn.
+const TXN_OPS: usize = 128;
+const TXN_BYTES: i64 = 1 << 20;
+
+pub async fn export(
+    store: &Store,
+    target: &Client,
+    allows_lower: bool,
+) -> std::result::Result<(), Box<dyn std::error::Error>> {
+    let all = RangeRequest {
+        key: ALL,
+        range_end: ALL,
+        count_only: true,
+        ..RangeRequest::default()
+    };
+    let RangeResponse { header, count, .. } = target.call("KV/Range", &all).await?;
+    let (found, needed) = (header.unwrap_or_default().revision, store.keys.revision);
+    if count > 0 {
+        return Err(format!("it has {count} keys. Name an empty etcd").into());
+    }
+    if found <= needed && !allows_lower {
+        return Err(format!(
+            "its revision is {found}, but clients have seen {needed}, so their watches would miss \
+             changes. Raise it as \"Move out\" in docs/etcd.md shows, or add \
+             --allow-lower-revisions"
+        )
+        .into());
+    }
+    Ok(write(store, target).await.map_err(|error| {
+        format!("{error}. It has a part of the keys now, so begin again with an empty etcd")
+    })?)
+}
+
+/// Locks rest on the order in which their keys were created, and they have leases. So keys with a
+/// lease keep that order, and two leases never share a revision.
+async fn write(store: &Store, target: &Client) -> Result<()> {
+    let mut entries: Vec<&Entry> = store.keys.all().collect();
+    entries.sort_by_key(|entry| (entry.lease != 0, entry.create_revision));
+    let (mut rest, mut progress) = (&entries[..], Progress::default());
+    let mut ungranted: BTreeSet<i64> = store.leases.keys().copied().collect();
+    let grant = async |id| {
+        target
+            .call::<Done>(
+                "Lease/LeaseGrant",
+                &GrantRequest {
+                    id,
+                    ttl: store.leases[&id].ttl,
+                },
+            )
+            .await
+    };
+    while let Some(first) = rest.first() {
+        if ungranted.remove(&first.lease) {
+            grant(first.lease).await?;
+        }
+        let mut bytes = 0;
+        let fitting = rest.iter().take(TXN_OPS).take_while(|entry| {
+            bytes += entry.bytes();
+            bytes <= TXN_BYTES && entry.lease == first.lease
+        });
+        let part = rest
+            .split_off(..fitting.count().max(1))
+            .expect("they were counted");
+        let put = |entry: &&Entry| {
+            Op::Put(&PutRequest {
+                key: entry.key.clone(),
+                value: entry.value.clone(),
+                lease: entry.lease,
+                ..PutRequest::default()
+            })
+            .into()
+        };
+        target
+            .call::<Done>(
+                "KV/Txn",
+                &TxnRequest {
+                    success: part.iter().map(put).collect(),
+                    ..TxnRequest::default()
+                },
+            )
+            .await?;
+        progress.show(format_args!(
+            "wrote {} of {} keys",
+            entries.len() - rest.len(),
+            entries.len()
+        ));
+    }
+    for id in ungranted {
+        grant(id).await?;
+    }
+    Ok(())
+}

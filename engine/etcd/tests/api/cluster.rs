@@ -1,0 +1,150 @@
+//! Three members, with and without a leader.
+
+use crate::common::assert_has;
+use crate::common::members::Members;
+use std::time::Instant;
+
+#[test]
+fn r30_r54_r58_r59_each_member_serves_all_calls() {
+    let members = Members::new(3, "").started();
+    let [leader, follower, _] = members.roles();
+    let mut session = members.session(follower);
+    session.run(
+        "grant {ID: 1, TTL: 60}
+         renew {ID: 1} => {TTL: 60}
+         puts a a
+         compact {revision: 3}
+         txn {success: [{put: {key: b}}, {get: {key: a, revision: 2}}]}
+         => 11 mvcc: required revision has been compacted
+         move {targetID: 1} => 9 not leader",
+    );
+    let list = session.call("members {linearizable: true}").unwrap();
+    for member in 0..3 {
+        members
+            .session(member)
+            .run("get {key: b} => {rev: 3, kvs: ~}");
+        let own = list["members"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|one| one["name"] == format!("m{member}"));
+        assert_eq!(own.unwrap()["clientURLs"][0], members.url(member));
+    }
+    members.session(leader).run(&format!(
+        "move {{targetID: {}}}",
+        list["header"]["member_id"]
+    ));
+    assert_eq!(members.roles()[0], follower);
+}
+
+#[test]
+fn r55_r60_a_put_and_a_watch_outlast_the_leader() {
+    let mut members = Members::new(3, "").started();
+    let [leader, follower, _] = members.roles();
+    let mut session = members.session(follower);
+    session.run("watch {key: a}");
+    let before = session.call("status {}").unwrap();
+    members.kill(leader);
+    session.run("put {key: a} => {rev: 2} \n next => {events: [a]}");
+    members.running.clear();
+    let members = members.started();
+    let after = members
+        .session(leader)
+        .call("get {key: a, serializable: true}")
+        .unwrap();
+    let term = |one: &serde_json::Value| {
+        one["header"]["raft_term"]
+            .as_str()
+            .unwrap()
+            .parse::<u64>()
+            .unwrap()
+    };
+    assert!(term(&after) > term(&before) && after["count"] == "1");
+    assert_eq!(
+        after["header"]["cluster_id"].as_str().unwrap(),
+        before["header"]["cluster_id"]
+    );
+}
+
+#[test]
+fn r56_r57_r59_a_member_without_a_quorum_serves_only_its_own_copy() {
+    let mut members = Members::new(3, "").started();
+    let [mut plain, mut writer, mut strict] = [0; 3].map(|member| members.session(member));
+    strict
+        .client
+        .metadata
+        .insert("hasleader", "true".parse().unwrap());
+    plain.run("puts a \n watch {key: b}");
+    strict.run("watch {key: b}");
+    members.running.retain(|member, _| *member == 0);
+    let (start, put) = (
+        Instant::now(),
+        std::thread::spawn(move || writer.run("put {key: c} => 14 request timed out")),
+    );
+    plain.run("get {key: a} => 14 request timed out");
+    put.join().unwrap();
+    assert!(start.elapsed().as_secs() < 7);
+    strict.run("next => 14 no leader \n get {key: a, serializable: true} => 14 no leader");
+    plain.run(
+        "get {key: a, serializable: true} => {kvs: [a]}
+         status {} => {leader: ~, errors: ['etcdserver: no leader']}
+         members {} => {members: [{}, {}, {}]}",
+    );
+    for (path, status) in [("/health", "503"), ("/readyz", "503"), ("/livez", "200")] {
+        assert_has(&members.curl(0, path, ""), status);
+    }
+    members.start(1);
+    plain.run("until put {key: b} \n next => {events: [b]}");
+}
+
+#[test]
+fn a_watch_loses_nothing_when_its_member_loads_a_snapshot() {
+    let flags = "--quorate metadata.log.max.record.bytes.between.snapshots=65536";
+    let members = Members::new(3, flags).relayed().started();
+    let [leader, away, _] = members.roles();
+    let [mut writer, mut watcher] = [leader, away].map(|member| members.session(member));
+    watcher.run("watch {key: a, end: d}");
+    members.cut_off(away);
+    writer.fill(40, 50_000);
+    writer.run("puts a b");
+    let first = members.path(&format!(
+        "m{leader}.etcd/__cluster_metadata-0/{:020}.log",
+        0
+    ));
+    crate::common::until("a trimmed log", || {
+        writer.fill(2, 50_000);
+        std::fs::metadata(&first).err()
+    });
+    members.heal();
+    watcher.run("events 2 => [a, b] \n until puts c \n next => {events: [c]}");
+    assert_has(&members.log(&format!("m{away}")), "loaded the snapshot");
+}
+
+#[test]
+fn a_new_member_and_an_emptied_one_vote_only_after_a_reassignment() {
+    let mut members = Members::new(3, "").started();
+    members.session(0).run("puts a \n pause 1000");
+    members.kill(1);
+    std::fs::remove_dir_all(members.path("m1.etcd")).unwrap();
+    members.start(1);
+    (members.count, members.flags) = (4, "--initial-cluster-state=existing".to_owned());
+    members.start(3);
+    for member in [1, 3] {
+        members
+            .session(member)
+            .run("get {key: a} => {kvs: [a]} \n status {} => {isLearner: true}");
+        assert_has(&members.curl(member, "/readyz", ""), "503");
+    }
+    members.reassign(&[0, 1, 3]);
+    members
+        .session(2)
+        .run("until status {} => {isLearner: true}");
+    members.kill(2);
+    members
+        .session(3)
+        .run("until members {} => {members: [{isLearner: ~}, {isLearner: ~}, {isLearner: ~}]}");
+    // A restart with the flags of a later member changes nothing.
+    members.start(1);
+    members.kill(0);
+    members.session(1).run("until puts b");
+}

@@ -1,0 +1,133 @@
+//! Leases, locks and elections.
+
+use crate::common::members::Members;
+use crate::common::script::message;
+use crate::common::{block_on, pause};
+use quorate_etcd::api::messages::*;
+use rustix::process::Signal;
+use std::time::Instant;
+
+scripts! {
+    r47_a_grant_has_a_free_id_and_a_ttl_within_bounds "
+        grant {TTL: 9000000000}
+        grant {TTL: 9000000001} => 11 too large lease TTL
+        grant {ID: -5, TTL: 60} => {ID: -5}
+        grant {ID: -5, TTL: 60} => 9 lease already exists
+        leases {} => {leases: [{ID: -5}, {}]}
+        grant {TTL: -1} => {TTL: 2}"
+    r48_r49_a_revoke_deletes_the_attached_keys_together "
+        grant {ID: 1, TTL: 60}
+        revoke {ID: 1} => {rev: 1}
+        grant {ID: 1, TTL: 60}
+        put {key: c, lease: 1}
+        put {key: b, lease: 1}
+        put {key: b}
+        ttl {ID: 1, keys: true} => {keys: [c], grantedTTL: 60}
+        put {key: a, lease: 1}
+        put {key: a, ignore_lease: true}
+        watch {key: a, end: z}
+        revoke {ID: 1} => {rev: 7}
+        next => {events: [a, c]}"
+    r51_only_writes_fail_for_an_unknown_lease "
+        renew {ID: 1} => {ID: 1, TTL: ~}
+        ttl {ID: 1} => {TTL: -1}
+        revoke {ID: 1} => 5 requested lease not found
+        put {key: a, lease: 1} => 5 requested lease not found"
+}
+
+#[test]
+fn r50_a_lease_deletes_its_keys_after_its_ttl() {
+    let (members, start) = (Members::new(1, "").started(), Instant::now());
+    members.session(0).run(
+        "grant {ID: 1, TTL: 2}
+         watch {key: a}
+         put {key: a, lease: 1}
+         events 2 => [{}, {type: DELETE}]",
+    );
+    assert!(start.elapsed().as_secs() >= 2);
+}
+
+#[test]
+fn r52_r53_a_replaced_leader_neither_renews_nor_ends_a_lease() {
+    let members = Members::new(3, "").relayed().started();
+    let [old, other, _] = members.roles();
+    let [mut stale, mut current] = [old, other].map(|member| members.session(member));
+    current.run("grant {ID: 1, TTL: 5} \n put {key: a, lease: 1} \n pause 2500");
+    members.cut_off(old);
+    let refused = std::thread::spawn(move || stale.run("renew {ID: 1} => 14 request timed out"));
+    current.run("puts b \n pause 2600");
+    while !refused.is_finished() {
+        current.run("renew {ID: 1} => {TTL: 5} \n pause 200");
+    }
+    refused.join().unwrap();
+    members.heal();
+    members
+        .session(old)
+        .run("get {key: a} => {kvs: [a]} \n until get {key: a} => {kvs: ~}");
+}
+
+#[test]
+fn a_stall_of_the_leader_ends_no_lease() {
+    let members = Members::new(1, "").started();
+    let mut session = members.session(0);
+    session.run("grant {ID: 1, TTL: 3}");
+    members.running[&0].signal(Signal::STOP);
+    pause(4000);
+    members.running[&0].signal(Signal::CONT);
+    session.run("pause 300 \n renew {ID: 1} => {TTL: 3}");
+}
+
+#[test]
+fn a_lock_goes_to_the_oldest_claim_that_still_waits() {
+    let members = Members::new(1, "").started();
+    let mut session = members.session(0);
+    let [mut first, left, mut expired, mut last] = [1, 2, 3, 4].map(|id| {
+        session.run(&format!("grant {{ID: {id}, TTL: 600}}"));
+        let mut call = block_on(session.client.open("v3lockpb.Lock/Lock")).unwrap();
+        call.send(
+            &message::<Claim>(&format!("{{name: l, lease: {id}}}")),
+            true,
+        );
+        session.run(&format!("until get {{key: l/{id}}} => {{count: 1}}"));
+        call
+    });
+    assert_eq!(
+        block_on(first.next::<LockResponse>()).unwrap().unwrap().key,
+        "l/1"
+    );
+    drop(left);
+    session.run("until get {key: l/2} => {kvs: ~} \n revoke {ID: 3} \n unlock {key: l/1}");
+    assert!(block_on(expired.next::<LockResponse>()).is_err());
+    let held = block_on(last.next::<LockResponse>()).unwrap().unwrap();
+    assert_eq!((held.key, held.header.unwrap().revision), ("l/4".into(), 8));
+}
+
+#[test]
+fn an_observer_sees_each_value_of_each_leader() {
+    let members = Members::new(1, "").started();
+    let mut session = members.session(0);
+    let mut observer = block_on(session.client.open("v3electionpb.Election/Observe")).unwrap();
+    observer.send(&message::<Claim>("{name: e}"), true);
+    let mut seen = || {
+        block_on(observer.next::<LeaderResponse>())
+            .unwrap()
+            .unwrap()
+            .kv
+            .unwrap()
+            .value
+    };
+    session.run(
+        "grant {ID: 10, TTL: 600}
+         Leader {name: e} => 2 election: no leader
+         Campaign {name: e, lease: 10, value: one} => {leader: {key: e/a, lease: 10}}",
+    );
+    assert_eq!(seen(), "one");
+    session.run(
+        "Proclaim {leader: {key: e/a, rev: 9, lease: 10}, value: x} => 2 election: not leader
+         Proclaim {leader: {key: e/a, rev: 2, lease: 10}, value: two}
+         Leader {name: e} => {kv: {value: two}}
+         Resign {leader: {key: e/a, rev: 2, lease: 10}}
+         Campaign {name: e, value: three}",
+    );
+    assert_eq!([seen(), seen()], ["two", "three"]);
+}

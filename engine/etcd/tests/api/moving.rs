@@ -1,0 +1,79 @@
+//! Backups, import and export. `judges` does the same with a real etcd.
+
+use crate::common::assert_has;
+use crate::common::members::Members;
+use quorate_etcd::api::messages::*;
+use std::fs;
+
+fn filled() -> Members {
+    let members = Members::new(1, "").started();
+    members
+        .session(0)
+        .run("grant {ID: 7, TTL: 600} \n puts a a \n put {key: b, lease: 7}");
+    members
+}
+
+#[test]
+fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
+    let parts = filled()
+        .session(0)
+        .download::<SnapshotResponse>("Maintenance/Snapshot", &Empty {})
+        .unwrap();
+    let (mut file, new): (Vec<u8>, _) = (
+        parts.into_iter().flat_map(|part| part.blob).collect(),
+        Members::new(3, ""),
+    );
+    fs::write(new.path("sound"), &file).unwrap();
+    file[50] ^= 1;
+    fs::write(new.path("wrong"), &file).unwrap();
+    assert_has(
+        &new.run("restore wrong --data-dir m0.etcd").unwrap_err(),
+        "damaged",
+    );
+    (0..3).for_each(|member| {
+        assert_has(
+            &new.run(&format!("restore sound --data-dir m{member}.etcd"))
+                .unwrap(),
+            "2 keys",
+        )
+    });
+    let mut new = new.started();
+    assert_has(
+        &new.run("restore sound --data-dir m0.etcd").unwrap_err(),
+        "not empty",
+    );
+    new.start(1);
+    new.session(1).run(
+        "get {key: a, end: z} => {rev: 1000000004, kvs: [{mod_revision: 3, version: 2}, {lease: 7}]}
+         watch {key: a, start_revision: 5}
+         next => {compact_revision: 1000000004}
+         revoke {ID: 7} => {rev: 1000000005}",
+    );
+}
+
+#[test]
+fn an_import_keeps_revisions_and_an_export_keeps_leases() {
+    let (old, new, last) = (filled(), Members::new(1, ""), Members::new(1, "").started());
+    old.session(0).fill(300, 10);
+    new.run(&format!("import --from {} file", old.url(0)))
+        .unwrap();
+    new.run("restore file --data-dir m0.etcd").unwrap();
+    let new = new.started();
+    new.session(0).run(
+        "get {key: a, end: z, limit: 1} => {rev: 304, count: 302, kvs: [{create_revision: 2}]}
+         watch {key: a, start_revision: 304}
+         next => {compact_revision: 305}",
+    );
+    let export = |more| {
+        new.run(&format!(
+            "export --from {} --to {} --no-wait {more}",
+            new.url(0),
+            last.url(0)
+        ))
+    };
+    assert_has(&export("").unwrap_err(), "would miss");
+    export("--allow-lower-revisions").unwrap();
+    assert_has(&export("--allow-lower-revisions").unwrap_err(), "302 keys");
+    last.session(0)
+        .run("ttl {ID: 7, keys: true} => {grantedTTL: 600, keys: [b]}");
+}

@@ -1,0 +1,118 @@
+//! HTTP/1.1, JSON, refused calls and malformed requests.
+
+use crate::common::members::Members;
+use crate::common::{assert_has, block_on};
+use quorate_etcd::api::error::Error;
+use quorate_etcd::api::messages::*;
+
+#[test]
+fn r07_a_large_request_is_refused() {
+    let members = Members::new(1, "").started();
+    let session = members.session(0);
+    let put = |kib: usize| {
+        session.download::<Done>(
+            "KV/Put",
+            &PutRequest {
+                key: "a".into(),
+                value: vec![0; kib << 10].into(),
+                ..PutRequest::default()
+            },
+        )
+    };
+    assert_eq!(put(1537), Err(Error::TOO_LARGE));
+    assert_eq!(put(2049).unwrap_err().code, 8);
+    put(1535).unwrap();
+}
+
+#[test]
+fn r62_a_login_fails_and_a_token_does_no_harm() {
+    let members = Members::new(1, "").started();
+    let mut session = members.session(0);
+    session
+        .client
+        .metadata
+        .insert("token", "any".parse().unwrap());
+    session.run("Auth/Authenticate {} => 9 authentication is not enabled \n puts a");
+}
+
+#[test]
+fn calls_for_users_and_members_name_the_way() {
+    let members = Members::new(1, "").started();
+    for (call, way) in [
+        ("Auth/AuthEnable {}", "--trusted-ca-file"),
+        ("Cluster/MemberAdd {}", "quorate quorum"),
+    ] {
+        assert_has(&members.session(0).call(call).unwrap_err().text, way);
+    }
+}
+
+#[test]
+fn r65_r66_the_same_port_serves_pages_and_json() {
+    let members = Members::new(1, "").started();
+    for (path, body, part) in [
+        ("/version", "", r#""etcdcluster":"3.7.0""#),
+        ("/health", "", r#""health":"true""#),
+        ("/livez", "", "ok\n200"),
+        ("/readyz", "", "ok\n200"),
+        ("/metrics", "", "\netcd_server_has_leader 1\n"),
+        (
+            "/v3/kv/put",
+            r#"{"key":"YQ==","lease":0,"x":[1]}"#,
+            r#""revision":"2""#,
+        ),
+        (
+            "/v3/kv/range",
+            r#"{"key":"AA","rangeEnd":"AA"}"#,
+            r#"[{"key":"YQ==","create_revision":"2","mod_revision":"2","version":"1"}]"#,
+        ),
+        (
+            "/v3/kv/put",
+            "{}",
+            r#"{"code":3,"message":"etcdserver: key is not provided"}400"#,
+        ),
+        ("/v3/kv/put", r#"{"key":"?"}"#, "}400"),
+        ("/v3/kv/put", "{", "}400"),
+        (
+            "/v3/lease/keepalive",
+            r#"{"ID":1} {"ID":"2"}"#,
+            "\"ID\":\"1\"}}\n{\"result\":{",
+        ),
+    ] {
+        assert_has(&members.curl(0, path, body).replace(", ", ","), part);
+    }
+}
+
+#[test]
+fn malformed_requests_end_only_their_calls() {
+    let members = Members::new(1, "").started();
+    let mut session = members.session(0);
+    let many_parts = [&[0, 0, 16, 0, 0][..], &[10, 0].repeat(1 << 19)].concat();
+    for (bytes, code) in [
+        (vec![0, 0, 0], 13),
+        (vec![0, 0, 0, 0, 1, 255], 13),
+        (vec![1, 0, 0, 0, 0], 12),
+        (vec![0, 255, 0, 0, 0], 8),
+        (many_parts, 3),
+    ] {
+        let mut call = block_on(session.client.open("KV/Txn")).unwrap();
+        call.requests.send_data(bytes.into(), true).unwrap();
+        assert_eq!(block_on(call.next::<Done>()).unwrap_err().code, code);
+    }
+    for (depth, error) in [
+        (31, None),
+        (32, Some(Error::TOO_MANY_OPS)),
+        (200, Some(Error::TOO_MANY_OPS)),
+    ] {
+        let nest = |inner, _| TxnRequest {
+            success: vec![Op::Txn(&inner).into()],
+            ..TxnRequest::default()
+        };
+        assert_eq!(
+            session
+                .download::<Done>("KV/Txn", &(0..depth).fold(TxnRequest::default(), nest))
+                .err(),
+            error
+        );
+    }
+    session.run("put {key: a} => {rev: 2}");
+}

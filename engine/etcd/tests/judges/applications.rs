@@ -1,0 +1,166 @@
+//! Kubernetes and Patroni, with and without mutual TLS, while our leader is killed.
+
+use crate::common::members::{Members, Process};
+use crate::common::{output, pause, until};
+use rustix::process::{Signal, getuid};
+use serde_json::json;
+use std::fs;
+use std::os::unix::fs::chown;
+use std::os::unix::process::CommandExt;
+
+fn clusters() -> impl Iterator<Item = Members> {
+    [Members::new(3, ""), Members::new(3, "").secured()]
+        .into_iter()
+        .map(Members::started)
+}
+
+#[test]
+#[ignore = "needs kube-apiserver and kubectl"]
+fn kubernetes_creates_lists_and_watches() {
+    for mut members in clusters() {
+        let (port, tls) = (members.port(10), &members.tls);
+        fs::write(
+            members.path("sign.pem"),
+            rcgen::KeyPair::generate().unwrap().serialize_pem(),
+        )
+        .unwrap();
+        fs::write(members.path("tokens"), "secret,tester,1,system:masters\n").unwrap();
+        output(&mut members.command("openssl", "pkey -in sign.pem -pubout -out public.pem"))
+            .unwrap();
+        let words = format!(
+            "--etcd-servers={} --etcd-cafile={} --etcd-certfile={} --etcd-keyfile={} \
+             --etcd-compaction-interval=3s --secure-port={port} --cert-dir=. \
+             --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --token-auth-file=tokens \
+             --endpoint-reconciler-type=none --service-cluster-ip-range=127.9.0.0/24 \
+             --service-account-issuer=tests --service-account-key-file=public.pem \
+             --service-account-signing-key-file=sign.pem",
+            members.urls(),
+            tls.authority,
+            tls.cert,
+            tls.key
+        );
+        let _server = members.spawn("apiserver", &mut members.command("kube-apiserver", &words));
+        let login = "--certificate-authority=apiserver.crt --token=secret --cache-dir=cache";
+        let kubectl = |members: &Members, words: &str| {
+            members.command(
+                "kubectl",
+                &format!("-s https://127.0.0.1:{port} {login} {words}"),
+            )
+        };
+        until("the API server", || {
+            output(&mut kubectl(&members, "create configmap c0")).ok()
+        });
+        let _watch = members.spawn("watch", &mut kubectl(&members, "get configmaps -o name -w"));
+        let mut names = "configmap/c0\n".to_owned();
+        until("the watch", || {
+            (members.log("watch") == names).then_some(())
+        });
+        for round in 1..=3 {
+            let leader = members.roles()[0];
+            members.kill(leader);
+            for number in round * 10..round * 10 + 10 {
+                names += &output(&mut kubectl(
+                    &members,
+                    &format!("create configmap c{number} -o name"),
+                ))
+                .unwrap();
+            }
+            assert_eq!(
+                output(&mut kubectl(
+                    &members,
+                    "get configmaps -o name --chunk-size=7"
+                ))
+                .unwrap(),
+                names
+            );
+            members.start(leader);
+            pause(2000);
+        }
+        until("all events", || {
+            (members.log("watch") == names).then_some(())
+        });
+    }
+}
+
+/// It must stop its PostgreSQL.
+struct Patroni(Process);
+
+impl Drop for Patroni {
+    fn drop(&mut self) {
+        self.0.signal(Signal::TERM);
+        let _ = self.0.0.wait();
+    }
+}
+
+fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
+    let address = |first| format!("127.0.0.1:{}", members.port(first + number));
+    let mut config = json!({
+        "scope": "tests",
+        "name": format!("p{number}"),
+        "restapi": { "listen": address(10), "connect_address": address(10) },
+        "etcd3": { "hosts": members.urls() },
+        "watchdog": { "mode": "off" },
+        "bootstrap": { "dcs": { "ttl": 20, "loop_wait": 1, "retry_timeout": 5 } },
+        "postgresql": {
+            "listen": address(12),
+            "connect_address": address(12),
+            "data_dir": home.join(format!("p{number}")),
+            "parameters": { "unix_socket_directories": home },
+            "authentication": {
+                "superuser": { "username": "postgres" },
+                "replication": { "username": "copier" },
+            },
+        },
+    });
+    for (key, file) in [
+        ("cacert", &members.tls.authority),
+        ("cert", &members.tls.cert),
+        ("key", &members.tls.key),
+    ] {
+        if !file.is_empty() {
+            fs::copy(file, home.join(key)).unwrap();
+            (config["etcd3"][key], config["etcd3"]["protocol"]) =
+                (json!(home.join(key)), json!("https"));
+        }
+    }
+    fs::write(home.join(format!("{number}.yml")), config.to_string()).unwrap();
+    let mut command = members.command("patroni", &format!("{number}.yml"));
+    if getuid().is_root() {
+        // PostgreSQL refuses root.
+        chown(home, Some(65534), None).unwrap();
+        command.uid(65534);
+    }
+    Patroni(members.spawn(
+        &format!("p{number}"),
+        command.current_dir(home).env("HOME", home),
+    ))
+}
+
+#[test]
+#[ignore = "needs patroni and PostgreSQL's programs"]
+fn patroni_keeps_one_primary() {
+    for mut members in clusters() {
+        let (home, base) = (tempfile::tempdir().unwrap(), members.port(10));
+        let is = |number: u16, role: &str| {
+            let url = format!("http://127.0.0.1:{}/{role}", base + number);
+            output(std::process::Command::new("curl").args(["-sf", "--noproxy", "*", &url])).is_ok()
+        };
+        let [first, _second] = [(0, "primary"), (1, "replica")].map(|(number, role)| {
+            let node = patroni(&members, home.path(), number);
+            until(role, || is(number, role).then_some(()));
+            node
+        });
+        // Together they outlast the lease.
+        for _ in 0..3 {
+            let leader = members.roles()[0];
+            members.kill(leader);
+            for _ in 0..30 {
+                assert!(is(0, "primary") && !is(1, "primary"));
+                pause(250);
+            }
+            members.start(leader);
+        }
+        drop(first);
+        until("the failover", || is(1, "primary").then_some(()));
+    }
+}

@@ -1,0 +1,122 @@
+//! etcdctl and the recipes of the Go client, and the ways from etcd and back.
+
+use crate::common::members::Members;
+use crate::common::{assert_has, output, until};
+use crate::{built, real_etcd};
+
+fn etcdctl(members: &Members, words: &str) -> String {
+    let tls = if members.tls.cert.is_empty() {
+        ""
+    } else {
+        "--cacert ca.pem --cert cert.pem --key key.pem"
+    };
+    output(&mut members.command(
+        &built("etcdctl"),
+        &format!("--endpoints {} {tls} {words}", members.url(0)),
+    ))
+    .unwrap()
+}
+
+#[test]
+fn etcdctl_works_over_mutual_tls() {
+    let members = Members::new(3, "").secured().started();
+    for (words, part) in [
+        ("put a 1", "OK"),
+        ("get --stream --prefix a", "a\n1"),
+        ("lock l echo held", "held"),
+        ("lease grant 60", "TTL(60s)"),
+        ("lease list", "found 1"),
+        ("member list", "started, m2"),
+        ("endpoint status --cluster", "3.7.0"),
+        ("endpoint health -w json", "\"health\":true"),
+        ("endpoint hashkv", "127"),
+        ("alarm disarm", ""),
+        ("compact 2", "compacted"),
+        ("defrag", "Finished"),
+        ("auth status", "false"),
+        ("snapshot save file", "saved"),
+    ] {
+        assert_has(&etcdctl(&members, words), part);
+    }
+    assert_has(
+        &members.run("restore file --data-dir new").unwrap(),
+        "1 keys and 1 leases",
+    );
+}
+
+#[test]
+fn mutex_election_and_stm_count_exactly() {
+    let members = Members::new(3, "").started();
+    output(&mut members.command(&built("recipes"), &members.urls())).unwrap();
+    members
+        .session(0)
+        .run("get {key: c, end: d} => {kvs: [{value: 120}, {value: 120}, {value: 120}]}");
+}
+
+#[test]
+fn a_store_moves_in_under_writes_and_out_again() {
+    let (old, ours) = (real_etcd().started(), Members::new(1, ""));
+    let mut source = old.session(0);
+    source.fill(500, 100);
+    let mut import = ours.spawn(
+        "import",
+        &mut ours.command(&ours.program, &format!("import --from {} file", old.url(0))),
+    );
+    until("its progress", || {
+        source.run("puts a");
+        ours.log("import").find("Stop the writers")
+    });
+    source.run("grant {ID: 7, TTL: 600} \n put {key: b, lease: 7} \n del {key: k001, end: k002}");
+    assert!(import.0.wait().unwrap().success());
+    ours.run("restore file --data-dir m0.etcd").unwrap();
+    let ours = ours.started();
+    let [before, after] =
+        [&old, &ours].map(|one| one.session(0).call("get {key: a, end: z}").unwrap());
+    assert!(
+        before["kvs"] == after["kvs"]
+            && before["header"]["revision"] == after["header"]["revision"]
+    );
+
+    let mut new = real_etcd().started();
+    new.session(0).run("puts a \n del {key: a}");
+    etcdctl(&new, "snapshot save empty.db");
+    assert_has(
+        &new.run("restore empty.db --data-dir x").unwrap_err(),
+        "a snapshot of etcd",
+    );
+    let (peer, revision) = (new.url(100), after["header"]["revision"].as_str().unwrap());
+    let words = format!(
+        "snapshot restore empty.db --bump-revision {revision} --mark-compacted --data-dir raised \
+         --name m0 --initial-cluster m0={peer} --initial-advertise-peer-urls {peer}"
+    );
+    output(&mut new.command(&built("etcdutl"), &words)).unwrap();
+    new.flags += " --data-dir raised";
+    let new = new.started();
+    ours.run(&format!(
+        "export --from {} --to {}",
+        ours.url(0),
+        new.url(0)
+    ))
+    .unwrap();
+    assert!(etcdctl(&new, "get a z") == etcdctl(&old, "get a z"));
+    new.session(0)
+        .run("ttl {ID: 7, keys: true} => {grantedTTL: 600, keys: [b]}");
+}
+
+#[test]
+fn a_store_with_authentication_needs_a_flag() {
+    let old = real_etcd().started();
+    for words in ["put a 1", "user add root:secret", "auth enable"] {
+        etcdctl(&old, words);
+    }
+    let import = |more| {
+        old.run(&format!(
+            "import --no-wait --from {} file {more}",
+            old.url(0)
+        ))
+    };
+    for more in ["", "--user root:secret"] {
+        assert_has(&import(more).unwrap_err(), "--drop-auth");
+    }
+    assert_has(&import("--user root:secret --drop-auth").unwrap(), "1 keys");
+}

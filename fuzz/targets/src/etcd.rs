@@ -1,0 +1,88 @@
+//! The frames, the JSON, the commands and the saved store of `quorate-etcd`.
+
+use bytes::Bytes;
+use quorate_etcd::api::checks::{check, check_shape};
+use quorate_etcd::api::framing::{Format, Framer};
+use quorate_etcd::api::messages::WatchRequest;
+use quorate_etcd::api::reply::Reply;
+use quorate_etcd::state::saved::{load, save};
+use quorate_etcd::state::store::{Command, Store};
+use quorate_etcd::state::watches::{Progress, Watches};
+
+/// The messages before the first error, if `data` arrives in pieces of this size.
+fn cut(format: Format, data: &[u8], size: usize) -> Vec<Bytes> {
+    let (mut framer, mut all) = (Framer::new(format, 4096), Vec::new());
+    let _ = data.chunks(size).try_for_each(|piece| {
+        framer.push(piece);
+        std::iter::from_fn(|| framer.pop().transpose())
+            .try_for_each(|message| message.map(|message| all.push(message)))
+    });
+    all
+}
+
+/// No command stops the state, also one that no server would propose. A failed one changes nothing.
+pub fn etcd(data: &[u8]) {
+    let _ = load(&mut &*data);
+    for format in [Format::Grpc, Format::Json] {
+        let messages = cut(format, data, usize::MAX);
+        assert_eq!(messages, cut(format, data, 3));
+        let (mut store, mut watches) = (Store::default(), Watches::default());
+        let (stream, _) = watches.open();
+        for message in messages {
+            let _ = check_shape(&message);
+            if let Ok(WatchRequest {
+                create_request: Some(watch),
+                ..
+            }) = format.decode(message.clone())
+            {
+                let _ = watches.create(stream, watch, &store.keys);
+            }
+            let Ok(mut command) = format.decode::<Command>(message) else {
+                continue;
+            };
+            command.quota = 1 << 20;
+            assert_eq!(
+                format
+                    .decode(Reply::of(format, &command).next_chunk().into())
+                    .as_ref(),
+                Ok(&command)
+            );
+            let (_, before) = (command.op().map(|op| check(op, 128)), store.clone());
+            match store.apply(&command) {
+                Ok(mut outcome) => _ = outcome.complete(&mut None),
+                Err(_) => assert!(store == before),
+            }
+            watches.on_changes(&store.keys, before.keys.revision);
+            watches.take_due(stream, &store.keys, Progress::Periodic);
+        }
+        let mut saved = Vec::new();
+        save(&store, &mut saved).expect("memory takes it");
+        assert_eq!(load(&mut &*saved).expect("it was just saved"), store);
+    }
+}
+
+/// The same commands in both formats, and the store that they make.
+pub(crate) fn seeds() -> Vec<Vec<u8>> {
+    let json = br#"{"grant":{"ID":1,"TTL":9}} {"create_request":{"range_end":"AA","prev_kv":true}}
+        {"put":{"key":"YQ","value":"dg","lease":1}} {"put":{"key":"YQ","ignore_lease":true}}
+        {"txn":{"compare":[{"key":"YQ","version":2}],"success":[{"request_put":{"key":"Yg"}},
+        {"request_txn":{"success":[{"request_delete_range":{"key":"Yg","range_end":"AA"}}]}},
+        {"request_range":{"key":"AA","range_end":"AA","revision":2,"sort_target":"VALUE"}}]}}
+        {"revoke":{"ID":1}} {"compact":{"revision":4}} {"put":{"key":"YQ"}}"#;
+    let (mut store, mut grpc, mut saved) = (Store::default(), Vec::new(), Vec::new());
+    for message in cut(Format::Json, json, usize::MAX) {
+        let command = Command {
+            quota: 1 << 20,
+            ..Format::Json.decode(message).expect("a command")
+        };
+        store.apply(&command).expect("a sound command");
+        grpc.extend(
+            Reply::of(Format::Grpc, &command)
+                .framed(true)
+                .expect("it is small")
+                .next_chunk(),
+        );
+    }
+    save(&store, &mut saved).expect("memory takes it");
+    vec![json.to_vec(), grpc, saved]
+}
