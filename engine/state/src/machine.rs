@@ -111,7 +111,7 @@ impl Read for Snapshot<'_> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Status {
-    /// The id of the leader, if this node knows one.
+    /// The id of the leader, if this node leads or reaches it.
     pub leader: Option<i32>,
     /// This node leads, and has applied all earlier epochs. It may have been replaced a moment ago,
     /// so use [`only_in_epoch`](crate::Proposal::only_in_epoch) for a leader's decisions.

@@ -46,6 +46,9 @@ fn main() {
     batches(&mut out);
     files(&mut out);
     recovery(&mut out);
+    for input in quorate_fuzz::etcd_seeds() {
+        out.put("etcd", &input);
+    }
     for request in [
         "GET / HTTP/1.1\r\nHost: a\r\n\r\n",
         "GET /readyz?verbose&x=1 HTTP/1.0\r\n\r\n",

@@ -62,7 +62,7 @@ pub fn etcd(data: &[u8]) {
 }
 
 /// The same commands in both formats, and the store that they make.
-pub(crate) fn seeds() -> Vec<Vec<u8>> {
+pub fn etcd_seeds() -> Vec<Vec<u8>> {
     let json = br#"{"grant":{"ID":1,"TTL":9}} {"create_request":{"range_end":"AA","prev_kv":true}}
         {"put":{"key":"YQ","value":"dg","lease":1}} {"put":{"key":"YQ","ignore_lease":true}}
         {"txn":{"compare":[{"key":"YQ","version":2}],"success":[{"request_put":{"key":"Yg"}},

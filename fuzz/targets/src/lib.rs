@@ -22,7 +22,7 @@ mod state_files;
 pub use admin::admin;
 pub use batches::{batches, marks};
 pub use encrypted::encrypted;
-pub use etcd::etcd;
+pub use etcd::{etcd, etcd_seeds};
 pub use frames::frames;
 pub use messages::{addressee, apis, requests, responses};
 pub use node::{node, storm};

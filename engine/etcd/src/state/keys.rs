@@ -45,6 +45,11 @@ impl Version {
         (self.key.len() + self.value.len()) as i64 + ITEM_BYTES
     }
 
+    /// Compact keeps the last tombstones, so they could keep a store full for ever.
+    fn counted_bytes(&self) -> i64 {
+        self.bytes() * i64::from(self.is_live())
+    }
+
     fn place(&self) -> (i64, u32) {
         (self.mod_revision, self.step)
     }
@@ -262,7 +267,7 @@ impl Keys {
             self.leased.insert((new.lease, new.key.clone()));
         }
         self.live = self.live + usize::from(new.is_live()) - usize::from(live.is_some());
-        self.bytes += new.bytes();
+        self.bytes += new.counted_bytes();
         self.revision = self.revision.max(new.mod_revision);
         if new.mod_revision >= self.history_from {
             self.history.insert(new.place(), Change { new, old });
@@ -291,15 +296,14 @@ impl Keys {
             .filter(|(place, _)| place.0 < revision)
         {
             let Change { new, old } = self.history.remove(&place).expect("it is the first");
-            self.bytes -= old.map_or(0, |old| old.bytes());
+            self.bytes -= old.map_or(0, |old| old.counted_bytes());
             if !new.is_live() && Arc::ptr_eq(&self.latest[&new.key], &new) {
                 self.latest.remove(&new.key);
-                self.bytes -= new.bytes();
             }
         }
         let mut step = 0;
         while let Some(change) = self.history.get_mut(&(revision, step)) {
-            self.bytes -= change.old.take().map_or(0, |old| old.bytes());
+            self.bytes -= change.old.take().map_or(0, |old| old.counted_bytes());
             step += 1;
         }
     }

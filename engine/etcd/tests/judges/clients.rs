@@ -23,7 +23,6 @@ fn etcdctl_works_over_mutual_tls() {
     for (words, part) in [
         ("put a 1", "OK"),
         ("get --stream --prefix a", "a\n1"),
-        ("lock l echo held", "held"),
         ("lease grant 60", "TTL(60s)"),
         ("lease list", "found 1"),
         ("member list", "started, m2"),
@@ -35,6 +34,7 @@ fn etcdctl_works_over_mutual_tls() {
         ("defrag", "Finished"),
         ("auth status", "false"),
         ("snapshot save file", "saved"),
+        ("lock l echo held", "held"),
     ] {
         assert_has(&etcdctl(&members, words), part);
     }

@@ -257,8 +257,10 @@ impl Parts {
             .lowest_version
             .max(if is_committed { logged } else { 0 });
         let leads = self.view.leads && fed.epoch == self.view.epoch && lowest > 0;
+        // A follower without a majority keeps going back to its dead leader.
+        let is_heard = raft.following().is_none_or(|own| own.has_fetched);
         let new = (
-            self.view.leader,
+            self.view.leader.filter(|_| is_heard),
             leads,
             self.view.epoch.0.cast_unsigned(),
             lowest,
