@@ -8,6 +8,10 @@ pub use quorate_net::raft_wire::CLUSTER_FROM_QUORUM as FROM_QUORUM;
 use quorate_storage::{FileDisk, replace_file, write_synced};
 use time::UtcDateTime;
 
+/// This file keeps an embedded node from starting again with a state that differs.
+#[doc(hidden)]
+pub const DIFFERS_FILE: &str = "state-differs";
+
 use crate::uuid;
 use quorate_properties as properties;
 use quorate_properties::{PropertiesError, text_of};

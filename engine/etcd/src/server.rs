@@ -12,4 +12,5 @@ mod maintenance;
 pub mod member;
 mod pages;
 mod routes;
+mod socket;
 mod watch;

@@ -5,6 +5,7 @@ use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
 use std::sync::Arc;
 use std::{fs, io};
@@ -56,7 +57,27 @@ impl Files {
         format!("cannot use {} with {}: {error}", self.cert, self.key)
     }
 
-    pub fn for_server(&self) -> Result<ServerConfig, String> {
+    /// The certificate of a server with its key, if clients could accept it.
+    pub fn identity(&self) -> Result<Arc<CertifiedKey>, String> {
+        let (chain, path) = (certificates(&self.cert)?, &self.cert);
+        let (_, own) = x509_parser::parse_x509_certificate(&chain[0])
+            .map_err(|error| format!("{path}: {error}"))?;
+        let (end, usage) = (
+            own.validity().not_after,
+            own.extended_key_usage().ok().flatten(),
+        );
+        if end < x509_parser::time::ASN1Time::now() {
+            return Err(format!("{path} has expired on {end}. Renew it"));
+        }
+        if usage.is_some_and(|usage| !usage.value.server_auth && !usage.value.any) {
+            return Err(format!("{path} lacks the usage serverAuth. Make it again"));
+        }
+        CertifiedKey::from_der(chain, self.private_key()?, &default_provider())
+            .map(Arc::new)
+            .map_err(|error| self.misfit(error))
+    }
+
+    fn for_server(&self, identity: &Arc<CertifiedKey>) -> Result<ServerConfig, String> {
         let verifier = match &*self.authority {
             "" => WebPkiClientVerifier::no_client_auth(),
             path => WebPkiClientVerifier::builder_with_provider(
@@ -70,9 +91,8 @@ impl Files {
             .with_protocol_versions(&self.versions)
             .map_err(|error| error.to_string())?
             .with_client_cert_verifier(verifier);
-        let mut config = builder
-            .with_single_cert(certificates(&self.cert)?, self.private_key()?)
-            .map_err(|error| self.misfit(error))?;
+        let mut config =
+            builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(identity))));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(config)
     }
@@ -107,7 +127,7 @@ impl Files {
                 if std::mem::replace(&mut known, contents(&self)) != known
                     && let Err(error) = load(&self)
                 {
-                    tracing::warn!("{error}. The earlier certificate stays");
+                    tracing::warn!("{error}. Its earlier contents stay in use");
                 }
             }
         });
@@ -120,12 +140,14 @@ pub struct Acceptor(Mutex<Arc<ServerConfig>>);
 
 impl Acceptor {
     pub fn new(files: Files) -> Result<Arc<Self>, String> {
-        let acceptor = Arc::new(Self(Mutex::new(files.for_server()?.into())));
+        let mut identity = files.identity()?;
+        let acceptor = Arc::new(Self(Mutex::new(files.for_server(&identity)?.into())));
         let own = Arc::clone(&acceptor);
         files.follow(move |files| {
-            files
-                .for_server()
-                .map(|config| *own.0.lock() = config.into())
+            // A removed authority must go also while the own certificate is wrong.
+            let renewed = files.identity().map(|new| identity = new);
+            *own.0.lock() = files.for_server(&identity)?.into();
+            renewed
         })?;
         Ok(acceptor)
     }

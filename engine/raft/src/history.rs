@@ -120,6 +120,10 @@ impl History {
         }
     }
 
+    pub(crate) fn origin_epoch(&self) -> Epoch {
+        self.current.origin_epoch
+    }
+
     fn lacks_id(&self) -> bool {
         self.is_active() && self.current.history.id == 0
     }

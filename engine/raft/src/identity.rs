@@ -374,7 +374,8 @@ impl Raft {
     /// comes from that process.
     pub fn on_introduced(&mut self, now: Instant, peer: NodeId, introduction: &Introduction) {
         let has_other_voters = self.has_other_voters(introduction);
-        if !has_other_voters {
+        // Before its first record, the processes at these addresses may be of an earlier quorum.
+        if !has_other_voters && !self.listens_first() {
             self.check_voter(now, peer, introduction, false);
         }
         self.on_probe_introduced(peer, introduction);

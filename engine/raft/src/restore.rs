@@ -44,8 +44,7 @@ pub struct StoredState {
     pub may_lead: bool,
     /// A voter may give up a silent leader before the fetch timeout.
     pub notices_silence: bool,
-    /// Its program formats an empty directory, and no operator has checked that this is safe.
-    pub formats_itself: bool,
+    pub founding: Founding,
     /// The simulator has the replica act as the release that reads this log version.
     #[cfg(feature = "mutants")]
     pub older_release: Option<u8>,
@@ -65,7 +64,7 @@ impl StoredState {
             process: None,
             may_lead: true,
             notices_silence: false,
-            formats_itself: false,
+            founding: Founding::Ordered,
             #[cfg(feature = "mutants")]
             older_release: None,
         }
@@ -91,18 +90,19 @@ impl Raft {
     ) -> Self {
         let mut raft = Self::restored(config, stored.election, stored.log, stored.voters, now);
         raft.may_lead = stored.may_lead;
-        if stored.formats_itself {
-            raft.founding = Founding::Listening;
-        }
-        if raft.listens_first() {
-            raft.state = raft.restored_state(now);
-        }
+        raft.founding = match stored.founding {
+            Founding::Listening if !raft.is_voter() => Founding::Barred,
+            other => other,
+        };
         raft.delays = stored.notices_silence.then(Default::default);
         if let Some(epoch) = stored.start_epoch {
             raft.know_start_epoch(epoch);
         }
         if let Some((history, log_version, random)) = stored.history {
             raft.know_history(history, log_version, random);
+        }
+        if raft.listens_first() {
+            raft.state = raft.restored_state(now);
         }
         if let Some((epoch, crc)) = stored.first_batch {
             raft.know_first_batch(epoch, crc);

@@ -215,7 +215,7 @@ impl Raft {
         };
         let id = sender.map_or(id, |sender| sender.replica.id);
         let endpoint = sender.map(|sender| &sender.endpoint);
-        self.on_peer_stamp(stamp.filter(|_| !wants_records));
+        self.on_peer_stamp(stamp);
         let too_old = || self.too_old_to_serve(stamp).filter(|_| wants_records);
         if let Some(mismatch) = self.other_history(stamp).or_else(too_old) {
             self.reject(now, id, endpoint.cloned(), mismatch, out);

@@ -94,7 +94,7 @@ impl Raft {
 
     /// The rule of the current state, for a request of this epoch.
     fn vote(&mut self, now: Instant, request: &VoteRequest) -> bool {
-        let would_found = self.awaits_existing_quorum() && request.last.offset == Offset(0);
+        let would_found = self.would_found_again(request.last);
         let is_up_to_date = self.log.is_no_longer_than(request.last) && !would_found;
         if request.pre_vote {
             return self.pre_vote(now, request.replica, is_up_to_date);

@@ -469,7 +469,9 @@ impl Node {
         match self.older_release {
             None => {
                 state.history = Some((history, log_version, seed));
-                state.formats_itself = scenario.is_embedded;
+                if scenario.is_embedded {
+                    state.founding = quorate_raft::Founding::Listening;
+                }
                 state.notices_silence = scenario.notices_silence();
                 let first = quorate_storage::read_first_batch(&self.disk, &index);
                 state.first_batch = first.map(|first| (first.epoch, first.crc));

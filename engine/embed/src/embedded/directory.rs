@@ -1,7 +1,7 @@
 //! Prepares the data directory of an embedded node.
 
 use quorate_config::format::{BackupSource, FirstVoters, FormatRequest, Meta, format_directory};
-use quorate_config::meta_properties::{FROM_QUORUM, write_durably};
+use quorate_config::meta_properties::{DIFFERS_FILE, FROM_QUORUM, write_durably};
 use quorate_config::{ServerConfig, uuid};
 use quorate_observe::clock::Clock;
 use quorate_security::demand_rules;
@@ -13,9 +13,6 @@ use std::path::{Path, PathBuf};
 
 /// The configuration for commands that work on the directory, such as `quorate recover`.
 const COMMANDS_FILE: &str = "commands.properties";
-
-/// It keeps a node from starting again with a state that differs.
-const DIFFERS_FILE: &str = "state-differs";
 
 /// What a start does with a directory that has no log.
 #[derive(Clone, Debug)]

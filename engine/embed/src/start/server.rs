@@ -8,13 +8,14 @@ mod settings;
 
 use crate::crew;
 use crate::link::LoopEnd;
-use crate::loops::raft_loop::state::State;
+use crate::loops::raft_loop::state::{QUORUM_FILE, State};
 use crate::start::mending::open_and_mend;
 use crate::start::opened::{Opened, store_history};
 use crate::start::placement::{Placement, spawn};
 use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::security::{open_guard, start_reloader};
 use crate::start::warnings::warn_of_setup;
+use quorate_raft::Founding;
 use quorate_raft::{
     DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Raft,
     ReplicaKey, StoredState, VotersRecord, start_id,
@@ -428,6 +429,11 @@ impl Node {
         let introduction = introduction.map_err(random_failed)?;
         let first = quorate_storage::read_first_batch(&FileDisk, &opened.log.index);
         let random = random_u64().map_err(random_failed)?;
+        let founding = match self.state {
+            None => Founding::Ordered,
+            Some(_) if self.config.topic_dir().join(QUORUM_FILE).exists() => Founding::Barred,
+            Some(_) => Founding::Listening,
+        };
         let state = StoredState {
             start_epoch: Some(opened.log.start_epoch),
             voters,
@@ -435,7 +441,7 @@ impl Node {
             first_batch: first.map(|first| (first.epoch, first.crc)),
             process: Some((introduction.clone(), opened.holders)),
             may_lead: !self.guard.is_locked(),
-            formats_itself: self.state.is_some(),
+            founding,
             notices_silence: self.config.is_fetch_timeout_adaptive(),
             ..StoredState::plain(opened.election, log_state)
         };
@@ -456,6 +462,7 @@ impl Node {
             State {
                 agent: Agent::new(&mut replica, spec, self.state_limits(), progress, session),
                 end,
+                has_quorum_file: founding == Founding::Barred,
             }
         });
 

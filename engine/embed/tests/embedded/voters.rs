@@ -118,11 +118,68 @@ fn two_empty_voters_begin_no_quorum_beside_one_with_a_log() {
     let mut nodes = quorum.start_all();
     nodes.iter().rev().for_each(|node| assert!(add(node) > 0));
     nodes.truncate(1);
+    until("the loss of the leader", || {
+        nodes[0].status().leader.is_none().then_some(())
+    });
     let empty = [1, 2].map(|id| {
         std::fs::remove_dir_all(quorum.dir(id)).unwrap();
         quorum.start(id, None)
     });
-    let read = empty[0].read(|state| state.count).wait();
-    assert!(matches!(read, Err(_) | Ok(3)), "{read:?}");
-    assert!(empty.iter().all(|node| !node.status().leads));
+    assert_no_quorum(&empty);
+    drop((empty, nodes));
+    assert_no_quorum(&[1, 2].map(|id| quorum.start(id, None)));
+}
+
+fn assert_no_quorum(nodes: &[Node<Counter>]) {
+    let brief = Proposal {
+        timeout: Duration::from_secs(4),
+        .."+1".into()
+    };
+    assert!(nodes[0].propose(brief).wait().is_err());
+}
+
+#[test]
+fn a_node_that_joins_helps_no_empty_voter_to_begin_a_quorum() {
+    let quorum = Quorum::of(3);
+    let config = Config::join(quorum.dir(1), 1, &quorum.address(1), &quorum.address(0));
+    assert_no_quorum(&[
+        quorum.start(0, None),
+        Node::start(config.format_if_empty(), counter(None)).unwrap(),
+    ]);
+}
+
+#[test]
+fn a_rolling_restore_begins_one_quorum_and_a_repeated_one_begins_none() {
+    let quorum = Quorum::of(3);
+    quorate_engine::write_backup(
+        &Counter {
+            count: 7,
+            ..counter(None)
+        },
+        quorum.dir(9),
+    )
+    .unwrap();
+    let restore = |id| {
+        std::fs::remove_dir_all(quorum.dir(id)).unwrap();
+        Node::start(
+            quorum.config(id).restore_if_empty(quorum.dir(9)),
+            counter(None),
+        )
+        .unwrap()
+    };
+    let mut nodes = quorum.start_all();
+    nodes.iter().for_each(|node| assert!(add(node) > 0));
+    for id in 0..3 {
+        nodes.remove(0);
+        nodes.push(restore(id));
+        if id == 0 {
+            assert_no_quorum(&nodes[2..]);
+        }
+    }
+    assert_eq!(nodes.iter().map(add).collect::<Vec<_>>(), [8, 9, 10]);
+    nodes.truncate(1);
+    until("the loss of the leader", || {
+        nodes[0].status().leader.is_none().then_some(())
+    });
+    assert_no_quorum(&[1, 2].map(restore));
 }

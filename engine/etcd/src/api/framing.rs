@@ -1,9 +1,10 @@
 //! Cuts the body of a call into messages, and decodes them.
 
 use super::checks::PARTS_MAX;
-use super::error::{Error, INTERNAL, INVALID_ARGUMENT, RESOURCE_EXHAUSTED, Result, UNIMPLEMENTED};
+use super::error::{Error, INTERNAL, INVALID_ARGUMENT, RESOURCE_EXHAUSTED, Result};
 use super::schema::Message;
 use bytes::{Buf, Bytes, BytesMut};
+use std::io::Read;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
@@ -68,6 +69,7 @@ impl Framer {
 
     /// The next message, if all of it has arrived.
     pub fn pop(&mut self) -> Result<Option<Bytes>> {
+        let is_compressed = self.format == Format::Grpc && self.buffer.first() != Some(&0);
         let length = match self.format {
             Format::Grpc => self.grpc_length()?,
             Format::Json => self.json_length()?,
@@ -77,7 +79,21 @@ impl Framer {
             // An idle stream must not keep the memory of a large message.
             self.buffer = BytesMut::from(&self.buffer[..]);
         }
-        Ok(message)
+        match message {
+            Some(message) if is_compressed => self.decompress(&message).map(Some),
+            _ => Ok(message),
+        }
+    }
+
+    fn decompress(&self, message: &[u8]) -> Result<Bytes> {
+        let mut plain = Vec::new();
+        let read = flate2::bufread::GzDecoder::new(message)
+            .take(self.bytes_max as u64 + 1)
+            .read_to_end(&mut plain);
+        read.map_err(|error| {
+            Error::new(INTERNAL, format!("grpc: the message is no gzip: {error}"))
+        })?;
+        self.check(plain.len()).map(|()| plain.into())
     }
 
     /// The body has ended.
@@ -100,17 +116,11 @@ impl Framer {
     }
 
     fn grpc_length(&mut self) -> Result<Option<usize>> {
-        let Some(&[flag, ref length @ ..]) = self.buffer.first_chunk::<5>() else {
+        let Some(&[_, ref length @ ..]) = self.buffer.first_chunk::<5>() else {
             return Ok(None);
         };
         let length = u32::from_be_bytes(*length) as usize;
         self.check(length)?;
-        if flag != 0 {
-            return Err(Error::new(
-                UNIMPLEMENTED,
-                "grpc: the message is compressed. Turn that off",
-            ));
-        }
         Ok((self.buffer.len() >= 5 + length)
             .then_some(length)
             .inspect(|_| self.buffer.advance(5)))

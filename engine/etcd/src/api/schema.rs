@@ -1,7 +1,8 @@
 //! Declares a message once, for protobuf and for JSON. So a build needs no `protoc`.
 
 use base64::Engine;
-use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
+use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use serde_json::Value;
 
@@ -146,12 +147,16 @@ fn number<T: std::str::FromStr>(value: &Value) -> Result<T, String> {
 
 /// Either alphabet, with or without padding.
 fn base64(value: &Value) -> Option<Bytes> {
+    const LENIENT: GeneralPurpose = GeneralPurpose::new(
+        &base64::alphabet::STANDARD,
+        NO_PAD.with_decode_allow_trailing_bits(true),
+    );
     let text = value
         .as_str()?
         .replace('-', "+")
         .replace('_', "/")
         .replace(['\r', '\n'], "");
-    BASE64_STANDARD_NO_PAD
+    LENIENT
         .decode(text.trim_end_matches('='))
         .ok()
         .map(Bytes::from)
@@ -194,6 +199,8 @@ impl Json for i32 {
             .map(|(number, _)| number);
         named
             .or_else(|| number(value).ok())
+            // etcd skips an unknown name.
+            .or(value.is_string().then_some(0))
             .ok_or_else(|| format!("expected one of {}", names.join(", ")))
     }
 }
@@ -233,6 +240,9 @@ impl<T: Json> Json for Vec<T> {
             .as_array()
             .ok_or("expected a list")?
             .iter()
+            .filter(|item| {
+                names.is_empty() || item.as_str().is_none_or(|name| names.contains(&name))
+            })
             .map(|item| T::read(item, names))
             .collect()
     }

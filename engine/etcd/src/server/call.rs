@@ -299,12 +299,12 @@ impl Source {
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         loop {
             self.charge = Charge::default();
-            if self.framer.buffered() > FREE_BYTES {
-                self.charge = self
-                    .account
-                    .try_take(Pool::Requests, self.framer.buffered())?;
+            let message = self.framer.pop()?;
+            let bytes = self.framer.buffered() + message.as_ref().map_or(0, Bytes::len);
+            if bytes > FREE_BYTES {
+                self.charge = self.account.try_take(Pool::Requests, bytes)?;
             }
-            if let Some(message) = self.framer.pop()? {
+            if let Some(message) = message {
                 self.deadline = None;
                 return Ok(Some(message));
             }

@@ -103,9 +103,7 @@ async fn expire(member: Arc<Member>) {
             && let Some((epoch, due)) = tick(&member)
         {
             // After an error, the next tick finds them again.
-            let _ = member
-                .propose_in(Some(epoch), |command| *command = due)
-                .await;
+            let _ = member.propose_in(epoch, due).await;
         }
     }
 }

@@ -4,6 +4,7 @@ use super::budget::{Budget, STALL};
 use super::member::Member;
 use super::routes;
 pub use super::routes::Offer;
+use super::socket::Gathering;
 use crate::tls::Acceptor;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -140,7 +141,10 @@ impl Server {
             ));
             async { Ok::<_, Infallible>(served.await) }
         });
-        let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
+        let mut connection = pin!(
+            self.http
+                .serve_connection(TokioIo::new(Gathering(stream)), service)
+        );
         let mut stopping = self.member.is_stopping.subscribe();
         let ending = async {
             let _ = timeout(FIRST_REQUEST, stopping.wait_for(|is_set| *is_set)).await;

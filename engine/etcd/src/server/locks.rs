@@ -9,7 +9,7 @@ use crate::api::error::{Error, Result, UNKNOWN};
 use crate::api::messages::{
     CampaignResponse, Claim, Compare, DeleteRequest, Done, GrantRequest, LeaderKey, LeaderResponse,
     LockResponse, Op, Proclamation, PutRequest, RangeRequest, TxnRequest, UnlockRequest,
-    WatchCreate, order, sort, target,
+    WatchCreate, order, result, sort, target,
 };
 use crate::state::keys::Entry;
 use crate::state::txn::Effect;
@@ -195,42 +195,49 @@ async fn set(call: &Call, own: &LeaderKey, value: Option<Bytes>) -> Result<(i64,
     ))
 }
 
-/// A claim that its call has made. It is withdrawn if the call ends without the lock.
-struct Waiting(Option<(Call, LeaderKey)>);
+/// The Txn that withdraws a claim, if its call ends without the lock.
+struct Waiting(Option<(Call, TxnRequest)>);
 
 impl Drop for Waiting {
     fn drop(&mut self) {
-        if let Some((call, own)) = self.0.take() {
-            tokio::spawn(async move { withdraw(&call, own).await });
+        if let Some((call, txn)) = self.0.take() {
+            tokio::spawn(async move { kv::run_txn(&call, txn).await });
         }
     }
 }
 
-/// A later call with the same lease writes the claim again, and so keeps it.
-async fn withdraw(call: &Call, LeaderKey { key, rev, .. }: LeaderKey) -> Result<()> {
-    let compare = Compare {
-        target: target::MOD,
-        key: key.clone(),
-        mod_revision: Some(rev),
+/// It may come late. So it spares a claim that another call has written since, and one that has
+/// become the oldest, which its client may have taken in another way.
+fn withdrawal(own: &LeaderKey, written: i64) -> TxnRequest {
+    let RangeRequest { key, range_end, .. } = claims(&own.name, order::NONE);
+    let is_oldest = Compare {
+        target: target::CREATE,
+        result: result::GREATER,
+        key,
+        range_end,
+        create_revision: Some(own.rev - 1),
         ..Compare::default()
     };
-    let success = vec![
-        Op::Delete(&DeleteRequest {
-            key,
-            ..DeleteRequest::default()
-        })
-        .into(),
-    ];
-    kv::run_txn(
-        call,
-        TxnRequest {
-            compare: vec![compare],
-            success,
-            failure: Vec::new(),
-        },
-    )
-    .await
-    .map(drop)
+    let is_unchanged = Compare {
+        target: target::MOD,
+        key: own.key.clone(),
+        mod_revision: Some(written),
+        ..Compare::default()
+    };
+    let delete = DeleteRequest {
+        key: own.key.clone(),
+        ..DeleteRequest::default()
+    };
+    let inner = TxnRequest {
+        compare: vec![is_unchanged],
+        success: vec![Op::Delete(&delete).into()],
+        failure: Vec::new(),
+    };
+    TxnRequest {
+        compare: vec![is_oldest],
+        success: Vec::new(),
+        failure: vec![Op::Txn(&inner).into()],
+    }
 }
 
 /// Writes a claim, or writes it again.
@@ -265,22 +272,18 @@ async fn enter(call: Call, claim: Claim) -> Result<(LeaderKey, Waiting)> {
         ..PutRequest::default()
     };
     let outcome = kv::run_put(&call, put).await?;
+    let rev = match outcome.effect {
+        Effect::Put(Some(old)) => old.create_revision,
+        _ => outcome.revision,
+    };
     let own = LeaderKey {
         name,
         key,
-        rev: outcome.revision,
+        rev,
         lease,
     };
-    Ok(match outcome.effect {
-        Effect::Put(Some(old)) => (
-            LeaderKey {
-                rev: old.create_revision,
-                ..own
-            },
-            Waiting(None),
-        ),
-        _ => (own.clone(), Waiting(Some((call, own)))),
-    })
+    let waiting = Waiting(Some((call, withdrawal(&own, outcome.revision))));
+    Ok((own, waiting))
 }
 
 async fn acquire(call: &Call, claim: Claim) -> Result<(i64, LeaderKey)> {

@@ -93,7 +93,7 @@ impl Member {
     /// After a start the state is older than before, until it has caught up.
     pub async fn ready(&self) -> Result<()> {
         if !self.cluster.initialized() {
-            tokio::time::timeout(TIMEOUT, self.cluster.wait())
+            Box::pin(tokio::time::timeout(TIMEOUT, self.cluster.wait()))
                 .await
                 .map_err(|_| Error::TIMEOUT)?;
         }
@@ -105,20 +105,24 @@ impl Member {
         in_time(self.node.read(|_| ())).await
     }
 
-    pub async fn propose(&self, fill: impl FnOnce(&mut Command)) -> Result<Outcome> {
-        self.propose_in(None, fill).await
+    pub fn propose(
+        &self,
+        fill: impl FnOnce(&mut Command),
+    ) -> impl Future<Output = Result<Outcome>> {
+        self.commit(None, self.encode(Command::with(fill)))
     }
 
-    pub async fn propose_in(
-        &self,
-        only_in_epoch: Option<u32>,
-        fill: impl FnOnce(&mut Command),
-    ) -> Result<Outcome> {
-        let bytes = Command {
-            quota: self.limits.quota,
-            ..Command::with(fill)
-        }
-        .encode_to_vec();
+    pub async fn propose_in(&self, epoch: u32, command: Command) -> Result<Outcome> {
+        self.commit(Some(epoch), self.encode(command)).await
+    }
+
+    /// A call that waits holds only these bytes, so its task is small.
+    fn encode(&self, mut command: Command) -> Vec<u8> {
+        command.quota = self.limits.quota;
+        command.encode_to_vec()
+    }
+
+    async fn commit(&self, only_in_epoch: Option<u32>, bytes: Vec<u8>) -> Result<Outcome> {
         let start = Instant::now();
         loop {
             let timeout = TIMEOUT.saturating_sub(start.elapsed());

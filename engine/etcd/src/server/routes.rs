@@ -5,7 +5,7 @@ use super::call::{Body, Call, Source, page};
 use super::member::Member;
 use super::{kv, leases, locks, maintenance, pages, watch};
 use crate::api::checks::check_shape;
-use crate::api::error::{Error, Result, UNIMPLEMENTED};
+use crate::api::error::{Error, NOT_FOUND, Result, UNIMPLEMENTED};
 use crate::api::framing::Format;
 use hyper::body::Incoming;
 use hyper::header::CONTENT_TYPE;
@@ -13,10 +13,10 @@ use hyper::{Method, Request, Response};
 use std::pin::Pin;
 use std::sync::Arc;
 
-const NO_MEMBER_CALLS: &str = "quorate-etcd changes its members in another way: start the new one with \
+const NO_MEMBER_CALLS: &str = "quorate-etcd has another way: start a new member with \
     --initial-cluster-state=existing, then run `quorate quorum reassign`. See docs/etcd.md";
-const NO_USERS: &str = "quorate-etcd has no users and roles. Restrict clients by their certificates, \
-    with --trusted-ca-file. See docs/etcd.md";
+const NO_USERS: &str = "quorate-etcd has no users and roles. Restrict clients by their \
+    certificates, with --trusted-ca-file. See docs/etcd.md";
 
 /// What a port serves beside the pages.
 #[derive(Clone, Copy)]
@@ -74,7 +74,7 @@ macro_rules! dialogue {
 }
 
 /// `name` is a method of gRPC without its package, or a path of the gateway without its version.
-fn route(name: &str) -> Result<Route> {
+fn route(name: &str, format: Format) -> Result<Route> {
     let refuse = |text: &str| Err(Error::new(UNIMPLEMENTED, text));
     Ok(match name {
         "KV/Range" | "kv/range" => unary!(kv::range),
@@ -118,6 +118,7 @@ fn route(name: &str) -> Result<Route> {
         _ if name.starts_with("Cluster/") || name.starts_with("cluster/") => {
             return refuse(NO_MEMBER_CALLS);
         }
+        _ if format == Format::Json => return Err(Error::new(NOT_FOUND, "Not Found")),
         _ => return refuse(&format!("quorate-etcd has no call {name:.80}")),
     })
 }
@@ -151,7 +152,7 @@ pub async fn serve(
         needs_leader: headers.get(leader_key).is_some_and(|value| value == "true"),
     };
     let (found, is_status) = (
-        route(name),
+        route(name, format),
         matches!(name, "Maintenance/Status" | "maintenance/status"),
     );
     drop(head);

@@ -32,6 +32,21 @@ fn members(text: &str) -> Result<BTreeMap<i32, Url>, String> {
     Ok(members)
 }
 
+/// A member has one. Among several it takes the one that its peers call.
+fn listener(flags: &Flags, advertised: Option<&Url>) -> Result<Url, String> {
+    let Some(all) = flags.list::<Url>("listen-peer-urls")? else {
+        return "http://127.0.0.1:2380".parse();
+    };
+    if let [only] = &all[..] {
+        return Ok(only.clone());
+    }
+    let called = advertised.filter(|url| all.contains(url));
+    let called =
+        called.ok_or("--listen-peer-urls needs one URL, or the advertised one among them")?;
+    tracing::warn!("this member listens for peers only on {called}");
+    Ok(called.clone())
+}
+
 impl Cluster {
     pub fn of(flags: &Flags, stored: Option<FirstFlags>) -> Result<Self, String> {
         let name = flags
@@ -39,14 +54,8 @@ impl Cluster {
             .or(stored.as_ref().map(|first| first.name.clone()))
             .unwrap_or("default".to_owned());
         let (id, is_first_start) = (node_id(&name), stored.is_none());
-        let only = |flag| {
-            flags.parse(flag, |text| match text.contains(',') {
-                true => Err("name one URL. The host 0.0.0.0 listens on all addresses".to_owned()),
-                false => text.parse::<Url>(),
-            })
-        };
-        let listener = only("listen-peer-urls")?.unwrap_or("http://127.0.0.1:2380".parse()?);
-        let advertised = only("initial-advertise-peer-urls")?;
+        let advertised: Option<Url> = flags.get("initial-advertise-peer-urls")?;
+        let listener = listener(flags, advertised.as_ref())?;
         let alone = format!(
             "{name}={}",
             advertised.as_ref().unwrap_or(&listener).reachable()

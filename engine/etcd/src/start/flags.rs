@@ -122,7 +122,30 @@ impl Flags {
                 .try_for_each(|one| flags.set_all(one, ""))
                 .map_err(|error| format!("{path}: {error}"))?;
         }
-        Ok(flags)
+        flags.check_ignored().map(|()| flags)
+    }
+
+    /// An unknown variable may be meant as the authority that a side with TLS lacks.
+    fn check_ignored(&self) -> Result<(), String> {
+        let is_guard = |name: &&String| {
+            name.split('_')
+                .any(|word| ["CA", "CACERT", "CAFILE", "TRUSTED"].contains(&word))
+        };
+        for side in ["", "peer-"] {
+            let [cert, authority] =
+                ["cert-file", "trusted-ca-file"].map(|name| self.text(&format!("{side}{name}")));
+            if let Some(name) = self
+                .ignored
+                .iter()
+                .find(is_guard)
+                .filter(|_| !cert.is_empty() && authority.is_empty())
+            {
+                return Err(format!(
+                    "{name} is unknown. Did you mean --{side}trusted-ca-file?"
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn set_all(&mut self, section: &Yaml, prefix: &str) -> Result<(), String> {
@@ -143,6 +166,7 @@ impl Flags {
         for (key, value) in section.as_hash().ok_or("expected lines of `name: value`")? {
             match &*text(key)? {
                 _ if value.is_null() => {}
+                "socket-options" => self.set_all(value, "socket-")?,
                 "client-transport-security" => self.set_all(value, "")?,
                 "peer-transport-security" => self.set_all(value, "peer-")?,
                 key => {

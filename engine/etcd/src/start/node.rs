@@ -45,6 +45,17 @@ pub fn start(
             key_store.insert(join_in_memory(files.clone())?),
         );
     }
+    if key_store.is_none() && !flags.text("trusted-ca-file").is_empty() {
+        match flags.text("listen-peer-urls").is_empty() && cluster.members.len() == 1 {
+            true => config = closed_to_others(config)?,
+            false => tracing::warn!(
+                "{} gives all keys away without a certificate. Use https for peers too",
+                cluster.listener
+            ),
+        }
+    }
+    // The store has the same bytes again, so the log keeps the least in memory.
+    config = config.set("log.tail.bytes", 16 << 20);
     for setting in &flags.engine {
         let (key, value) = setting.split_once('=').ok_or("--quorate needs KEY=VALUE")?;
         config = config.set(key, value);
@@ -78,6 +89,17 @@ pub fn start(
     Ok(node)
 }
 
+/// The operator wants certificates, and has asked for no peers. Only this process has the key.
+fn closed_to_others(config: Config) -> Result<Config, rcgen::Error> {
+    let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
+    Ok(config
+        .set("listener.security.protocol.map", "CONTROLLER:SSL")
+        .set("ssl.client.auth", "required")
+        .set("ssl.keystore.certificate.chain", own.cert.pem())
+        .set("ssl.keystore.key", own.signing_key.serialize_pem())
+        .set("ssl.truststore.certificates", own.cert.pem()))
+}
+
 fn with_tls(config: Config, files: &Files, key_store: &str) -> Config {
     let versions: Vec<_> = files
         .versions
@@ -108,7 +130,7 @@ fn join_in_memory(files: Files) -> Result<String, Box<dyn Error>> {
     let path = move || format!("/proc/self/fd/{}", file.as_raw_fd());
     let joined = path();
     files.follow(move |files| {
-        files.for_server()?;
+        files.identity()?;
         let mut parts = vec![tls::read(&files.cert)?, tls::read(&files.key)?];
         parts.dedup();
         fs::write(path(), parts.join(&b'\n')).map_err(|error| format!("{}: {error}", path()))

@@ -59,8 +59,8 @@ pub fn read(mut file: impl Read + Seek) -> io::Result<Store> {
                  `quorate-etcd import`"
             }
             _ => {
-                "it is no file of `etcdctl snapshot save` or `quorate-etcd import` of this release. \
-                 See \"Backups\" in docs/etcd.md"
+                "it is no file of `etcdctl snapshot save` or `quorate-etcd import` of this \
+                 release. See \"Backups\" in docs/etcd.md"
             }
         }));
     }

@@ -81,25 +81,27 @@ fn a_stall_of_the_leader_ends_no_lease() {
 fn a_lock_goes_to_the_oldest_claim_that_still_waits() {
     let members = Members::new(1, "").started();
     let mut session = members.session(0);
-    let [mut first, left, mut expired, mut last] = [1, 2, 3, 4].map(|id| {
-        session.run(&format!("grant {{ID: {id}, TTL: 600}}"));
+    let mut revision = 1;
+    let [mut first, left, retry, mut expired, mut last] = [1, 2, 2, 3, 4].map(|id| {
+        revision += 1;
+        let _ = session.call(&format!("grant {{ID: {id}, TTL: 600}}"));
         let mut call = block_on(session.client.open("v3lockpb.Lock/Lock")).unwrap();
         call.send(
             &message::<Claim>(&format!("{{name: l, lease: {id}}}")),
             true,
         );
-        session.run(&format!("until get {{key: l/{id}}} => {{count: 1}}"));
+        session.run(&format!("until get {{key: l/{id}}} => {{rev: {revision}}}"));
         call
     });
     assert_eq!(
         block_on(first.next::<LockResponse>()).unwrap().unwrap().key,
         "l/1"
     );
-    drop(left);
+    drop((left, retry));
     session.run("until get {key: l/2} => {kvs: ~} \n revoke {ID: 3} \n unlock {key: l/1}");
     assert!(block_on(expired.next::<LockResponse>()).is_err());
     let held = block_on(last.next::<LockResponse>()).unwrap().unwrap();
-    assert_eq!((held.key, held.header.unwrap().revision), ("l/4".into(), 8));
+    assert_eq!((held.key, held.header.unwrap().revision), ("l/4".into(), 9));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::common::members::Members;
 use crate::common::script::Session;
-use crate::common::{PROGRAM, assert_has, block_on};
+use crate::common::{PROGRAM, assert_has, block_on, until};
 use quorate_etcd::start::flags::Flags;
 use quorate_etcd::tls::Files;
 use quorate_etcd::transfer::client::Client;
@@ -33,8 +33,18 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
         );
     }
     assert_eq!(members.dir.path().read_dir().unwrap().count(), 0);
-    for name in ["ETCD_CIPHER_SUITES", "ETCD_TRUSTED_CA_FLIE"] {
-        assert!(Flags::read(&[], [(name.into(), "x".into())].into_iter()).is_err());
+    for name in [
+        "ETCD_CIPHER_SUITES",
+        "ETCD_TRUSTED_CA_FLIE",
+        "ETCD_TRUSTED_CA",
+    ] {
+        assert!(
+            Flags::read(
+                &["--cert-file=x".to_owned()],
+                [(name.into(), "x".into())].into_iter()
+            )
+            .is_err()
+        );
     }
 }
 
@@ -47,7 +57,7 @@ fn variables_and_a_file_count_and_tuning_gets_one_warning() {
     );
     fs::write(
         members.path("etcd.yml"),
-        file + "peer-transport-security:\r\n  auto-tls: false\r\n",
+        file + "socket-options: {}\r\npeer-transport-security:\r\n  auto-tls: false\r\n",
     )
     .unwrap();
     let mut command = members.command(PROGRAM, "--config-file etcd.yml --heartbeat-interval 50");
@@ -105,4 +115,57 @@ fn only_a_certificate_of_the_current_authority_opens_a_secured_cluster() {
 #[test]
 fn the_manual_is_short() {
     assert!(include_str!("../../../../docs/etcd.md").lines().count() <= 150);
+}
+
+#[test]
+fn an_expired_certificate_is_refused_and_keeps_no_old_authority() {
+    let members = Members::new(1, "").secured().started();
+    let (strangers, mut files) = (Members::new(1, "").secured(), members.tls.clone());
+    for path in [&mut files.cert, &mut files.key, &mut files.authority] {
+        fs::copy(&*path, format!("{path}.old")).unwrap();
+        *path += ".old";
+    }
+    let mut expired = rcgen::CertificateParams::default();
+    expired.not_after = rcgen::date_time_ymd(2001, 1, 1);
+    fs::write(
+        &members.tls.cert,
+        expired
+            .self_signed(&rcgen::KeyPair::generate().unwrap())
+            .unwrap()
+            .pem(),
+    )
+    .unwrap();
+    fs::copy(&strangers.tls.authority, &members.tls.authority).unwrap();
+    let status = |files: &Files| {
+        block_on(Client::connect(&members.url(0), files))
+            .and_then(|client| Session::new(client).call("status {}"))
+    };
+    until("the refusal", || status(&files).err());
+    status(&Files {
+        authority: files.authority,
+        ..strangers.tls.clone()
+    })
+    .unwrap();
+    until("the warning", || {
+        members.log("m0").find("cert.pem has expired")
+    });
+}
+
+#[test]
+fn a_lone_member_that_wants_certificates_closes_its_default_peer_port() {
+    let members = Members::new(1, "").secured();
+    // The test must not take the real default.
+    let (client, peer) = (members.url(0), members.port(100));
+    let words = format!(
+        "--listen-client-urls {client} --cert-file cert.pem --key-file key.pem \
+         --trusted-ca-file ca.pem --initial-advertise-peer-urls http://127.0.0.1:{peer} \
+         --quorate listeners=CONTROLLER://127.0.0.1:{peer}"
+    );
+    let _process = members.spawn("own", &mut members.command(PROGRAM, &words));
+    members.session(0).run("puts a");
+    let peers = [("127.0.0.1".to_owned(), peer)];
+    let connect = quorate_client::Client::connect(&peers, quorate_client::ListenerKind::Controller);
+    let result =
+        block_on(async { tokio::time::timeout(std::time::Duration::from_secs(2), connect).await });
+    assert!(!matches!(result, Ok(Ok(_))));
 }

@@ -73,6 +73,12 @@ fn r65_r66_the_same_port_serves_pages_and_json() {
         ("/v3/kv/put", r#"{"key":"?"}"#, "}400"),
         ("/v3/kv/put", "{", "}400"),
         (
+            "/v3/kv/range",
+            r#"{"key":"YR==","sort_order":"up"}"#,
+            "}200",
+        ),
+        ("/v3/nothing", "{}", "}404"),
+        (
             "/v3/lease/keepalive",
             r#"{"ID":1} {"ID":"2"}"#,
             "\"ID\":\"1\"}}\n{\"result\":{",
@@ -90,7 +96,7 @@ fn malformed_requests_end_only_their_calls() {
     for (bytes, code) in [
         (vec![0, 0, 0], 13),
         (vec![0, 0, 0, 0, 1, 255], 13),
-        (vec![1, 0, 0, 0, 0], 12),
+        (vec![1, 0, 0, 0, 0], 13),
         (vec![0, 255, 0, 0, 0], 8),
         (many_parts, 3),
     ] {
@@ -115,4 +121,27 @@ fn malformed_requests_end_only_their_calls() {
         );
     }
     session.run("put {key: a} => {rev: 2}");
+}
+
+#[test]
+fn a_request_in_gzip_has_the_same_limit() {
+    let members = Members::new(1, "").started();
+    let session = members.session(0);
+    for (bytes, code) in [(100, None), (3 << 20, Some(8))] {
+        let put = PutRequest {
+            key: "a".into(),
+            value: vec![0; bytes].into(),
+            ..PutRequest::default()
+        };
+        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        std::io::Write::write_all(&mut gzip, &prost::Message::encode_to_vec(&put)).unwrap();
+        let gzip = gzip.finish().unwrap();
+        let frame = [&[1][..], &(gzip.len() as u32).to_be_bytes(), &gzip].concat();
+        let mut call = block_on(session.client.open("KV/Put")).unwrap();
+        call.requests.send_data(frame.into(), true).unwrap();
+        assert_eq!(
+            block_on(call.next::<Done>()).err().map(|error| error.code),
+            code
+        );
+    }
 }

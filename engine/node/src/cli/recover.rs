@@ -6,7 +6,7 @@ use super::args::RecoverArgs;
 use super::error::{CliError, Failure, RecoverError};
 use super::output::Output;
 use quorate_config::ServerConfig;
-use quorate_config::meta_properties::{FROM_QUORUM, Meta};
+use quorate_config::meta_properties::{DIFFERS_FILE, FROM_QUORUM, Meta};
 use quorate_format::{LoggedVoter, VoterListener};
 use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey};
 use quorate_storage::{
@@ -46,6 +46,18 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let config = args.config.as_deref().map(ServerConfig::from_file);
     let config = config.transpose()?;
     refuse_repeats(&args.dirs)?;
+    if let Some(file) = args
+        .dirs
+        .iter()
+        .map(|dir| dir.join(DIFFERS_FILE))
+        .find(|file| file.exists())
+    {
+        return Err(Failure::Refused(format!(
+            "{} says that this state is wrong. Give another directory. If there is none, remove \
+             the file to accept the state",
+            file.display()
+        )));
+    }
     let configured = config.as_ref().map(|config| config.topic_name.as_str());
     let topic = args
         .topic
@@ -88,7 +100,8 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         "node {id} is the only voter now (offset {offset}, epoch {epoch}). Start it with \
          log.dirs={}, format the other nodes again, and add them with `quorate quorum add-voter`. \
          Before they start, replace their controller.quorum.voters by \
-         controller.quorum.bootstrap.servers. A program uses Config::join for that",
+         controller.quorum.bootstrap.servers. A program uses Config::join for that, and \
+         quorate-etcd uses --initial-cluster-state=existing",
         best.dir.display()
     )];
     let others = given.iter().filter(|one| one.dir != best.dir);

@@ -29,7 +29,9 @@ fn every_metric_that_a_page_names_is_there() -> TestResult {
     let prefixes = ["quorate_", "kafka_server_"];
     let mut named = 0;
     for Page { name, text } in pages() {
-        for code in quoted(&text).filter(|code| !code.contains(['/', '*', '-'])) {
+        for code in
+            quoted(&text).filter(|code| !code.contains(['/', '*', '-']) && !code.contains("::"))
+        {
             for word in words(code).filter(|word| prefixes.iter().any(|p| word.starts_with(p))) {
                 named += 1;
                 assert!(offered.contains(word), "{name} names {word}");

@@ -48,9 +48,26 @@ const RUN: &[(&str, &str)] = &[
     ("docs/security.md", "A missing file, and a new disk"),
 ];
 
+const ETCD: &str = "needs etcd's programs: engine/etcd/tests/judges runs them";
+
 /// Sections whose shell blocks cannot run here, and why. Blocks of cargo commands need no entry:
 /// `documentation.rs` checks the packages and tests that they name.
 const NOT_RUN: &[(&str, &str, &str)] = &[
+    (
+        "docs/embedding.md",
+        "Change the voters",
+        "needs a program: engine/embed/tests changes its voters",
+    ),
+    (
+        "docs/state-machines.md",
+        "Backup and restore",
+        "needs a program: tests/quorum/embedded.rs has one",
+    ),
+    ("docs/etcd.md", "etcd's API", ETCD),
+    ("docs/etcd.md", "Run three members", ETCD),
+    ("docs/etcd.md", "Backups", ETCD),
+    ("docs/etcd.md", "Move in", ETCD),
+    ("docs/etcd.md", "Move out", ETCD),
     (
         "CONTRIBUTING.md",
         "Build and test",

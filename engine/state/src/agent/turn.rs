@@ -334,11 +334,11 @@ impl Parts {
         let now = cx.now.instant;
         let cause = match &self.uplink.trouble {
             _ if self.view.leader.is_none() && cx.raft().awaits_existing_quorum() => {
-                "this node is empty, but another one has a log. Start the voters that have theirs, \
-                 or run `quorate recover` on one"
+                "this node is new, and waits for a quorum that exists. Start the voters with its \
+                 log, or recover one. For a new quorum, stop all nodes before you empty them"
             }
             _ if self.view.leader.is_none() => {
-                "this node knows no leader. A majority of the voters must run and accept it"
+                "this node knows no leader. A majority must run and accept it"
             }
             _ if cx.replica.logged_machine().is_none() => {
                 "the leader has not sent this node the log of a state machine"

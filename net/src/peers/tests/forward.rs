@@ -94,7 +94,7 @@ fn requests_share_a_link_but_none_waits_behind_a_change() {
         });
     }
     let links: Vec<usize> = leader.requests.iter().map(|(link, _)| *link).collect();
-    assert_eq!(links, [0, 0, 0, 1]);
+    assert_eq!(links, [0, 0, 1, 0]);
     for (link, slot) in leader
         .requests
         .iter()

@@ -3,6 +3,7 @@
 use super::RaftLoop;
 use crate::crew;
 use crate::link::{LoopEnd, STOPPED_BY_PROGRAM};
+use quorate_config::meta_properties::write_durably;
 use quorate_replica::Now;
 use quorate_replica::member::Stage;
 use quorate_state::driver::{Agent, Spec};
@@ -10,10 +11,14 @@ use quorate_state::driver::{Agent, Spec};
 /// Calls of the program in one turn, so that votes and Fetches get theirs.
 const CALLS_PER_TURN: usize = 2048;
 
+/// It says that the quorum is older than this log, so the node must never begin one.
+pub(crate) const QUORUM_FILE: &str = "quorate-joined";
+
 /// The agent, and the queues around it.
 pub(crate) struct State {
     pub agent: Agent,
     pub end: LoopEnd,
+    pub has_quorum_file: bool,
 }
 
 impl RaftLoop {
@@ -23,7 +28,16 @@ impl RaftLoop {
         let Some(mut state) = self.state.take() else {
             return;
         };
-        let State { agent, end } = &mut *state;
+        if !state.has_quorum_file && self.member.replica.raft().knows_of_quorum() {
+            let dir = self.member.replica.log_dir().to_owned();
+            let write = move || {
+                if let Err(error) = write_durably(&dir, QUORUM_FILE, &[]) {
+                    tracing::error!(%error, "cannot write {QUORUM_FILE}. Check the disk");
+                }
+            };
+            state.has_quorum_file = crew::spawn("joined", write).is_ok();
+        }
+        let State { agent, end, .. } = &mut *state;
         if crew::is_over() {
             // Another thread has panicked. It may be the one that would close the log.
             self.member.fail(now);
