@@ -77,7 +77,7 @@ pub struct Progress {
     pub(crate) done_bytes: AtomicU64,
     /// A `Save` has panicked, on the thread that writes snapshots.
     pub(crate) failure: OnceLock<String>,
-    /// A majority has another state.
+    /// The state is not that of the quorum.
     pub differs: AtomicBool,
 }
 

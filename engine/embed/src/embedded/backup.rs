@@ -6,15 +6,24 @@ use quorate_raft::Offset;
 use quorate_state::StateMachine;
 use quorate_state::driver::Spec;
 use quorate_storage::{Backup, DerivedState, ProducerLimits, StateSave};
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 /// Writes `state` as a file for [`Config::restore_if_empty`](crate::Config::restore_if_empty). So a
-/// new quorum can begin with the data of another system. The file is whole and durable, or absent.
+/// new quorum can begin with the data of another system. It replaces `path` durably, or not at all.
 ///
 /// # Errors
 /// If the disk or the state's [`Save`](crate::Save) fails, or the state has none or is compacted.
 pub fn write_backup<S: StateMachine>(state: &S, path: impl AsRef<Path>) -> io::Result<()> {
+    let dir = std::path::absolute(&path)?.with_file_name(".");
+    // Two calls for one path must not share an unfinished file.
+    let scratch = tempfile::tempdir_in(&dir)?;
+    write_file(state, &scratch.path().join("backup"))?;
+    fs::rename(scratch.path().join("backup"), path)?;
+    fs::File::open(dir)?.sync_all()
+}
+
+fn write_file<S: StateMachine>(state: &S, path: &Path) -> io::Result<()> {
     let save = state.snapshot().filter(|_| !S::COMPACTED);
     let save =
         save.ok_or_else(|| io::Error::other("the state has no snapshot. Propose its records"))?;
@@ -30,7 +39,7 @@ pub fn write_backup<S: StateMachine>(state: &S, path: impl AsRef<Path>) -> io::R
     );
     // It has no time, so that equal states give equal files.
     let begun = Backup::begin_with(
-        path.as_ref(),
+        path,
         saved.end,
         FROM_QUORUM,
         LoggedVoters::default(),
@@ -40,9 +49,6 @@ pub fn write_backup<S: StateMachine>(state: &S, path: impl AsRef<Path>) -> io::R
     let mut backup = begun.map_err(io::Error::other)?;
     let written =
         StateSave::new(saved, save).run(|piece| backup.add(&StateBatch::Piece(piece).encode()));
-    if let Err(error) = written.map_err(io::Error::other).flatten() {
-        backup.give_up();
-        return Err(error);
-    }
+    written.map_err(io::Error::other)??;
     backup.finish(saved.end).map(drop).map_err(io::Error::other)
 }

@@ -462,6 +462,7 @@ impl Node {
             State {
                 agent: Agent::new(&mut replica, spec, self.state_limits(), progress, session),
                 end,
+                has_disputed_file: false,
                 has_quorum_file: founding == Founding::Barred,
             }
         });

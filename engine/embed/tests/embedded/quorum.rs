@@ -24,6 +24,7 @@ pub enum Flaw {
     CountsTwice,
     RejectsSnapshots,
     SavePanics,
+    RestoreForgets,
     NextOffsetPanics,
 }
 
@@ -64,7 +65,7 @@ impl<const VERSION: u16> StateMachine for Counter<VERSION> {
         }
         let mut bytes = [0; 8];
         snapshot.read_exact(&mut bytes)?;
-        self.count = u64::from_be_bytes(bytes);
+        self.count = u64::from_be_bytes(bytes) - u64::from(self.flaw == Some(Flaw::RestoreForgets));
         self.restores += 1;
         Ok(())
     }

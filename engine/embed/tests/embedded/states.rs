@@ -65,6 +65,25 @@ async fn a_copy_of_a_wrong_state_does_not_outvote_the_right_one() {
     // Followers compare their hashes once a second.
     tokio::time::sleep(std::time::Duration::from_secs(3)).await;
     assert_eq!(count(&nodes[1]) + 1, count(&nodes[0]));
+    quorum.fill(1, &nodes[1]);
+    let (new, kept) = (Quorum::of(1), quorum.dir(1).join("state-disputed.backup"));
+    assert!(count(&Node::start(new.config(0).restore_if_empty(kept), counter(None)).unwrap()) > 2);
+}
+
+#[tokio::test]
+async fn two_wrong_restores_do_not_outvote_a_node_that_kept_running() {
+    let (quorum, compared) = (Quorum::of(3), || {
+        tokio::time::sleep(std::time::Duration::from_secs(3))
+    });
+    let mut nodes = quorum.start_all();
+    quorum.fill(0, &nodes[0]);
+    compared().await;
+    nodes.truncate(1);
+    nodes.extend([1, 2].map(|id| quorum.start(id, Some(Flaw::RestoreForgets))));
+    (1..3).for_each(|id| assert!(add(&nodes[id]) > 0));
+    quorum.fill(1, &nodes[1]);
+    compared().await;
+    assert_eq!(count(&nodes[0]), count(&nodes[1]) + 1);
 }
 
 #[test]
@@ -118,6 +137,7 @@ fn a_state_ahead_of_its_log_skips_those_records_or_stops() {
         .unwrap_err()
         .to_string();
     assert!(cause.contains("9999"), "{cause}");
+    assert!(Node::start(quorum.config(2), stored(9999)).is_err());
 }
 
 #[test]

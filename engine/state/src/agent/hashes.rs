@@ -19,6 +19,8 @@ pub(super) struct Hashes {
     /// The views that the replica still has.
     awaited: Vec<Arc<StateSave>>,
     loaded: Offset,
+    /// That snapshot has no hash, as that of a backup, which all nodes begin with.
+    is_from_backup: bool,
     pub checked: Offset,
     pub differs_at: Option<Offset>,
 }
@@ -30,7 +32,7 @@ impl Hashes {
 
     /// A snapshot has replaced the state.
     pub(super) fn on_loaded(&mut self, end: Offset, hash: Option<(Offset, u64)>) {
-        self.loaded = end;
+        (self.loaded, self.is_from_backup) = (end, hash.is_none());
         self.awaited.clear();
         self.own.clear();
         self.own.extend(hash.map(|(end, hash)| StateHash {
@@ -77,9 +79,11 @@ impl Hashes {
                 .filter(|voter| voter.version == cx.setup.spec.version);
             let votes = alike.filter_map(|voter| {
                 let found = voter.hashes.iter().find(|one| one.end == end)?;
-                // A restored backup has no hash, but all nodes have begun with the same one.
-                let is_own = voter.loaded <= self.checked
-                    || voter.loaded == self.loaded && self.own[0].end > self.loaded;
+                // A restore can be wrong. It counts after a later agreement, or if this node has
+                // restored the same bytes.
+                let has_same_start = voter.loaded == self.loaded
+                    && (self.loaded <= self.checked || self.is_from_backup);
+                let is_own = voter.loaded < self.checked.max(Offset(1)) || has_same_start;
                 Some((found.hash, is_own))
             });
             let (equal, others): (Vec<_>, Vec<_>) = votes.partition(|(other, _)| *other == hash);

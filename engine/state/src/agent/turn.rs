@@ -177,7 +177,7 @@ impl Parts {
         if self.view.leads {
             self.reads.confirm_as_leader(cx);
         }
-        self.prove_own_files()?;
+        self.prove_own_files(cx)?;
         self.requests.send(cx, self.view);
         let may_propose = !self.is_leaving && self.unproven.is_none() && !self.feed.is_loading();
         if self.view.leads {
@@ -223,14 +223,17 @@ impl Parts {
     }
 
     /// A state may be ahead of the own log after a power cut, but never ahead of the quorum.
-    fn prove_own_files(&mut self) -> Result<(), String> {
+    fn prove_own_files(&mut self, cx: &Context) -> Result<(), String> {
         let Some((next, committed)) = self.unproven.zip(self.reads.first_end) else {
             return Ok(());
         };
         if next > committed {
+            // At the next start the log may be long enough.
+            cx.progress.differs.store(true, Ordering::Release);
             return Err(format!(
                 "next_offset of the state is {next}, but the log of the quorum ends at \
-                 {committed}. The state's own files belong to another log"
+                 {committed}. The state's own files belong to another log. Remove them, and then \
+                 the file state-differs"
             ));
         }
         self.unproven = None;
@@ -288,9 +291,9 @@ impl Parts {
         } else if now.ms_since(since) >= STALL_MS {
             self.moved = None;
             tracing::warn!(
-                            offset = %cx.progress.applied(),
-                            "a method of the state or a read does not return. If this node leads, no \
-                             ask_leader gets a response: run `quorate quorum transfer`"
+                offset = %cx.progress.applied(),
+                "a method of the state or a read does not return. If this node leads, no \
+                 ask_leader gets a response: run `quorate quorum transfer`"
             );
         }
     }
@@ -346,7 +349,7 @@ impl Parts {
             Some(trouble) => trouble,
             None if self.feed.next.offset < self.feed.committed => STATE_IS_BEHIND,
             None if self.view.leads && !cx.raft().leads_for_sure(now) => NO_MAJORITY,
-            None => "the leader, its state or a majority has not responded in time",
+            None => "the leader, its state or a majority is too slow",
         };
         let unavailable = |cause: &str| Error::Unavailable(cause.to_owned());
         let next = Instant::earliest([

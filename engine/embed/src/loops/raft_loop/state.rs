@@ -6,6 +6,7 @@ use crate::link::{LoopEnd, STOPPED_BY_PROGRAM};
 use quorate_config::meta_properties::write_durably;
 use quorate_replica::Now;
 use quorate_replica::member::Stage;
+use quorate_replica::replica::Replica;
 use quorate_state::driver::{Agent, Spec};
 
 /// Calls of the program in one turn, so that votes and Fetches get theirs.
@@ -14,11 +15,51 @@ const CALLS_PER_TURN: usize = 2048;
 /// It says that the quorum is older than this log, so the node must never begin one.
 pub(crate) const QUORUM_FILE: &str = "quorate-joined";
 
+/// The first snapshot that differed from another one. The leader's may replace a right state.
+const DISPUTED_FILE: &str = "state-disputed.backup";
+
 /// The agent, and the queues around it.
 pub(crate) struct State {
     pub agent: Agent,
     pub end: LoopEnd,
     pub has_quorum_file: bool,
+    pub has_disputed_file: bool,
+}
+
+impl State {
+    /// Writes each file once, on a thread of its own.
+    fn keep_evidence(&mut self, replica: &Replica) {
+        fn write(
+            name: &'static str,
+            work: impl FnOnce() -> Result<(), String> + Send + 'static,
+        ) -> bool {
+            let report = move |error| tracing::error!("cannot write {name}: {error}");
+            crew::spawn("evidence", move || work().unwrap_or_else(report)).is_ok()
+        }
+        if !self.has_quorum_file && replica.raft().knows_of_quorum() {
+            let dir = replica.log_dir().to_owned();
+            self.has_quorum_file = write(QUORUM_FILE, move || {
+                write_durably(&dir, QUORUM_FILE, &[]).map_err(|error| error.to_string())
+            });
+        }
+        let differs_at = replica
+            .machine_report()
+            .and_then(|report| report.differs_at);
+        if let Some(offset) = differs_at.filter(|_| !self.has_disputed_file)
+            && let Some(info) = replica
+                .snapshot()
+                .filter(|info| info.state.is_some() && info.id.offset >= offset)
+        {
+            let (from, to) = (
+                info.path(replica.log_dir()),
+                replica.log_dir().with_file_name(DISPUTED_FILE),
+            );
+            self.has_disputed_file = write(DISPUTED_FILE, move || match to.exists() {
+                true => Ok(()),
+                false => std::fs::hard_link(from, to).map_err(|error| error.to_string()),
+            });
+        }
+    }
 }
 
 impl RaftLoop {
@@ -28,15 +69,7 @@ impl RaftLoop {
         let Some(mut state) = self.state.take() else {
             return;
         };
-        if !state.has_quorum_file && self.member.replica.raft().knows_of_quorum() {
-            let dir = self.member.replica.log_dir().to_owned();
-            let write = move || {
-                if let Err(error) = write_durably(&dir, QUORUM_FILE, &[]) {
-                    tracing::error!(%error, "cannot write {QUORUM_FILE}. Check the disk");
-                }
-            };
-            state.has_quorum_file = crew::spawn("joined", write).is_ok();
-        }
+        state.keep_evidence(&self.member.replica);
         let State { agent, end, .. } = &mut *state;
         if crew::is_over() {
             // Another thread has panicked. It may be the one that would close the log.
