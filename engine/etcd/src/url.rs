@@ -39,9 +39,11 @@ impl FromStr for Url {
             let scheme = uri
                 .scheme_str()
                 .filter(|scheme| matches!(*scheme, "http" | "https") && uri.path() == "/")?;
+            let host = uri.host().filter(|host| !host.is_empty())?;
+            let address = host.trim_matches(['[', ']']).parse::<std::net::Ipv6Addr>();
             Some(Self {
                 is_tls: scheme == "https",
-                host: uri.host().filter(|host| !host.is_empty())?.to_owned(),
+                host: address.map_or(host.to_lowercase(), |address| format!("[{address}]")),
                 port: uri.port_u16()?,
             })
         };

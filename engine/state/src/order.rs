@@ -7,7 +7,7 @@ use quorate_raft::Offset;
 use quorate_storage::{SnapshotInfo, StateSave, StorageError};
 use std::any::Any;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// Orders that may wait for the applier. The log keeps what a slow state has not taken.
@@ -15,6 +15,8 @@ pub const WINDOW_BYTES: u64 = 4 << 20;
 
 /// A read, which gets the state.
 pub(crate) type Query = Box<dyn FnOnce(&dyn Any) + Send>;
+
+type Note = Box<dyn Fn(&str) + Send + Sync>;
 
 /// Something for the applier to do, in the order given.
 pub struct Order(pub(crate) Step);
@@ -77,8 +79,8 @@ pub struct Progress {
     pub(crate) done_bytes: AtomicU64,
     /// A `Save` has panicked, on the thread that writes snapshots.
     pub(crate) failure: OnceLock<String>,
-    /// The state is not that of the quorum.
-    pub differs: AtomicBool,
+    /// It stores why the state is not that of the quorum.
+    pub on_difference: OnceLock<Note>,
 }
 
 impl Progress {
@@ -90,6 +92,12 @@ impl Progress {
         status.applied = self.applied.load(Ordering::Acquire);
         status.committed = self.committed.load(Ordering::Acquire).max(status.applied);
         status
+    }
+
+    /// Stores the reason before any call hears it, because a program may exit then.
+    pub(crate) fn differs(&self, reason: String) -> Result<(), String> {
+        self.on_difference.get().inspect(|note| note(&reason));
+        Err(reason)
     }
 
     pub(crate) fn published(&self) -> MutexGuard<'_, Status> {

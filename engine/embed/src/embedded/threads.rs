@@ -14,7 +14,6 @@ use quorate_storage::FileDisk;
 use rustix::process::{Resource, getrlimit};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, channel};
 
 /// Runs the node until all its threads have ended. `on_loop_end` gets the result before they do.
@@ -26,7 +25,11 @@ pub(super) fn run<S: StateMachine>(
     on_loop_end: impl FnOnce(&Result<(), String>),
 ) -> Result<(), String> {
     let crew = Crew::new(config.node_id);
-    let (dir, progress) = (config.log_dir.clone(), applier.progress());
+    let dir = config.log_dir.clone();
+    // The loop waits for this one write. It stops anyway.
+    link.progress
+        .on_difference
+        .get_or_init(|| Box::new(move |reason| directory::note_difference(&dir, reason)));
     let result = crew.run(|| {
         directory::prepare(
             &config,
@@ -61,11 +64,6 @@ pub(super) fn run<S: StateMachine>(
             .or(result.clone())
             .unwrap_or(Ok(()))
     };
-    if let Err(reason) = outcome()
-        && progress.differs.load(Ordering::Acquire)
-    {
-        directory::note_difference(&dir, &reason);
-    }
     on_loop_end(&outcome());
     crew.join();
     outcome()

@@ -41,6 +41,7 @@ fn a_replica_that_differs_stops_at_the_next_check() {
         sound[0].propose(vec![0; 20_000]).wait().unwrap();
         flawed.read_stale(|_| ()).wait().err()
     });
+    assert!(quorum.dir(2).join("state-differs").exists());
     let cause = flawed.stopped().wait().unwrap_err().to_string();
     assert!(cause.contains("differs from that of a majority"), "{cause}");
     assert_eq!(count(&sound[0]), count(&sound[1]));

@@ -33,18 +33,18 @@ pub fn start(member: &Arc<Member>, retention: Option<Retention>) {
 
 /// Keeps this member in the list.
 async fn announce(member: Arc<Member>) {
+    while let Err(error) = member.node.read(|_| ()).await {
+        tracing::warn!("this member serves no keys yet: {error}");
+        sleep(5 * TICK).await;
+    }
     loop {
-        if announce_once(&member).await.is_err() && !member.cluster.initialized() {
-            tracing::warn!("this member serves no keys yet. It waits for a majority of the voters");
-        }
+        // After an error, the next round tries again.
+        let _ = announce_once(&member).await;
         sleep(5 * TICK).await;
     }
 }
 
 async fn announce_once(member: &Member) -> Result<()> {
-    if !member.cluster.initialized() {
-        member.catch_up().await?;
-    }
     let own = MemberInfo {
         is_learner: !member.node.status().is_voter,
         ..member.info.clone()

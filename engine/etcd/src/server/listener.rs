@@ -45,6 +45,8 @@ impl Server {
         http.http1()
             .timer(TokioTimer::new())
             .header_read_timeout(Duration::from_secs(600))
+            // A copy of a chunk would not count against the budget.
+            .writev(true)
             .max_buf_size(64 << 10);
         http.http2()
             .timer(TokioTimer::new())

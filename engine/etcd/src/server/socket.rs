@@ -1,5 +1,5 @@
-//! A socket without vectored writes. With them, `h2` sends each message above 256 bytes in a system
-//! call of its own. Without them it gathers those up to 1 KiB.
+//! A socket that does not announce vectored writes. With them, `h2` sends each message above 256
+//! bytes in a system call of its own. Without them it gathers those up to 1 KiB.
 
 use std::io;
 use std::pin::Pin;
@@ -25,6 +25,14 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Gathering<S> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write_vectored(cx, parts)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

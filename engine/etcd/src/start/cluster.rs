@@ -55,14 +55,14 @@ impl Cluster {
             .unwrap_or("default".to_owned());
         let (id, is_first_start) = (node_id(&name), stored.is_none());
         let advertised: Option<Url> = flags.get("initial-advertise-peer-urls")?;
-        let listener = listener(flags, advertised.as_ref())?;
+        let given = flags.parse("initial-cluster", members)?;
+        let listed = given.as_ref().and_then(|all| all.get(&id));
+        let listener = listener(flags, advertised.as_ref().or(listed))?;
         let alone = format!(
             "{name}={}",
             advertised.as_ref().unwrap_or(&listener).reachable()
         );
-        let given = flags
-            .parse("initial-cluster", members)?
-            .map_or_else(|| members(&alone), Ok)?;
+        let given = given.map_or_else(|| members(&alone), Ok)?;
         let first = stored.unwrap_or(FirstFlags {
             name: name.clone(),
             cluster: flags.get("initial-cluster")?.unwrap_or(alone),

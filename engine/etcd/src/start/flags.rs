@@ -31,7 +31,7 @@ const REFUSED: [(&str, &str); 3] = [
         "auto-tls=false peer-auto-tls=false client-crl-file peer-crl-file cipher-suites cors=* \
          host-whitelist=* client-cert-allowed-hostname peer-cert-allowed-cn ca-file peer-ca-file \
          peer-cert-allowed-hostname peer-client-cert-file peer-client-key-file auth-token=simple \
-         root-password",
+         root-password crl-file",
         "Ignoring it would weaken security. Remove it if you can do without it",
     ),
     (
@@ -128,8 +128,18 @@ impl Flags {
     /// An unknown variable may be meant as the authority that a side with TLS lacks.
     fn check_ignored(&self) -> Result<(), String> {
         let is_guard = |name: &&String| {
-            name.split('_')
-                .any(|word| ["CA", "CACERT", "CAFILE", "TRUSTED"].contains(&word))
+            !name.contains("TOKEN")
+                && name.split('_').any(|word| {
+                    [
+                        "CA",
+                        "CACERT",
+                        "CAFILE",
+                        "TRUSTED",
+                        "AUTH",
+                        "AUTHENTICATION",
+                    ]
+                    .contains(&word)
+                })
         };
         for side in ["", "peer-"] {
             let [cert, authority] =

@@ -133,3 +133,19 @@ fn an_observer_sees_each_value_of_each_leader() {
     );
     assert_eq!([seen(), seen()], ["two", "three"]);
 }
+
+#[test]
+fn a_claim_that_is_written_after_its_client_has_left_is_withdrawn() {
+    let members = Members::new(3, "").relayed().started();
+    let [leader, follower, _] = members.roles();
+    let [mut watcher, client] = [leader, follower].map(|member| members.session(member));
+    watcher.run("grant {ID: 1, TTL: 600} \n watch {key: l/1}");
+    members.cut_off(follower);
+    let mut call = block_on(client.client.open("v3lockpb.Lock/Lock")).unwrap();
+    call.send(&message::<Claim>("{name: l, lease: 1}"), true);
+    pause(500);
+    drop(call);
+    pause(500);
+    members.heal();
+    watcher.run("events 2 => [{}, {type: DELETE}]");
+}

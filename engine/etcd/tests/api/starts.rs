@@ -37,6 +37,7 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
         "ETCD_CIPHER_SUITES",
         "ETCD_TRUSTED_CA_FLIE",
         "ETCD_TRUSTED_CA",
+        "ETCD_CLIENT_AUTH",
     ] {
         assert!(
             Flags::read(
@@ -168,4 +169,15 @@ fn a_lone_member_that_wants_certificates_closes_its_default_peer_port() {
     let result =
         block_on(async { tokio::time::timeout(std::time::Duration::from_secs(2), connect).await });
     assert!(!matches!(result, Ok(Ok(_))));
+}
+
+#[test]
+fn a_member_takes_the_peer_url_of_its_entry_in_any_spelling() {
+    let words = [
+        "--listen-peer-urls=http://127.0.0.1:1,http://[::1]:1",
+        "--initial-cluster=default=http://[0:0::01]:1",
+    ];
+    let flags = Flags::read(&words.map(String::from), std::iter::empty()).unwrap();
+    let cluster = quorate_etcd::start::cluster::Cluster::of(&flags, None).unwrap();
+    assert_eq!(cluster.listener.address(), "[::1]:1");
 }

@@ -9,7 +9,6 @@ use quorate_raft::Offset;
 use quorate_storage::StateSave;
 use quorate_wire::propose::{NodeState, StateHash};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 const HASHES_MAX: usize = 16;
 
@@ -26,6 +25,14 @@ pub(super) struct Hashes {
 }
 
 impl Hashes {
+    /// A state with its own files has loaded them, as others load a snapshot.
+    pub(super) fn new(loaded: Offset) -> Self {
+        Self {
+            loaded,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn on_view(&mut self, view: Arc<StateSave>) {
         self.awaited.push(view);
     }
@@ -92,8 +99,7 @@ impl Hashes {
                 .iter()
                 .any(|(other, _)| witnesses(*other) >= majority)
             {
-                cx.progress.differs.store(true, Ordering::Release);
-                return Err(format!(
+                return cx.progress.differs(format!(
                     "the state of this node differs from that of a majority at offset {end}. See \
                      \"Replicas that differ\" in docs/state-machines.md"
                 ));

@@ -62,6 +62,7 @@ impl Parts {
     pub(super) fn new(next: Offset) -> Self {
         let mut parts = Self {
             feed: Feed::new(next),
+            hashes: Hashes::new(next),
             unproven: (next > Offset(0)).then_some(next),
             ..Self::default()
         };
@@ -229,8 +230,7 @@ impl Parts {
         };
         if next > committed {
             // At the next start the log may be long enough.
-            cx.progress.differs.store(true, Ordering::Release);
-            return Err(format!(
+            return cx.progress.differs(format!(
                 "next_offset of the state is {next}, but the log of the quorum ends at \
                  {committed}. The state's own files belong to another log. Remove them, and then \
                  the file state-differs"
