@@ -151,20 +151,14 @@ pub async fn serve(
         format,
         needs_leader: headers.get(leader_key).is_some_and(|value| value == "true"),
     };
-    let (found, is_status) = (
-        route(name, format),
-        matches!(name, "Maintenance/Status" | "maintenance/status"),
-    );
+    let found = route(name, format);
     drop(head);
     let served = async {
         let (pool, serve) = found?;
         let charge = call.account.try_take(pool, 1)?;
         Error::NO_LEADER
             .unless(!call.needs_leader || call.member.node.status().leader.is_some())?;
-        // Without a leader, Status must say so.
-        if !is_status || call.member.node.status().leader.is_some() {
-            call.member.ready().await?;
-        }
+        call.member.ready().await?;
         let mut response = serve(call.clone(), Source::new(&call, body)).await?;
         response.body_mut().hold(charge);
         Ok(response)

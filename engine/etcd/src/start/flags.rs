@@ -31,7 +31,7 @@ const REFUSED: [(&str, &str); 3] = [
         "auto-tls=false peer-auto-tls=false client-crl-file peer-crl-file cipher-suites cors=* \
          host-whitelist=* client-cert-allowed-hostname peer-cert-allowed-cn ca-file peer-ca-file \
          peer-cert-allowed-hostname peer-client-cert-file peer-client-key-file auth-token=simple \
-         root-password crl-file",
+         root-password crl-file config",
         "Ignoring it would weaken security. Remove it if you can do without it",
     ),
     (
@@ -102,7 +102,9 @@ impl Flags {
             flags.set(&format!("--{name}"), name, value, true)?;
         }
         for (variable, value) in variables.filter(|(_, value)| !value.is_empty()) {
-            if let Some(name) = variable.strip_prefix("ETCD_") {
+            if variable.starts_with("etcd_") {
+                flags.ignored.push(variable);
+            } else if let Some(name) = variable.strip_prefix("ETCD_") {
                 // Other programs set such variables, too.
                 flags.set(
                     &variable,
@@ -129,7 +131,7 @@ impl Flags {
     fn check_ignored(&self) -> Result<(), String> {
         let is_guard = |name: &&String| {
             !name.contains("TOKEN")
-                && name.split('_').any(|word| {
+                && name.to_uppercase().split('_').any(|word| {
                     [
                         "CA",
                         "CACERT",

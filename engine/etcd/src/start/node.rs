@@ -45,11 +45,12 @@ pub fn start(
             key_store.insert(join_in_memory(files.clone())?),
         );
     }
-    if key_store.is_none() && !flags.text("trusted-ca-file").is_empty() {
+    if flags.text("peer-trusted-ca-file").is_empty() && !flags.text("trusted-ca-file").is_empty() {
         match flags.text("listen-peer-urls").is_empty() && cluster.members.len() == 1 {
             true => config = closed_to_others(config)?,
             false => tracing::warn!(
-                "{} gives all keys away without a certificate. Use https for peers too",
+                "{} gives all keys away without a certificate. Use https and \
+                 --peer-trusted-ca-file",
                 cluster.listener
             ),
         }

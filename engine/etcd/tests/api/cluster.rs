@@ -1,7 +1,9 @@
 //! Three members, with and without a leader.
 
-use crate::common::assert_has;
 use crate::common::members::Members;
+use crate::common::script::Session;
+use crate::common::{assert_has, block_on, until};
+use quorate_etcd::transfer::client::Client;
 use std::time::Instant;
 
 #[test]
@@ -47,6 +49,12 @@ fn r55_r60_a_put_and_a_watch_outlast_the_leader() {
     members.kill(leader);
     session.run("put {key: a} => {rev: 2} \n next => {events: [a]}");
     members.running.clear();
+    // Its state is older than before, so it must not even name its revision.
+    members.start(follower);
+    let alone = until("its port", || {
+        block_on(Client::connect(&members.url(follower), &members.tls)).ok()
+    });
+    Session::new(alone).run("status {} => 14 request timed out");
     let members = members.started();
     let after = members
         .session(leader)
@@ -111,7 +119,7 @@ fn a_watch_loses_nothing_when_its_member_loads_a_snapshot() {
         "m{leader}.etcd/__cluster_metadata-0/{:020}.log",
         0
     ));
-    crate::common::until("a trimmed log", || {
+    until("a trimmed log", || {
         writer.fill(2, 50_000);
         std::fs::metadata(&first).err()
     });

@@ -38,6 +38,8 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
         "ETCD_TRUSTED_CA_FLIE",
         "ETCD_TRUSTED_CA",
         "ETCD_CLIENT_AUTH",
+        "ETCD_CONFIG",
+        "etcd_trusted_ca_file",
     ] {
         assert!(
             Flags::read(

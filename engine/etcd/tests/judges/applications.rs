@@ -94,11 +94,12 @@ impl Drop for Patroni {
 
 fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
     let address = |first| format!("127.0.0.1:{}", members.port(first + number));
+    let hosts = [0, 1, 2].map(|member| format!("127.0.0.1:{}", members.port(member)));
     let mut config = json!({
         "scope": "tests",
         "name": format!("p{number}"),
         "restapi": { "listen": address(10), "connect_address": address(10) },
-        "etcd3": { "hosts": members.urls() },
+        "etcd3": { "hosts": hosts },
         "watchdog": { "mode": "off" },
         "bootstrap": { "dcs": { "ttl": 20, "loop_wait": 1, "retry_timeout": 5 } },
         "postgresql": {

@@ -336,11 +336,11 @@ impl Parts {
     fn expire(&mut self, cx: &Context) {
         let now = cx.now.instant;
         let cause = match &self.uplink.trouble {
-            _ if self.view.leader.is_none() && cx.raft().awaits_existing_quorum() => {
+            _ if self.status.leader.is_none() && cx.raft().awaits_existing_quorum() => {
                 "this node is new, and waits for a quorum that exists. Start the voters with its \
                  log, or recover one. For a new quorum, stop all nodes before you empty them"
             }
-            _ if self.view.leader.is_none() => {
+            _ if self.status.leader.is_none() => {
                 "this node knows no leader. A majority must run and accept it"
             }
             _ if cx.replica.logged_machine().is_none() => {
