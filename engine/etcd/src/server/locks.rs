@@ -206,46 +206,37 @@ impl Drop for Waiting {
     }
 }
 
-impl Waiting {
-    /// The withdrawal spares a claim that another call has written since.
-    fn new(call: Call, key: Bytes, written: i64) -> Self {
-        let is_unchanged = Compare {
-            target: target::MOD,
-            key: key.clone(),
-            mod_revision: Some(written),
-            ..Compare::default()
-        };
-        let delete = DeleteRequest {
-            key,
-            ..DeleteRequest::default()
-        };
-        let txn = TxnRequest {
-            compare: vec![is_unchanged],
-            success: vec![Op::Delete(&delete).into()],
-            failure: Vec::new(),
-        };
-        Self(Some((call, txn)))
-    }
-
-    /// From now on it also spares the oldest claim. It may come late, when the client has taken the
-    /// lock in another way.
-    fn spare_holder(&mut self, own: &LeaderKey) {
-        if let Some((_, txn)) = self.0.as_mut().filter(|(_, txn)| txn.failure.is_empty()) {
-            let RangeRequest { key, range_end, .. } = claims(&own.name, order::NONE);
-            let is_oldest = Compare {
-                target: target::CREATE,
-                result: result::GREATER,
-                key,
-                range_end,
-                create_revision: Some(own.rev - 1),
-                ..Compare::default()
-            };
-            *txn = TxnRequest {
-                compare: vec![is_oldest],
-                success: Vec::new(),
-                failure: vec![Op::Txn(txn).into()],
-            };
-        }
+/// It may come late. So it spares a claim that another call has written since, and one that has
+/// become the oldest, which its client may have taken in another way.
+fn withdrawal(own: &LeaderKey, written: i64) -> TxnRequest {
+    let RangeRequest { key, range_end, .. } = claims(&own.name, order::NONE);
+    let is_oldest = Compare {
+        target: target::CREATE,
+        result: result::GREATER,
+        key,
+        range_end,
+        create_revision: Some(own.rev - 1),
+        ..Compare::default()
+    };
+    let is_unchanged = Compare {
+        target: target::MOD,
+        key: own.key.clone(),
+        mod_revision: Some(written),
+        ..Compare::default()
+    };
+    let delete = DeleteRequest {
+        key: own.key.clone(),
+        ..DeleteRequest::default()
+    };
+    let inner = TxnRequest {
+        compare: vec![is_unchanged],
+        success: vec![Op::Delete(&delete).into()],
+        failure: Vec::new(),
+    };
+    TxnRequest {
+        compare: vec![is_oldest],
+        success: Vec::new(),
+        failure: vec![Op::Txn(&inner).into()],
     }
 }
 
@@ -291,10 +282,7 @@ async fn enter(call: Call, claim: Claim) -> Result<(LeaderKey, Waiting)> {
         rev,
         lease,
     };
-    let mut waiting = Waiting::new(call, own.key.clone(), outcome.revision);
-    if rev < outcome.revision {
-        waiting.spare_holder(&own);
-    }
+    let waiting = Waiting(Some((call, withdrawal(&own, outcome.revision))));
     Ok((own, waiting))
 }
 
@@ -313,7 +301,6 @@ async fn acquire(call: &Call, claim: Claim) -> Result<(i64, LeaderKey)> {
                 return Ok((revision, own));
             }
             [first, before] if first.key == own.key => {
-                waiting.spare_holder(&own);
                 next_change(
                     call,
                     &[(&own.key, &Bytes::new()), (&before.key, &Bytes::new())],

@@ -95,9 +95,10 @@ impl Hashes {
             });
             let (equal, others): (Vec<_>, Vec<_>) = votes.partition(|(other, _)| *other == hash);
             let witnesses = |hash| others.iter().filter(|vote| **vote == (hash, true)).count();
-            if others
-                .iter()
-                .any(|(other, _)| witnesses(*other) >= majority)
+            if end > self.checked
+                && others
+                    .iter()
+                    .any(|(other, _)| witnesses(*other) >= majority)
             {
                 return cx.progress.differs(format!(
                     "the state of this node differs from that of a majority at offset {end}. See \
