@@ -42,7 +42,7 @@ fn r50_a_lease_deletes_its_keys_after_its_ttl() {
         "grant {ID: 1, TTL: 2}
          watch {key: a}
          put {key: a, lease: 1}
-         events 1 => [l/1] \n pause 500 \n quiet",
+         events 2 => [{}, {type: DELETE}]",
     );
     assert!(start.elapsed().as_secs() >= 2);
 }
@@ -147,5 +147,5 @@ fn a_cancelled_claim_that_holds_the_lock_stays_because_a_recipe_may_have_taken_i
     drop(call);
     pause(500);
     members.heal();
-    watcher.run("events 2 => [{}, {type: DELETE}]");
+    watcher.run("events 1 => [l/1] \n pause 500 \n quiet");
 }
