@@ -31,7 +31,7 @@ const REFUSED: [(&str, &str); 3] = [
         "auto-tls=false peer-auto-tls=false client-crl-file peer-crl-file cipher-suites cors=* \
          host-whitelist=* client-cert-allowed-hostname peer-cert-allowed-cn ca-file peer-ca-file \
          peer-cert-allowed-hostname peer-client-cert-file peer-client-key-file auth-token=simple \
-         root-password crl-file config",
+         root-password crl-file",
         "Ignoring it would weaken security. Remove it if you can do without it",
     ),
     (
@@ -127,8 +127,14 @@ impl Flags {
         flags.check_ignored().map(|()| flags)
     }
 
-    /// An unknown variable may be meant as the authority that a side with TLS lacks.
+    /// An unknown variable may be meant as the missing file, or as the authority that TLS lacks.
     fn check_ignored(&self) -> Result<(), String> {
+        let is_file = |name: &&String| name.to_uppercase().starts_with("ETCD_CONF");
+        if let Some(name) = self.ignored.iter().find(is_file)
+            && self.text("config-file").is_empty()
+        {
+            return Err(format!("{name} is unknown. Did you mean ETCD_CONFIG_FILE?"));
+        }
         let is_guard = |name: &&String| {
             !name.contains("TOKEN")
                 && name.to_uppercase().split('_').any(|word| {

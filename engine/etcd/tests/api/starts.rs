@@ -39,6 +39,7 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
         "ETCD_TRUSTED_CA",
         "ETCD_CLIENT_AUTH",
         "ETCD_CONFIG",
+        "etcd_config_file",
         "etcd_trusted_ca_file",
     ] {
         assert!(
