@@ -25,7 +25,7 @@ const LIMITS: Limits = Limits {
     frame_bytes_max: 2048,
     unflushed_bytes_max: 8 * 1024,
 };
-/// Of 1000 turns of a state, those that come up to some seconds late.
+/// This many of 1000 turns of a state come up to some seconds late.
 const STALLS_PER_MILLE: u64 = 1;
 
 fn result_of<T>(pending: &mut Pending<T>) -> Option<Result<T, Error>> {

@@ -11,7 +11,7 @@ use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// What all nodes share.
+/// All nodes share this.
 pub(crate) struct Program {
     pub(crate) subject: Box<dyn Subject>,
     pub(crate) calls: Calls,

@@ -36,7 +36,7 @@ use turn::Parts;
 
 /// The agent of one node.
 pub struct Agent {
-    /// What the driver must pass on.
+    /// The driver must pass this on.
     pub out: Outbox,
     setup: Setup,
     progress: Arc<Progress>,

@@ -66,7 +66,7 @@ pub enum Report {
     Failed(String),
 }
 
-/// What the agent and the applier tell each other and the program, without a message.
+/// The agent, the applier and the program share these facts without a message.
 #[derive(Default)]
 pub struct Progress {
     /// The agent's status. It changes seldom.

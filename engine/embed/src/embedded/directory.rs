@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// The configuration for commands that work on the directory, such as `quorate recover`.
 const COMMANDS_FILE: &str = "commands.properties";
 
-/// What a start does with a directory that has no log.
+/// The choice of a start for a directory that has no log.
 #[derive(Clone, Debug)]
 pub(super) enum IfEmpty {
     Refuse,

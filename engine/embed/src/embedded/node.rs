@@ -31,7 +31,7 @@ struct Handle {
     thread: Option<JoinHandle<()>>,
 }
 
-/// What the handles share with the node's first thread.
+/// The handles share this with the node's first thread.
 struct Life {
     link: Arc<Link>,
     /// Why calls are refused.

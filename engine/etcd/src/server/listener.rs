@@ -30,7 +30,7 @@ pub struct Port {
     pub offer: Offer,
 }
 
-/// What all ports share.
+/// All ports share this.
 pub struct Server {
     member: Arc<Member>,
     budget: Arc<Budget>,

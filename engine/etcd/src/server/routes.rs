@@ -18,7 +18,7 @@ const NO_MEMBER_CALLS: &str = "quorate-etcd has another way: start a new member 
 const NO_USERS: &str = "quorate-etcd has no users and roles. Restrict clients by their \
     certificates, with --trusted-ca-file. See docs/etcd.md";
 
-/// What a port serves beside the pages.
+/// The calls that a port serves beside the pages.
 #[derive(Clone, Copy)]
 pub struct Offer {
     pub grpc: bool,

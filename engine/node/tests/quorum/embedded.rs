@@ -13,6 +13,17 @@ fn run(line: &str, input: &str) -> Finished {
     quorate(&line.split('|').collect::<Vec<_>>(), input, s(60))
 }
 
+fn recover(quorum: &Quorum) {
+    run(
+        &format!(
+            "recover|--dir={0}|--config={0}/commands.properties",
+            quorum.dir(0).display()
+        ),
+        "",
+    )
+    .expect_success();
+}
+
 #[test]
 fn clients_see_the_commands_and_append_only_admitted_records() {
     let quorum = Quorum::of(1);
@@ -107,14 +118,7 @@ fn a_recovered_survivor_keeps_the_state() {
     quorum.fill(0, &nodes[0]);
     let total = add(&nodes[0]);
     drop(nodes);
-    run(
-        &format!(
-            "recover|--dir={0}|--config={0}/commands.properties",
-            quorum.dir(0).display()
-        ),
-        "",
-    )
-    .expect_success();
+    recover(&quorum);
     let survivor = quorum.start(0, None);
     assert_eq!(
         survivor.read(|state| (state.count, state.backups)).wait(),
@@ -155,14 +159,7 @@ fn nodes_propose_over_mutual_tls_and_a_node_without_it_cannot() {
 fn own_files_that_are_ahead_of_a_recovered_log_are_refused() {
     let quorum = Quorum::of(1);
     let end = quorum.start(0, None).propose("+1").wait().unwrap().offset + 1;
-    run(
-        &format!(
-            "recover|--dir={0}|--config={0}/commands.properties",
-            quorum.dir(0).display()
-        ),
-        "",
-    )
-    .expect_success();
+    recover(&quorum);
     let start = |stored_end| {
         Node::start(
             quorum.config(0),

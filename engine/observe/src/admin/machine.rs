@@ -1,4 +1,4 @@
-//! What the admin listener shows of an embedded state machine.
+//! The check and the metrics of an embedded state machine.
 
 use super::exposition::{Exposition, Kind};
 use super::health::Check;

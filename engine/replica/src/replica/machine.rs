@@ -1,4 +1,4 @@
-//! What a replica does for a state machine: it appends its records, lends it committed batches,
+//! A replica serves a state machine: it appends its records, lends it committed batches,
 //! and makes snapshots of its state. The package `quorate-state` decides when.
 
 use super::reads::PendingRead;

@@ -1,4 +1,4 @@
-//! What each part of the agent works with in a turn.
+//! The inputs and outputs of each part of the agent in a turn.
 
 use crate::order::{Order, Progress, Step, WINDOW_BYTES};
 use crate::spec::Spec;
@@ -29,7 +29,7 @@ pub struct Limits {
     pub unflushed_bytes_max: usize,
 }
 
-/// What the driver must pass on after each turn of the agent.
+/// The driver must pass this on after each turn of the agent.
 #[derive(Default)]
 pub struct Outbox {
     /// To the applier.
@@ -76,7 +76,7 @@ impl Outbox {
     }
 }
 
-/// Who leads, as the replica knows it.
+/// The leadership, as the replica knows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct View {
     pub epoch: Epoch,
