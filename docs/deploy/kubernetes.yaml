@@ -1,42 +1,8 @@
-# Three voters in the namespace quorate. Set the image and the cluster id: see README.md.
+# Three voters in the namespace quorate. Set the image: see README.md.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: quorate
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: quorate
-  namespace: quorate
-data:
-  quorate-0.properties: |
-    node.id=0
-    process.roles=controller
-    controller.quorum.voters=0@quorate-0.quorate.quorate.svc:9093,1@quorate-1.quorate.quorate.svc:9093,2@quorate-2.quorate.quorate.svc:9093
-    listeners=CLIENT://:9092,CONTROLLER://:9093
-    advertised.listeners=CLIENT://quorate-0.quorate.quorate.svc:9092
-    controller.listener.names=CONTROLLER
-    admin.listener=:9644
-    log.dirs=/var/lib/quorate
-  quorate-1.properties: |
-    node.id=1
-    process.roles=controller
-    controller.quorum.voters=0@quorate-0.quorate.quorate.svc:9093,1@quorate-1.quorate.quorate.svc:9093,2@quorate-2.quorate.quorate.svc:9093
-    listeners=CLIENT://:9092,CONTROLLER://:9093
-    advertised.listeners=CLIENT://quorate-1.quorate.quorate.svc:9092
-    controller.listener.names=CONTROLLER
-    admin.listener=:9644
-    log.dirs=/var/lib/quorate
-  quorate-2.properties: |
-    node.id=2
-    process.roles=controller
-    controller.quorum.voters=0@quorate-0.quorate.quorate.svc:9093,1@quorate-1.quorate.quorate.svc:9093,2@quorate-2.quorate.quorate.svc:9093
-    listeners=CLIENT://:9092,CONTROLLER://:9093
-    advertised.listeners=CLIENT://quorate-2.quorate.quorate.svc:9092
-    controller.listener.names=CONTROLLER
-    admin.listener=:9644
-    log.dirs=/var/lib/quorate
 ---
 apiVersion: v1
 kind: Service
@@ -87,6 +53,7 @@ spec:
         app.kubernetes.io/name: quorate
     spec:
       automountServiceAccountToken: false
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -104,15 +71,20 @@ spec:
                   app.kubernetes.io/name: quorate
       containers:
         - name: quorate
-          image: &image quorate:local
+          image: quorate:local
           args:
-            - server
-            - --config=/etc/quorate/$(POD_NAME).properties
-          env: &env
-            - name: POD_NAME
+            - start
+            - --id=$(POD_INDEX)
+            - --dir=/var/lib/quorate
+            - --voters=0@quorate-0.quorate.quorate.svc:9093,1@quorate-1.quorate.quorate.svc:9093,2@quorate-2.quorate.quorate.svc:9093
+            - --listen=:9092
+            - --listen-peers=:9093
+            - --set=admin.listener=:9644
+          env:
+            - name: POD_INDEX
               valueFrom:
                 fieldRef:
-                  fieldPath: metadata.name
+                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
           ports:
             - {name: client, containerPort: 9092}
             - {name: controller, containerPort: 9093}
@@ -126,30 +98,13 @@ spec:
             timeoutSeconds: 5
           resources:
             requests: {cpu: 500m, memory: 1Gi}
-          securityContext: &security
+          securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-          volumeMounts: &mounts
-            - {name: config, mountPath: /etc/quorate, readOnly: true}
+          volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
-      # Remove this list when the quorum runs. It would also format the replacement of a lost volume.
-      initContainers:
-        - name: format
-          image: *image
-          args:
-            - format
-            - --config=/etc/quorate/$(POD_NAME).properties
-            - --cluster-id=CLUSTER_ID
-            - --ignore-formatted
-          env: *env
-          securityContext: *security
-          volumeMounts: *mounts
-      volumes:
-        - name: config
-          configMap:
-            name: quorate
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -29,6 +29,15 @@ pub(super) fn is_default(described: &[DescribedConfig], key: &Key, value: u64) -
     found.is_some_and(|one| one.config_source == DEFAULT && one.value == Some(value.to_string()))
 }
 
+/// The value of a key, if the configuration sets it.
+pub(super) fn given<'a>(described: &'a [DescribedConfig], key: &Key) -> Option<&'a str> {
+    let found = described.iter().find(|one| one.name == key.name);
+    found
+        .filter(|one| one.config_source == FILE)?
+        .value
+        .as_deref()
+}
+
 /// All keys. A secret, and a default that is derived from other keys, has no value.
 pub(super) fn describe(values: &Values) -> Vec<DescribedConfig> {
     let describe = |key: &&'static Key| {

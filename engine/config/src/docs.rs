@@ -6,7 +6,26 @@ use std::fmt::Write as _;
 const HEAD: &str = "\
 # Configuration
 
-`quorate server --config FILE` reads one file in Java's `.properties` format. The file may be in
+`quorate start` takes a key from `--set KEY=VALUE`, else from a variable, else from the file of
+`--config`. The variable `QUORATE_LOG_MAX_BYTES` sets `log.max.bytes`, and `QUORATE_CORES` sets
+`quorate.cores`. In its name, `__` stands for `_` and `___` for `-`. Other users of the machine can
+read a command line, so keep passwords out of `--set`.
+
+| flag of `quorate start` | its variable | the keys that it stands for |
+|---|---|---|
+| `--id` | `QUORATE_ID` | `node.id` |
+| `--dir` | `QUORATE_DIR` | `metadata.log.dir` |
+| `--voters` | `QUORATE_VOTERS` | `controller.quorum.voters` |
+| `--join` | `QUORATE_JOIN` | `controller.quorum.bootstrap.servers` |
+| `--listen` | `QUORATE_LISTEN` | the listener `CLIENT` in `listeners` |
+| `--listen-peers` | `QUORATE_LISTEN_PEERS` | the listener `CONTROLLER` in `listeners` |
+| `--config` | `QUORATE_CONFIG` | |
+
+The command needs no `process.roles` and no `controller.listener.names`. It refuses a flag whose key
+has another value elsewhere, and a variable that resembles a key but is none. Other `QUORATE_*`
+variables get a warning.
+
+`quorate server --config FILE` reads only the file, in Java's `.properties` format. It may be in
 UTF-8, in Latin-1, or in UTF-16 with a byte-order mark. Keys that Kafka has too keep Kafka's
 meaning, unless their row says otherwise. All other keys are Quorate's own.
 

@@ -181,7 +181,8 @@ pub fn parse_remotes(text: &str) -> Result<Vec<Endpoint>, ValueFault> {
 ///
 /// # Errors
 /// The first item that is none, an id or an address that is listed twice.
-pub(super) fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
+#[doc(hidden)]
+pub fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
     let voter = |item: &str| -> Result<Voter, ValueFault> {
         if let Some(id) = item.parse::<NodeId>().ok().filter(|id| *id >= 0) {
             let (key, endpoint) = (ReplicaKey::of(id), Endpoint::unknown());
@@ -304,7 +305,9 @@ fn split_prefix<'a>(
 }
 
 /// Whether a host stands for all interfaces.
-pub(super) fn is_wildcard(host: &str) -> bool {
+#[doc(hidden)]
+#[must_use]
+pub fn is_wildcard(host: &str) -> bool {
     matches!(host, "" | "0.0.0.0" | "::")
 }
 

@@ -232,6 +232,10 @@ keys! {
         Kind::Text("the path of one directory"),
         Derived("as `log.dirs`"),
         "The data directory. This key overrides `log.dirs`.";
+    ANY_FILE_SYSTEM = "log.dirs.any.file.system", Kind::Bool, Value("false"),
+        "Whether the node also starts on a file system that may lose acknowledged records, such as \
+         tmpfs or a shared folder of a virtual machine. It then logs a warning. \
+         [operations.md](operations.md#file-systems) lists the file systems and their risks.";
     VOTERS = "controller.quorum.voters" also "quorum.voters",
         Kind::Text("id@host:port or id, separated by commas"),
         Derived("must be given unless controller.quorum.bootstrap.servers is"),
@@ -247,6 +251,10 @@ keys! {
          voters. Without `controller.quorum.voters` they are all that a node needs. They may \
          belong to observers or to a load balancer. If none of them knows the leader, the node \
          also asks the voters that it knows.";
+    FOUNDING = "quorum.founding", Kind::OneOf(&["majority", "all"]), Value("majority"),
+        "The voters that must run, with empty directories, for a new quorum to begin. With all, \
+         the first leader writes their directory ids into the log, and a later empty directory \
+         only observes. Set the same value on all first voters. `quorate start` always uses all.";
     ELECTION_TIMEOUT = "controller.quorum.election.timeout.ms" also "quorum.election.timeout.ms",
         ms(1),
         Value("1000"),

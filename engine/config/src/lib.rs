@@ -19,18 +19,23 @@ mod listeners;
 pub mod meta_properties;
 mod released;
 mod security;
+#[doc(hidden)]
+pub mod sources;
 mod unknown;
 pub mod uuid;
 mod values;
+mod variables;
 
 pub use endpoints::{ValueFault, parse_endpoint, parse_first_voters, parse_remote, parse_remotes};
+#[doc(hidden)]
+pub use endpoints::{is_wildcard, parse_voters};
 pub use error::ConfigError;
 pub use listeners::Listener;
 pub use released::*;
 
 use error::Faults;
 use listeners::WildcardHosts;
-use quorate_properties::{text_of, with_home};
+use quorate_properties::{PropertiesError, Property, entries, text_of, with_home};
 use quorate_raft::{Endpoint, HandOver, NodeId, SlowDisk, Voter, VoterSet};
 use quorate_replica::client_service::BatchRules;
 use quorate_ring::Facility;
@@ -192,6 +197,31 @@ impl ServerConfig {
         described::is_default(&self.described, &keys::FETCH_TIMEOUT, self.fetch_timeout_ms)
     }
 
+    /// `log.dirs.any.file.system`
+    #[doc(hidden)]
+    #[must_use]
+    pub fn takes_any_file_system(&self) -> bool {
+        self.has_word(&keys::ANY_FILE_SYSTEM, "true")
+    }
+
+    /// `quorum.founding` is `all`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn founds_with_all(&self) -> bool {
+        self.has_word(&keys::FOUNDING, "all")
+    }
+
+    /// Whether the operator has chosen the admin listener.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sets_admin_listener(&self) -> bool {
+        described::given(&self.described, &keys::ADMIN_LISTENER).is_some()
+    }
+
+    fn has_word(&self, key: &keys::Key, word: &str) -> bool {
+        described::given(&self.described, key).is_some_and(|own| own.eq_ignore_ascii_case(word))
+    }
+
     /// Reads and checks the configuration file at `path`.
     ///
     /// # Errors
@@ -209,14 +239,8 @@ impl ServerConfig {
             path: path.to_owned(),
             source,
         };
-        Self::on_this_host(path, &text_of(&fs::read(path).map_err(read)?))
-    }
-
-    /// The same for a text. `path` is for messages.
-    #[doc(hidden)]
-    pub fn on_this_host(path: &Path, text: &str) -> Result<(Self, Vec<String>), ConfigError> {
-        let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        Self::read(path, text, host_name.trim())
+        let text = text_of(&fs::read(path).map_err(read)?);
+        Self::read(path, entries(&text), &host_name())
     }
 
     /// The configuration that `text` says. `path` is for messages; `host_name` is advertised for
@@ -225,12 +249,16 @@ impl ServerConfig {
     /// # Errors
     /// As [`ServerConfig::from_file`].
     pub fn from_text(path: &Path, text: &str, host_name: &str) -> Result<Self, ConfigError> {
-        Self::read(path, text, host_name).map(|(config, _)| config)
+        Self::read(path, entries(text), host_name).map(|(config, _)| config)
     }
 
-    fn read(path: &Path, text: &str, host_name: &str) -> Result<(Self, Vec<String>), ConfigError> {
+    fn read(
+        path: &Path,
+        entries: impl Iterator<Item = Result<Property, PropertiesError>>,
+        host_name: &str,
+    ) -> Result<(Self, Vec<String>), ConfigError> {
         let mut faults = Faults::default();
-        let values = Values::new(path, text, &mut faults);
+        let values = Values::new(path, entries, &mut faults);
         // Each required key is named, also one that is read only after another.
         for key in keys::ALL {
             faults.note(values.text(key));
@@ -266,6 +294,9 @@ impl ServerConfig {
         );
         // Accepted for Kafka's sake; the number is checked and has no effect.
         faults.take(values.set_int::<u64>(&keys::APPEND_LINGER));
+        // This struct is released, so methods read these keys from `described`.
+        faults.take(values.bool(&keys::ANY_FILE_SYSTEM));
+        faults.take(values.one_of(&keys::FOUNDING, &[("majority", ()), ("all", ())]));
         let config = Self {
             path: values.path().to_owned(),
             node_id,
@@ -392,6 +423,12 @@ impl ServerConfig {
     }
 }
 
+/// The name of this machine; empty if it has none.
+fn host_name() -> String {
+    let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    name.trim().to_owned()
+}
+
 const IO_ENGINES: &[(&str, IoEngine)] = &[
     ("auto", IoEngine::Auto),
     ("uring", IoEngine::Uring),
@@ -463,7 +500,7 @@ fn check_roles(values: &Values) -> Result<(), ConfigError> {
 }
 
 fn read_voters(values: &Values) -> Result<VoterSet, ConfigError> {
-    let voters = parsed(values, &keys::VOTERS, endpoints::parse_voters)?;
+    let voters = parsed(values, &keys::VOTERS, parse_voters)?;
     Ok(voters.unwrap_or_default())
 }
 

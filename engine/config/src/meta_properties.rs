@@ -5,7 +5,7 @@
 //! start.
 
 pub use quorate_net::raft_wire::CLUSTER_FROM_QUORUM as FROM_QUORUM;
-use quorate_storage::{FileDisk, replace_file, write_synced};
+use quorate_storage::{Disk, FileDisk, replace_file, write_synced};
 use time::UtcDateTime;
 
 /// This file keeps an embedded node from starting again with a state that differs.
@@ -16,7 +16,7 @@ use crate::uuid;
 use quorate_properties as properties;
 use quorate_properties::{PropertiesError, text_of};
 use quorate_raft::NodeId;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
@@ -213,7 +213,7 @@ pub fn write_durably(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
 
 /// Makes what was created or renamed in `dir` durable.
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
+    FileDisk.sync_dir(dir)
 }
 
 /// `java.util.Date.toString` in UTC: `Mon Nov 30 16:47:11 UTC 2026`.

@@ -431,7 +431,11 @@ fn segment_size_above_one_gib_is_reduced_with_a_warning() {
     let key = "metadata.log.segment.bytes";
     let read = |line: String| {
         let text = format!("{MINIMAL}{line}\n");
-        ServerConfig::read(Path::new("server.properties"), &text, "host.example")
+        ServerConfig::read(
+            Path::new("server.properties"),
+            entries(&text),
+            "host.example",
+        )
     };
     for name in [key.to_owned(), format!("internal.{key}")] {
         let (config, warnings) = read(format!("{name}=2000000000")).unwrap();

@@ -6,8 +6,7 @@
 use super::error::{Faults, stray_text};
 use super::keys::{self, Absent, Key, Kind};
 use super::{ConfigError, ValueFault};
-use quorate_properties as properties;
-use quorate_properties::{Property, with_home};
+use quorate_properties::{PropertiesError, Property, with_home};
 use quorate_security::{LOGIN_KEYS, STORE_KEYS};
 use quorate_storage::LogConfig;
 use std::collections::BTreeMap;
@@ -65,7 +64,7 @@ fn reduce_segment_size(
 }
 
 /// The key of a listener as it is kept, if it is one of those that listeners have.
-fn listener_key(name: &str) -> Option<String> {
+pub(super) fn listener_key(name: &str) -> Option<String> {
     let (listener, key) = name.strip_prefix("listener.name.")?.split_once('.')?;
     // Also that of one mechanism.
     let is_login = key.ends_with(".sasl.jaas.config");
@@ -89,8 +88,12 @@ fn check_repeated(path: &Path, earlier: &Property, property: Property) -> Result
 }
 
 impl Values {
-    /// Matches the entries of `text` with the table. Lines that do not match go to `faults`.
-    pub(super) fn new(path: &Path, text: &str, faults: &mut Faults) -> Self {
+    /// Matches the entries with the table. Those that do not match go to `faults`.
+    pub(super) fn new(
+        path: &Path,
+        entries: impl Iterator<Item = Result<Property, PropertiesError>>,
+        faults: &mut Faults,
+    ) -> Self {
         let syntax = |source| ConfigError::Syntax {
             path: path.to_owned(),
             source,
@@ -101,7 +104,7 @@ impl Values {
             of_listeners: BTreeMap::new(),
             warnings: Vec::new(),
         };
-        for entry in properties::entries(text) {
+        for entry in entries {
             let Some(mut property) = faults.note(entry.map_err(syntax)) else {
                 continue;
             };

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 const VOTERS: u8 = 3;
-const BASE_PORT: u16 = 9092;
+pub(super) const BASE_PORT: u16 = 9092;
 const PROPERTIES: &str = "server.properties";
 /// In the directory of the quorum: the ids of the voters that were removed, one in a line.
 const REMOVED: &str = "removed-voters";

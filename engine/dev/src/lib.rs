@@ -9,6 +9,7 @@
 
 mod access_files;
 pub mod certs;
+mod default_servers;
 mod layout;
 mod plan;
 mod released;
@@ -19,6 +20,7 @@ mod supervisor;
 mod table;
 mod voter;
 
+pub use default_servers::default_servers;
 use layout::{Layout, VoterPlan};
 use quorate_config::format::FormatError;
 use quorate_config::{ConfigError, ServerConfig};

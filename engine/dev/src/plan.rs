@@ -9,7 +9,7 @@ use quorate_raft::{Endpoint, NodeId};
 use std::path::{Path, PathBuf};
 
 /// Distance of a voter's peer port from its client port.
-const PEER_PORTS: u16 = 100;
+pub(super) const PEER_PORTS: u16 = 100;
 /// Distance of its admin port.
 const ADMIN_PORTS: u16 = 150;
 /// With a higher one the client port would be the peer port of another voter.

@@ -1,7 +1,7 @@
 //! A small controller in the sense of KIP-595. Workers register and send heartbeats. The leader
 //! assigns partitions, and fences the workers that are silent.
 //!
-//! Run it as `partition_controller ID VOTERS`, the first time with `new`. Any node takes these
+//! Run it as `partition_controller ID VOTERS`. Any node takes these
 //! lines:
 //!
 //! ```text
@@ -187,11 +187,9 @@ fn serve(node: &Node<Controller>, line: &str) -> Result<String, Box<dyn std::err
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let arg = |n| std::env::args().nth(n).ok_or("usage: ID VOTERS [new]");
-    let mut config = Config::new(format!("data-{}", arg(1)?), arg(1)?.parse()?, &arg(2)?);
-    if arg(3).is_ok_and(|word| word == "new") {
-        config = config.format_if_empty();
-    }
+    let arg = |n| std::env::args().nth(n).ok_or("usage: ID VOTERS");
+    let config = Config::new(format!("data-{}", arg(1)?), arg(1)?.parse()?, &arg(2)?);
+    let config = config.format_if_empty().found_with_all();
     let node = Node::start(config, Controller::default())?;
     let own = node.clone();
     thread::spawn(move || control(&own));

@@ -1,4 +1,4 @@
-//! A counter on three nodes. Run it as `replicated_counter ID VOTERS`, the first time with `new`.
+//! A counter on three nodes. Run it as `replicated_counter ID VOTERS`.
 
 use quorate_engine::{Committed, Config, Node, Save, Snapshot, StateMachine};
 use std::io::{self, Read};
@@ -25,12 +25,9 @@ impl StateMachine for Counter {
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let arg = |n| std::env::args().nth(n).ok_or("usage: ID VOTERS [new]");
-    let mut config = Config::new(format!("data-{}", arg(1)?), arg(1)?.parse()?, &arg(2)?);
-    if arg(3).is_ok_and(|word| word == "new") {
-        config = config.format_if_empty();
-    }
-    let node = Node::start(config, Counter(0))?;
+    let arg = |n| std::env::args().nth(n).ok_or("usage: ID VOTERS");
+    let config = Config::new(format!("data-{}", arg(1)?), arg(1)?.parse()?, &arg(2)?);
+    let node = Node::start(config.format_if_empty().found_with_all(), Counter(0))?;
     for line in io::stdin().lines() {
         println!("{:?}", node.propose(line?).wait().map(|done| done.output));
     }

@@ -1,5 +1,6 @@
 //! The queues between the program's threads, the raft loop and the thread of the state.
 
+use crate::machine::file_system::FileSystem;
 use crate::process::Controls;
 use crossbeam_queue::{ArrayQueue, SegQueue};
 use quorate_security::Guard;
@@ -17,6 +18,7 @@ pub(crate) struct Link {
     pub spare_orders: ArrayQueue<Vec<Order>>,
     pub controls: OnceLock<Controls>,
     pub guard: OnceLock<Arc<Guard>>,
+    pub file_system: OnceLock<FileSystem>,
 }
 
 impl Link {
@@ -29,6 +31,7 @@ impl Link {
             spare_orders: ArrayQueue::new(4),
             controls: OnceLock::new(),
             guard: OnceLock::new(),
+            file_system: OnceLock::new(),
         })
     }
 
@@ -46,6 +49,8 @@ pub(crate) struct LoopEnd {
     pub orders: Sender<Vec<Order>>,
     /// Ends `Node::start`.
     pub begun: Option<Arc<Promise<()>>>,
+    /// The system has just chosen the ports of the voters, so no older quorum can call them.
+    pub has_new_addresses: bool,
 }
 
 /// Why a node has stopped without a fault.

@@ -46,6 +46,7 @@ fn main() -> ExitCode {
         report(panic);
         std::process::abort();
     }));
+    quorate_engine::use_built_in_resolver();
     run().map_or_else(
         |error| {
             eprintln!("quorate-etcd: {error}");

@@ -121,6 +121,10 @@ fn open_ports(wanted: &[(Url, Offer)], tls: Option<Arc<Acceptor>>) -> Result<Vec
         let sockets = bind(url).map_err(|error| {
             format!("cannot listen on {url}: {error}. Free it, or name another URL")
         })?;
+        let chosen = sockets.iter().filter(|_| url.port == 0);
+        for address in chosen.filter_map(|socket| socket.local_addr().ok()) {
+            tracing::info!(%address, "{url} has taken a free port");
+        }
         ports.extend(sockets.into_iter().map(|socket| Port {
             socket,
             tls: tls.clone().filter(|_| url.is_tls),

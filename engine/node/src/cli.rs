@@ -23,6 +23,7 @@ mod reassignment;
 mod recover;
 mod security;
 mod snapshot;
+mod start;
 mod tail;
 mod transfer;
 mod voters;
@@ -87,6 +88,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
     }
     let done = match command {
         Command::Dev(args) => node::dev(args, logging),
+        Command::Start(args) => return start::run(&args),
         Command::Format(args) => node::format(&args),
         Command::RandomUuid => node::random_uuid(),
         Command::Server(args) => node::server(&args),

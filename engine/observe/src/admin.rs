@@ -78,6 +78,16 @@ pub struct Facts {
     pub client_loops: usize,
 }
 
+/// The file system of the log.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct FileSystemFacts {
+    /// Such as `ext4`.
+    pub name: String,
+    /// The label of the guarantee that it lacks.
+    pub risk: Option<&'static str>,
+}
+
 /// What several threads write.
 #[derive(Clone, Default)]
 pub struct Shared {
@@ -148,6 +158,7 @@ pub fn prepare(
     sockets: Vec<TcpListener>,
     admin: Admin,
     traffic: Arc<Traffic>,
+    file_system: FileSystemFacts,
     log_queue: fn() -> LogQueue,
     is_over: fn() -> bool,
 ) -> io::Result<impl FnOnce() + Send> {
@@ -156,6 +167,7 @@ pub fn prepare(
         files: FileCounter::start(admin.facts.log_dir.clone())?,
         admin,
         traffic,
+        file_system,
         log_queue,
         history: History::default(),
         asked: None,
@@ -167,8 +179,8 @@ pub fn prepare(
 struct Listener {
     admin: Admin,
     traffic: Arc<Traffic>,
+    file_system: FileSystemFacts,
     log_queue: fn() -> LogQueue,
-
     files: FileCounter,
     history: History,
     /// When the state was asked for last, and what came of it.
@@ -274,6 +286,7 @@ impl Listener {
             now: now.instant,
             wall_ms: now.wall_ms,
             facts: &self.admin.facts,
+            file_system: &self.file_system,
             metrics: &self.admin.metrics,
             shared: &self.admin.shared,
             traffic: &self.traffic,

@@ -38,7 +38,14 @@ pub(crate) mod admin_start {
             waiting: waiting_lines(),
             dropped: dropped_lines(),
         };
-        let serve = prepare(sockets, admin, traffic, log_queue, || false)?;
+        let serve = prepare(
+            sockets,
+            admin,
+            traffic,
+            Default::default(),
+            log_queue,
+            || false,
+        )?;
         std::thread::Builder::new()
             .name("admin".into())
             .spawn(serve)

@@ -65,8 +65,8 @@ fn describe(refused: &RefusedPeer, voters: &VoterSet) -> String {
              acknowledged. Stop it and format its data directory {its_directory} again"
         ),
         RefusalReason::OtherVoters => format!(
-            "node {id} at {its_address} is refused: its controller.quorum.voters lists the ids \
-             {:?}, but this node's lists {:?}. Correct the wrong list and restart that node",
+            "node {id} at {its_address} is refused: its --voters or controller.quorum.voters lists \
+             the ids {:?}, but this node's lists {:?}. Correct the wrong list and restart that node",
             refused.voters,
             ids(voters)
         ),

@@ -90,8 +90,10 @@ impl Raft {
         if self.has_voters_in_log() {
             return self.why_copy(now, sender?, request);
         }
+        // A process keeps the list of its start, also after its log has named the voters.
         if let Some(sender) = sender
             && self.has_other_voters(sender)
+            && !self.is_from_logged_voters()
         {
             return Some((RefusalReason::OtherVoters, sender.replica));
         }
@@ -120,6 +122,7 @@ impl Raft {
             return Some((reason, replica));
         }
         let refused = match request {
+            Request::Vote(_) if self.founds_with_all() => None,
             Request::Vote(vote) => self.check_candidate(now, replica, start, vote.pre_vote),
             Request::Fetch(fetch) if self.check_fetch(fetch).is_none() => {
                 let endpoint = sender.map(|sender| &sender.endpoint);
@@ -441,10 +444,12 @@ impl Raft {
             return true;
         };
         let (responding, has_other_voters) = (responding.clone(), *has_other_voters);
-        let reason = if has_other_voters {
+        let reason = if has_other_voters && !self.is_from_logged_voters() {
             Some(RefusalReason::OtherVoters)
-        } else {
+        } else if is_vote {
             self.check_voter(now, from, &responding, true)
+        } else {
+            None
         };
         if let Some(reason) = reason {
             self.refuse_process(now, reason, responding.replica, Some(&responding), out);
@@ -463,7 +468,8 @@ impl Raft {
     ) -> Option<RefusalReason> {
         let ReplicaKey { id, directory_id } = responding.replica;
         // A Vote request names the directory, if the log does: another one refuses it by itself.
-        if id != from || self.voters().get(id).is_none() {
+        // And no directory holds an id before all voters have begun the quorum.
+        if id != from || self.voters().get(id).is_none() || self.founds_with_all() {
             return None;
         }
         if self.may_be_emptied(id, is_vote) || is_vote && self.is_vote_of_empty_log_unsafe() {

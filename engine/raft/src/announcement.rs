@@ -45,6 +45,7 @@ impl Raft {
         if request.voter.is_some_and(|key| !self.is_meant(key)) {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
+        self.on_holders_named(&request.holders);
         if !self.learn_holders(now, &request.holders) {
             // The leader asks again, and may rely on it then.
             return Err(ErrorCode::REQUEST_TIMED_OUT);

@@ -53,7 +53,7 @@ impl Raft {
         Candidate {
             stood_at: now,
             election_deadline: self.random_election_deadline(now),
-            tally: Tally::new(self.voters(), self.local_id()),
+            tally: self.new_tally(),
             lost: false,
             untold: Vec::new(),
         }

@@ -12,6 +12,7 @@
 
 use crate::addresses::Found;
 use crate::error_code::ErrorCode;
+use crate::founding::Founding;
 use crate::identity::Introduction;
 use crate::message::{FetchRequest, LeaderInfo, Request};
 use crate::mutant::Mutant;
@@ -150,7 +151,13 @@ impl Raft {
         let servers = self.config.bootstrap.iter().map(|peer| &peer.endpoint);
         let voters = self.other_voters().filter_map(|id| self.address_of(id));
         let hints = self.discovery.hints.iter().map(|(endpoint, _)| endpoint);
-        let all = servers.chain(voters).chain(&self.leader_endpoint);
+        // The list of a node that formats itself also serves it as bootstrap servers.
+        let listed = self.config.voters.voters().iter().map(|one| &one.endpoint);
+        let listed = listed.filter(|one| one.is_known() && self.founders.rule != Founding::Ordered);
+        let all = servers
+            .chain(voters)
+            .chain(listed)
+            .chain(&self.leader_endpoint);
         all.chain(hints)
             .filter(|endpoint| **endpoint != self.config.local_endpoint)
             .cloned()

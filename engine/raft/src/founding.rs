@@ -1,76 +1,318 @@
-//! A voter that formats itself cannot tell its first start from a lost disk. So it begins no quorum
-//! before it has listened for one, and none after it has heard of one.
+//! How a quorum begins whose voters format themselves.
+//!
+//! Such a voter cannot tell its first start from a lost disk. So it begins no quorum before it has
+//! listened for one, and none after it has heard of one. Its directory is a *newcomer* until the
+//! log names the voters, or a leader of fixed voters counts it.
+//!
+//! With [`Founding::All`], a newcomer wins an election only with the votes of all listed voters,
+//! and each of them must be a newcomer with the same list. The winner writes their directory ids
+//! into the log before any other record can follow. From then on only those directories vote, so
+//! an emptied voter observes. A crash in between leaves either a log that names the voters, whose
+//! owner a majority can elect, or newcomers that vote again.
 
-use crate::raft::Raft;
+use crate::identity::Holder;
+use crate::message::VoteRequest;
+use crate::mutant::Mutant;
+use crate::output::Outputs;
+use crate::progress::Progress;
+use crate::quorum::Tally;
+use crate::raft::{Raft, State};
 use crate::stamp::Stamp;
-use crate::types::{Epoch, Instant, OffsetAndEpoch};
+use crate::types::{DirectoryId, Epoch, Instant, NodeId, Offset, Voter, VoterSet};
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
-/// Whether a voter without records may begin a quorum.
+/// Processes whose lists are remembered.
+const MET_MAX: usize = 64;
+
+/// Which voters without records may begin a quorum.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Founding {
+    /// A majority, at once: an operator has formatted each voter.
+    #[default]
+    Ordered,
+    /// A majority that hears of no quorum.
+    Majority,
+    /// All listed voters together, if they hear of no quorum.
+    All,
+}
+
+/// Why a node keeps a new quorum from beginning.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Founding {
-    /// An operator has formatted this voter.
-    Ordered,
-    /// Its program has formatted it.
-    Listening,
-    /// Its quorum exists already.
-    Barred,
+pub enum Awaited {
+    /// It does not respond.
+    Silent,
+    /// It waits for other voters, or for other addresses.
+    OtherList,
+    /// It has records, knows of a quorum, or follows another rule.
+    NotFounding,
+}
+
+/// What a replica knows of the beginning of its quorum.
+#[derive(Debug, Default)]
+pub(crate) struct Founders {
+    pub(crate) rule: Founding,
+    /// No older quorum can know the addresses of these voters, so they need not listen for one.
+    has_new_addresses: bool,
+    /// The checksum of the configured voters; never 0.
+    list: u32,
+    /// When each process was last heard, and the list in its stamp.
+    met: BTreeMap<NodeId, (Instant, u32)>,
+    /// The directories that have voted for this replica.
+    voted: BTreeMap<NodeId, DirectoryId>,
+}
+
+impl Founders {
+    pub(crate) fn new(rule: Founding, has_new_addresses: bool, listed: &VoterSet) -> Self {
+        Self {
+            rule,
+            has_new_addresses,
+            list: checksum(listed),
+            ..Self::default()
+        }
+    }
+}
+
+/// FNV-1a of the ids and addresses. Host names are the same in any case of letters.
+fn checksum(listed: &VoterSet) -> u32 {
+    let mut sum = 0x811c_9dc5_u32;
+    for Voter { key, endpoint } in listed.voters() {
+        let host = endpoint.host.bytes().map(|byte| byte.to_ascii_lowercase());
+        let bytes = key.id.to_be_bytes().into_iter().chain(host);
+        for byte in bytes.chain(endpoint.port.to_be_bytes()) {
+            sum = (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        }
+    }
+    sum.max(1)
 }
 
 impl Raft {
-    /// Whether its program has formatted it, and it has no record beyond a backup.
+    /// Whether it formats itself, and has no record beyond a backup.
     pub(crate) fn listens_first(&self) -> bool {
-        self.founding != Founding::Ordered
+        self.founders.rule != Founding::Ordered
             && self.log.last_epoch() <= self.history.origin_epoch()
             && !self.has_voters_in_log()
     }
 
+    /// Whether no quorum has taken this directory in yet. Its log may hold the first records of a
+    /// quorum, and lack the later one that names the voters.
+    fn is_newcomer(&self) -> bool {
+        self.founders.rule != Founding::Ordered
+            && self.history.current.is_newcomer
+            && !self.has_voters_in_log()
+    }
+
+    /// Whether it waits for all listed voters, to begin a quorum with them.
+    pub(crate) fn founds_with_all(&self) -> bool {
+        self.founders.rule == Founding::All && self.is_newcomer() && !self.knows_of_quorum()
+    }
+
+    /// Whether it takes part in a founding by all voters, whose first records may still be missing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_founder(&self) -> bool {
+        self.founders.rule == Founding::All
+            && self.history.current.is_newcomer
+            && !self.knows_of_quorum()
+    }
+
+    /// Takes the first steps of a start, after the history is known.
+    pub(crate) fn start_founding(&mut self, now: Instant) {
+        if self.founders.rule == Founding::Ordered {
+            return;
+        }
+        self.history.current.knows_of_quorum |= !self.is_voter();
+        if self.listens_first() {
+            self.history.current.is_newcomer = true;
+            self.state = self.restored_state(now);
+        }
+    }
+
     /// A leader calls a silent voter within a fetch timeout.
     pub(crate) fn first_election_deadline(&mut self, now: Instant) -> Instant {
-        match self.listens_first() {
-            false => self.random_election_deadline(now),
-            true => {
-                let jitter_ms = self.rng.below(self.config.election_timeout_ms / 4 + 1);
-                now.plus_ms(self.config.fetch_timeout_ms + jitter_ms)
-            }
+        if !self.listens_first() {
+            return self.random_election_deadline(now);
+        }
+        if self.founders.has_new_addresses && self.other_voters().all(|id| id > self.local_id()) {
+            return now;
+        }
+        let jitter_ms = self.rng.below(self.config.election_timeout_ms / 4 + 1);
+        now.plus_ms(self.config.fetch_timeout_ms + jitter_ms)
+    }
+
+    /// The list for the stamp; 0 unless this replica waits for all voters.
+    pub(crate) fn founding_list(&self) -> u32 {
+        match self.founds_with_all() {
+            true => self.founders.list,
+            false => 0,
         }
     }
 
+    /// A message came from the process `id`.
+    ///
     /// A restored voter heeds only the quorum of its own backup: the lost one must not stop it.
-    pub(crate) fn on_peer_stamp(&mut self, stamp: Option<Stamp>) {
-        if self.listens_first()
-            && let Some(Stamp { history, .. }) = stamp
-        {
-            let exists = match self.history().origin {
-                0 => history.is_known(),
-                own => history.origin == own && history.id != 0,
-            };
-            if exists {
-                self.founding = Founding::Barred;
-            }
+    #[inline]
+    pub(crate) fn on_peer_stamp(&mut self, now: Instant, id: NodeId, stamp: Option<Stamp>) {
+        let may_found = self.listens_first() || self.founds_with_all();
+        if !may_found || matches!(self.state, State::Leader(_)) {
+            return;
+        }
+        let Stamp {
+            history,
+            founding_list,
+            ..
+        } = stamp.unwrap_or_default();
+        self.history.current.knows_of_quorum |= match self.history().origin {
+            0 => history.is_known(),
+            own => history.origin == own && history.id != 0,
+        };
+        let met = &mut self.founders.met;
+        if id >= 0 && (met.len() < MET_MAX || met.contains_key(&id)) {
+            met.insert(id, (now, founding_list));
         }
     }
 
-    /// Whether its quorum is older than this replica. The driver must store that.
-    #[doc(hidden)]
-    pub fn knows_of_quorum(&self) -> bool {
-        self.founding == Founding::Barred
+    /// Whether its quorum is older than this replica.
+    pub(crate) fn knows_of_quorum(&self) -> bool {
+        self.founders.rule != Founding::Ordered && self.history.current.knows_of_quorum
     }
 
     /// Whether this replica waits for the leader of a quorum that exists. The only voter of a list
     /// waits until it has read the real voters.
     #[doc(hidden)]
+    #[must_use]
     pub fn awaits_existing_quorum(&self) -> bool {
-        self.knows_of_quorum()
-            && (self.listens_first() || self.is_only_voter() && !self.has_voters_in_log())
+        let is_alone = self.is_only_voter() && !self.has_voters_in_log();
+        self.knows_of_quorum() && (self.listens_first() || self.is_newcomer() || is_alone)
     }
 
-    /// Whether the candidate of the present request would begin a second quorum.
-    pub(crate) fn would_found_again(&self, last: OffsetAndEpoch) -> bool {
-        let origin = self
-            .history
-            .incoming
-            .and_then(|stamp| stamp.landmarks.origin_epoch);
-        self.awaits_existing_quorum() && last.epoch <= origin.unwrap_or(Epoch(0))
+    /// The nodes that keep this replica from beginning a quorum with all voters, by id.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaited_voters(&self, now: Instant) -> Vec<(NodeId, Awaited)> {
+        if !self.founds_with_all() {
+            return Vec::new();
+        }
+        let mut awaited: BTreeMap<_, _> =
+            (self.other_voters().map(|id| (id, Awaited::Silent))).collect();
+        let recent_ms = self.config.fetch_timeout_ms + 2 * self.config.election_timeout_ms;
+        for (id, (at, list)) in &self.founders.met {
+            match *list {
+                _ if now.ms_since(*at) >= recent_ms => {}
+                0 => {
+                    _ = awaited
+                        .entry(*id)
+                        .and_modify(|why| *why = Awaited::NotFounding)
+                }
+                list if list == self.founders.list => _ = awaited.remove(id),
+                _ => _ = awaited.insert(*id, Awaited::OtherList),
+            }
+        }
+        awaited.into_iter().collect()
+    }
+
+    /// Whether a node counts this one among other first voters. One of the lists is wrong.
+    pub(crate) fn hears_other_list(&self, now: Instant) -> bool {
+        let mut awaited = self.awaited_voters(now).into_iter();
+        awaited.any(|(_, why)| why == Awaited::OtherList)
+    }
+
+    /// The votes of a new election.
+    pub(crate) fn new_tally(&self) -> Tally {
+        let tally = Tally::new(self.voters(), self.local_id());
+        match self.founds_with_all() && !self.is_mutant(Mutant::MajorityFounds) {
+            true => tally.unanimous(),
+            false => tally,
+        }
+    }
+
+    /// Whether the founding allows a vote for the candidate of the present request.
+    pub(crate) fn may_support(&self, now: Instant, request: &VoteRequest) -> bool {
+        let candidate = self.history.incoming.unwrap_or_default();
+        if candidate.founding_list != 0 {
+            return candidate.founding_list == self.founding_list() && !self.hears_other_list(now);
+        }
+        let has_records = request.last.epoch > candidate.landmarks.origin_epoch.unwrap_or(Epoch(0));
+        let is_careful = self.founders.rule == Founding::All || !self.is_voter();
+        if self.is_newcomer() && is_careful {
+            // Only a log proves that this directory is the voter's. But each of two fixed voters
+            // has all committed records, so it cannot lose any by a forgetful vote.
+            let is_named = request
+                .voter
+                .is_some_and(|key| key.directory_id.is_defined());
+            return match candidate.names_voters {
+                true => is_named,
+                false => has_records && self.voters().len() == 2,
+            };
+        }
+        has_records || !self.awaits_existing_quorum()
+    }
+
+    /// Whether the vote that `from` has just granted counts. An older release grants it whatever
+    /// its own list and its log are.
+    pub(crate) fn takes_founding_vote(&mut self, from: NodeId) -> bool {
+        if self.founders.rule != Founding::All || !self.is_newcomer() {
+            return true;
+        }
+        let list = self.history.incoming.map_or(0, |stamp| stamp.founding_list);
+        let voter = self.process_behind(from).map(|process| process.replica);
+        let agrees = list != 0 && list == self.founding_list();
+        let Some(voter) = voter.filter(|voter| agrees && voter.id == from) else {
+            return false;
+        };
+        self.founders.voted.insert(from, voter.directory_id);
+        true
+    }
+
+    /// A newcomer that all voters have elected writes their directories into the log.
+    pub(crate) fn maybe_write_founders(&mut self, now: Instant, out: &mut Outputs) {
+        if !self.founds_with_all() {
+            return;
+        }
+        let local = self.config.local;
+        self.founders.voted.insert(local.id, local.directory_id);
+        let mut voters = self.voters().voters().to_vec();
+        voters.retain(|voter| self.founders.voted.contains_key(&voter.key.id));
+        assert!(
+            voters.len() == self.voters().len() || self.is_mutant(Mutant::MajorityFounds),
+            "a founder without all votes"
+        );
+        let State::Leader(leader) = &mut self.state else {
+            unreachable!("only a leader writes the voters");
+        };
+        for Voter { key, .. } in &mut voters {
+            key.directory_id = self.founders.voted[&key.id];
+            if *key != local {
+                leader.voters.insert(key.id, Progress::new(*key));
+            }
+        }
+        self.append_voters(now, self.located(voters), None, &[], out);
+    }
+
+    /// A leader says which directories it counts. With fixed voters nothing else names them.
+    pub(crate) fn on_holders_named(&mut self, holders: &[Holder]) {
+        let local = self.config.local;
+        let is_own = |one: &Holder| (one.id, one.directory_id) == (local.id, local.directory_id);
+        let has_fixed_voters = !self.is_from_logged_voters();
+        if self.knows_of_quorum() && has_fixed_voters && holders.iter().any(is_own) {
+            self.history.current.is_newcomer = false;
+        }
+    }
+
+    /// Whether the log of the present message's sender names the voters.
+    pub(crate) fn is_from_logged_voters(&self) -> bool {
+        let stamp = self.history.incoming;
+        stamp.is_some_and(|stamp| stamp.names_voters)
+    }
+
+    /// Whether this directory is still a newcomer once the records before `end` are committed.
+    pub(crate) fn stays_newcomer(&self, end: Offset) -> bool {
+        let has_founded = self.founders.rule == Founding::Majority
+            && !self.knows_of_quorum()
+            && !self.listens_first()
+            && end > self.log.start();
+        self.history.current.is_newcomer && !has_founded && self.voters.record_before(end).is_none()
     }
 }

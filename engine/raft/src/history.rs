@@ -56,7 +56,7 @@ impl HistoryId {
     }
 }
 
-/// The file `quorate-history`.
+/// The file `quorate-history`, and the two empty files that mark a directory for `founding`.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoredHistory {
@@ -68,6 +68,17 @@ pub struct StoredHistory {
     pub committed: Offset,
     /// The epoch in which the empty log got its first records beside other voters; else 0.
     pub joined_epoch: Epoch,
+    /// The directory has formatted itself, and no quorum has taken it in yet.
+    pub is_newcomer: bool,
+    /// Its quorum is older than the directory, so it never begins one.
+    pub knows_of_quorum: bool,
+}
+
+impl StoredHistory {
+    /// The part that must be durable before the log takes records.
+    fn standing(&self) -> (Epoch, bool, bool) {
+        (self.joined_epoch, self.is_newcomer, self.knows_of_quorum)
+    }
 }
 
 /// A write that the driver must do. It reports the end by [`Raft::on_history_written`].
@@ -76,7 +87,7 @@ pub struct StoredHistory {
 pub struct HistoryWrite {
     /// The new content of `quorate-history`.
     pub content: StoredHistory,
-    /// The id or the joined epoch changes. A higher committed offset needs no fsync.
+    /// More changes than the committed offset, which needs no fsync.
     pub needs_fsync: bool,
     /// The directory must have this log version, durably.
     pub log_version: Option<u8>,
@@ -87,7 +98,7 @@ pub struct HistoryWrite {
 pub(crate) struct History {
     /// The id for a history that this replica names; 0: it takes no part in histories.
     fresh_id: u64,
-    current: StoredHistory,
+    pub(crate) current: StoredHistory,
     written: StoredHistory,
     writing: Option<HistoryWrite>,
     /// No write without an fsync begins before this time, and none at all after a failed one.
@@ -122,6 +133,11 @@ impl History {
 
     pub(crate) fn origin_epoch(&self) -> Epoch {
         self.current.origin_epoch
+    }
+
+    /// Whether a restart would take this newcomer for a voter that an operator has formatted.
+    pub(crate) fn is_unmarked(&self) -> bool {
+        self.is_active() && self.current.is_newcomer && !self.written.is_newcomer
     }
 
     fn lacks_id(&self) -> bool {
@@ -209,11 +225,11 @@ impl Raft {
         self.history.is_drawing = true;
     }
 
-    /// Stores the id that [`Raft::know_history`] has drawn, if any. Call it before the first
-    /// output is carried out. A write that fails is asked for again later.
+    /// Stores the id that [`Raft::know_history`] has drawn, or the mark of a newcomer. Call it
+    /// before the first output is carried out. A write that fails is asked for again later.
     #[doc(hidden)]
     pub fn store_first_history(&mut self, now: Instant, store: impl FnOnce(&HistoryWrite) -> bool) {
-        if self.history.is_drawing
+        if (self.history.is_drawing || self.history.is_unmarked())
             && let Some(write) = self.next_history_write(now)
         {
             self.on_history_written(now, store(&write));
@@ -261,7 +277,11 @@ impl Raft {
             return;
         };
         self.history.has_led_others |= !leader.voters.is_empty();
-        if !self.history.lacks_id() || leader.high_watermark.is_none() {
+        let Some(committed) = leader.high_watermark.filter(|_| self.history.lacks_id()) else {
+            return;
+        };
+        // An id bars all newcomers, so the record that names the founders must be safe first.
+        if self.is_founder() && self.stays_newcomer(committed) {
             return;
         }
         self.history.has_founded = self.is_founding();
@@ -288,7 +308,7 @@ impl Raft {
         let joined = self.history.current.joined_epoch;
         let is_past = match self.has_voters_in_log() {
             true => self.log.last_epoch() < joined,
-            false => self.founding != Founding::Ordered && joined > Epoch(0),
+            false => self.founders.rule != Founding::Ordered && joined > Epoch(0),
         };
         is_past && self.is_only_voter()
     }
@@ -306,12 +326,18 @@ impl Raft {
     }
 
     /// This replica has met a leader, or leads others. Whether it may take records: an empty log
-    /// first stores the epoch in which it joins.
+    /// first stores the epoch in which it joins, and its marks.
     pub(crate) fn join_epoch(&mut self) -> bool {
         if self.history.is_active() && self.log.end() == Offset(0) {
             self.history.current.joined_epoch = self.epoch();
         }
-        self.history.current.joined_epoch == self.history.written.joined_epoch
+        let History {
+            current, written, ..
+        } = &self.history;
+        match self.listens_first() {
+            true => current.standing() == written.standing(),
+            false => current.joined_epoch == written.joined_epoch,
+        }
     }
 
     /// The leader has served a Fetch. Its history is this replica's, unless their logs diverge.
@@ -366,13 +392,14 @@ impl Raft {
         };
         let content = StoredHistory {
             committed: history.current.committed.max(durable),
+            is_newcomer: self.stays_newcomer(durable),
             ..history.current
         };
         let log_version = self.unstored_version();
         (content != history.written || log_version.is_some()).then_some(HistoryWrite {
             content,
             needs_fsync: content.history != history.written.history
-                || content.joined_epoch != history.written.joined_epoch,
+                || content.standing() != history.written.standing(),
             log_version,
         })
     }
@@ -390,6 +417,7 @@ impl Raft {
         if has_succeeded {
             history.written = write.content;
             history.current.committed = write.content.committed;
+            history.current.is_newcomer &= write.content.is_newcomer;
             history.is_drawing &= write.content.history != history.current.history;
             self.formats.stored = write.log_version.unwrap_or(self.formats.stored);
         }

@@ -388,6 +388,12 @@ impl Raft {
         }
     }
 
+    /// The process that responds at the address of `peer`, if it has introduced itself.
+    pub(crate) fn process_behind(&self, peer: NodeId) -> Option<&Introduction> {
+        let responding = self.identities.as_ref()?.responding.get(&peer);
+        responding.map(|(process, _)| process)
+    }
+
     /// A process that introduced itself closed its connection to this replica.
     pub fn on_sender_left(&mut self, now: Instant, sender: &Introduction) {
         if let Some(identities) = &mut self.identities

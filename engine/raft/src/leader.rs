@@ -276,6 +276,7 @@ impl Raft {
             granting,
         });
         self.maybe_write_first_voters(now, out);
+        self.maybe_write_founders(now, out);
     }
 
     /// See [`Raft::append`].

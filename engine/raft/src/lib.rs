@@ -88,7 +88,7 @@ pub use confirm::Round;
 pub use discovery::is_probe;
 pub use error_code::*;
 pub use formats::{CONDITIONS_IN_LOG, LOG_VERSION_MAX};
-pub use founding::Founding;
+pub use founding::{Awaited, Founding};
 pub use handover::HandOver;
 pub use history::{FIRST_LEADER_END, HistoryId, HistoryWrite, StoredHistory};
 pub use identity::*;

@@ -116,6 +116,8 @@ pub enum Mutant {
     EmptiedVoterHeard,
     /// A leader switches the format before every voter has stored the new version.
     GateSkipped,
+    /// A majority of empty voters begins a quorum that should wait for all of them.
+    MajorityFounds,
 }
 
 impl Mutant {

@@ -47,7 +47,7 @@ impl Raft {
         };
         let state = Prospective {
             election_deadline: self.random_election_deadline(now),
-            tally: Tally::new(self.voters(), self.local_id()),
+            tally: self.new_tally(),
             leader_resigned,
             way_back: self.way_back(now),
             without_pre_vote: Vec::new(),

@@ -25,6 +25,8 @@ where
 #[derive(Clone, Debug)]
 pub(crate) struct Tally {
     votes: Vec<(NodeId, Option<bool>)>,
+    /// The votes that win it.
+    needed: usize,
 }
 
 impl Tally {
@@ -39,9 +41,16 @@ impl Tally {
                 .iter()
                 .map(|voter| (voter.key.id, None))
                 .collect(),
+            needed: voters.majority(),
         };
         assert!(tally.record(local, true), "an observer stood for election");
         tally
+    }
+
+    /// The same election, which only all votes together win.
+    pub(crate) fn unanimous(mut self) -> Self {
+        self.needed = self.votes.len();
+        self
     }
 
     /// Notes the response of `voter` in place of an earlier one. False: it is no voter.
@@ -68,12 +77,8 @@ impl Tally {
             .count()
     }
 
-    fn majority(&self) -> usize {
-        self.votes.len() / 2 + 1
-    }
-
     pub(crate) fn is_won(&self) -> bool {
-        self.count(Some(true)) >= self.majority()
+        self.count(Some(true)) >= self.needed
     }
 
     /// Whether the voters that have not refused are too few.
@@ -85,7 +90,7 @@ impl Tally {
     pub(crate) fn is_lost_without(&self, gone: &[NodeId]) -> bool {
         let is_out = |(id, vote): &&(NodeId, Option<bool>)| vote.is_none() && !gone.contains(id);
         let out = self.votes.iter().filter(is_out).count();
-        self.count(Some(true)) + out < self.majority()
+        self.count(Some(true)) + out < self.needed
     }
 
     /// Those that granted their vote, ascending.

@@ -11,7 +11,7 @@ use crate::config::{
 use crate::discovery::Discovery;
 use crate::follower::Follower;
 use crate::formats::Formats;
-use crate::founding::Founding;
+use crate::founding::Founders;
 use crate::held::Election;
 use crate::history::History;
 use crate::identity::Identities;
@@ -128,7 +128,7 @@ pub struct Raft {
     pub(crate) has_storage_failed: bool,
     /// The node can serve clients as a leader.
     pub(crate) may_lead: bool,
-    pub(crate) founding: Founding,
+    pub(crate) founders: Founders,
     /// There is no room for the log to go on: see `full_disk`.
     pub(crate) is_disk_full: bool,
     /// Records that cannot be read.

@@ -140,9 +140,10 @@ impl Raft {
             self.requests.failed(now, from, &mut self.rng);
             return;
         }
+        let granted = response.granted && self.takes_founding_vote(from);
         match self.state {
-            State::Prospective(_) => self.on_pre_vote(now, from, response.granted, out),
-            State::Candidate(_) => self.count_vote(now, from, response.granted, out),
+            State::Prospective(_) => self.on_pre_vote(now, from, granted, out),
+            State::Candidate(_) => self.count_vote(now, from, granted, out),
             // Every change of state forgets the requests of the one before.
             _ => unreachable!("a vote without a request"),
         }

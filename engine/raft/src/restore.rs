@@ -6,7 +6,7 @@ use crate::config::{Config, LogState};
 use crate::discovery::Discovery;
 use crate::follower::Follower;
 use crate::formats::Formats;
-use crate::founding::Founding;
+use crate::founding::{Founders, Founding};
 use crate::held::Election;
 use crate::history::{History, HistoryWrite, StoredHistory};
 use crate::identity::{Holder, Introduction};
@@ -45,6 +45,8 @@ pub struct StoredState {
     /// A voter may give up a silent leader before the fetch timeout.
     pub notices_silence: bool,
     pub founding: Founding,
+    /// No older quorum can know the addresses of the voters.
+    pub has_new_addresses: bool,
     /// The simulator has the replica act as the release that reads this log version.
     #[cfg(feature = "mutants")]
     pub older_release: Option<u8>,
@@ -65,6 +67,7 @@ impl StoredState {
             may_lead: true,
             notices_silence: false,
             founding: Founding::Ordered,
+            has_new_addresses: false,
             #[cfg(feature = "mutants")]
             older_release: None,
         }
@@ -90,10 +93,8 @@ impl Raft {
     ) -> Self {
         let mut raft = Self::restored(config, stored.election, stored.log, stored.voters, now);
         raft.may_lead = stored.may_lead;
-        raft.founding = match stored.founding {
-            Founding::Listening if !raft.is_voter() => Founding::Barred,
-            other => other,
-        };
+        let listed = &raft.config.voters;
+        raft.founders = Founders::new(stored.founding, stored.has_new_addresses, listed);
         raft.delays = stored.notices_silence.then(Default::default);
         if let Some(epoch) = stored.start_epoch {
             raft.know_start_epoch(epoch);
@@ -101,9 +102,7 @@ impl Raft {
         if let Some((history, log_version, random)) = stored.history {
             raft.know_history(history, log_version, random);
         }
-        if raft.listens_first() {
-            raft.state = raft.restored_state(now);
-        }
+        raft.start_founding(now);
         if let Some((epoch, crc)) = stored.first_batch {
             raft.know_first_batch(epoch, crc);
         }
@@ -165,7 +164,7 @@ impl Raft {
             shutdown: Shutdown::NotAsked,
             has_storage_failed: false,
             may_lead: true,
-            founding: Founding::Ordered,
+            founders: Founders::default(),
             delays: None,
             is_disk_full: false,
             damaged: None,
@@ -191,7 +190,7 @@ impl Raft {
         self.settle(now, out);
     }
 
-    fn restored_state(&mut self, now: Instant) -> State {
+    pub(crate) fn restored_state(&mut self, now: Instant) -> State {
         let ElectionState {
             epoch,
             leader_id,

@@ -44,6 +44,10 @@ pub struct Stamp {
     pub wanted_version: u8,
     /// Its node does not let it lead.
     pub is_locked: bool,
+    /// Its log names the voters.
+    pub names_voters: bool,
+    /// The checksum of the voters with which it waits to begin a quorum; else 0.
+    pub founding_list: u32,
 }
 
 /// The first batch of a log. It holds the time of the first election, so it tells histories apart
@@ -189,6 +193,8 @@ impl Raft {
             stored_version: self.formats.stored,
             wanted_version: self.wanted_version(),
             is_locked: !self.may_lead,
+            names_voters: self.has_voters_in_log(),
+            founding_list: self.founding_list(),
         })
     }
 
@@ -215,7 +221,7 @@ impl Raft {
         };
         let id = sender.map_or(id, |sender| sender.replica.id);
         let endpoint = sender.map(|sender| &sender.endpoint);
-        self.on_peer_stamp(stamp);
+        self.on_peer_stamp(now, id, stamp);
         let too_old = || self.too_old_to_serve(stamp).filter(|_| wants_records);
         if let Some(mismatch) = self.other_history(stamp).or_else(too_old) {
             self.reject(now, id, endpoint.cloned(), mismatch, out);
@@ -248,7 +254,7 @@ impl Raft {
         voters: Vec<VotersRecord>,
         out: &mut Outputs,
     ) {
-        self.on_peer_stamp(stamp);
+        self.on_peer_stamp(now, from, stamp);
         if let Some(mismatch) = self.other_history(stamp) {
             self.reject_peer(now, from, mismatch, out);
             // For this quorum, nobody listens at that address.
@@ -326,9 +332,8 @@ impl Raft {
         mismatch: Mismatch,
         out: &mut Outputs,
     ) {
-        let identities = self.identities.as_ref();
-        let (id, endpoint) = match identities.and_then(|known| known.responding.get(&peer)) {
-            Some((process, _)) => (process.replica.id, Some(process.endpoint.clone())),
+        let (id, endpoint) = match self.process_behind(peer) {
+            Some(process) => (process.replica.id, Some(process.endpoint.clone())),
             None => (peer, None),
         };
         self.reject(now, id, endpoint, mismatch, out);

@@ -10,6 +10,7 @@ use crate::progress::Progress;
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
 use crate::transitions::is_legal;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, ReplicaKey};
+use crate::unattached::Unattached;
 use alloc::vec::Vec;
 
 impl Raft {
@@ -71,6 +72,10 @@ impl Raft {
             return;
         }
         match &self.state {
+            State::Unattached(_) if self.hears_other_list(now) => {
+                let election_deadline = Some(self.random_election_deadline(now));
+                self.state = State::Unattached(Unattached { election_deadline });
+            }
             State::Unattached(_) => self.become_prospective(now, "no leader was found", out),
             State::Prospective(_) if self.may_win_without_pre_votes(true) => {
                 self.become_candidate(now, "a voter does not know pre-votes", out);
@@ -248,6 +253,7 @@ impl Raft {
             && self.may_lead
             && !self.is_only_voter_of_the_past()
             && !self.awaits_existing_quorum()
+            && !self.history.is_unmarked()
     }
 
     pub(crate) fn is_only_voter(&self) -> bool {

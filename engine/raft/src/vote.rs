@@ -7,7 +7,6 @@ use crate::error_code::ErrorCode;
 use crate::message::{Response, VoteRequest, VoteResponse};
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs, RequestToken};
-use crate::quorum::Tally;
 use crate::raft::{Raft, State};
 use crate::types::{Epoch, Instant, Offset, ReplicaKey};
 
@@ -94,8 +93,8 @@ impl Raft {
 
     /// The rule of the current state, for a request of this epoch.
     fn vote(&mut self, now: Instant, request: &VoteRequest) -> bool {
-        let would_found = self.would_found_again(request.last);
-        let is_up_to_date = self.log.is_no_longer_than(request.last) && !would_found;
+        let is_up_to_date =
+            self.log.is_no_longer_than(request.last) && self.may_support(now, request);
         if request.pre_vote {
             return self.pre_vote(now, request.replica, is_up_to_date);
         }
@@ -165,9 +164,7 @@ impl Raft {
         self.on_voted();
         self.requests.reset();
         let deadline = self.random_election_deadline(now);
-        let tally = self
-            .is_voter()
-            .then(|| Tally::new(self.voters(), self.local_id()));
+        let tally = self.is_voter().then(|| self.new_tally());
         match (&mut self.state, tally) {
             (State::Unattached(state), Some(_)) => state.election_deadline = Some(deadline),
             (State::Prospective(state), Some(tally)) => {

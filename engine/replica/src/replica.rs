@@ -447,6 +447,7 @@ impl Replica {
                 .on_log_damaged(now.instant, range, &mut self.outputs);
             self.carry_out(now);
         }
+        self.finish_founding(now);
         self.respond_to_parked(now);
         self.follow_log(now);
         self.follow_keys(now);

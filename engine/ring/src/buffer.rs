@@ -170,10 +170,9 @@ impl fmt::Debug for AlignedBuf {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    #[test]
     fn buffers_are_whole_aligned_zeroed_blocks() {
         for (asked, got) in [
             (0, 4096),
@@ -191,7 +190,6 @@ mod tests {
         }
     }
 
-    #[test]
     fn large_contiguous_buffers_are_zeroed_and_begin_at_a_huge_page() {
         for len in [1 << 20, 2 << 20, (2 << 20) + 1] {
             let mut buf = AlignedBuf::contiguous(len);
@@ -202,7 +200,6 @@ mod tests {
         assert_eq!(AlignedBuf::contiguous(64 << 10).mapping, None);
     }
 
-    #[test]
     fn a_shorter_length_keeps_what_lies_behind_it() {
         let mut buf = AlignedBuf::zeroed(3 * BUFFER_ALIGNMENT);
         buf.fill(7);
@@ -215,15 +212,25 @@ mod tests {
         assert!(buf[4096..].iter().all(|&byte| byte == 7));
     }
 
-    #[test]
-    #[should_panic(expected = "a length of 8193 in 8192 bytes")]
     fn a_length_beyond_the_capacity_is_refused() {
-        AlignedBuf::zeroed(8192).set_len(8193);
+        crate::harness::assert_panics("a length of 8193 in 8192 bytes", || {
+            AlignedBuf::zeroed(8192).set_len(8193);
+        });
     }
 
-    #[test]
-    #[should_panic(expected = "more than memory can hold")]
     fn a_length_beyond_memory_is_refused_by_name() {
-        AlignedBuf::zeroed(usize::MAX);
+        crate::harness::assert_panics("more than memory can hold", || {
+            AlignedBuf::zeroed(usize::MAX);
+        });
+    }
+
+    pub(crate) fn all() -> Vec<crate::harness::Trial> {
+        tests![NOTHING:
+            buffers_are_whole_aligned_zeroed_blocks,
+            large_contiguous_buffers_are_zeroed_and_begin_at_a_huge_page,
+            a_shorter_length_keeps_what_lies_behind_it,
+            a_length_beyond_the_capacity_is_refused,
+            a_length_beyond_memory_is_refused_by_name,
+        ]
     }
 }

@@ -107,10 +107,9 @@ pub fn run_only_when_idle() {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    #[test]
     fn a_thread_stays_on_the_processor_it_was_given() {
         std::thread::spawn(|| {
             pin_to_cpu(0).unwrap();
@@ -121,7 +120,6 @@ mod tests {
         .unwrap();
     }
 
-    #[test]
     fn only_the_calling_thread_becomes_idle() {
         // SAFETY: takes no pointer.
         let policy = || unsafe { libc::sched_getscheduler(0) };
@@ -136,7 +134,6 @@ mod tests {
         );
     }
 
-    #[test]
     fn an_idle_thread_does_not_get_the_idle_class_for_its_reads() {
         let other = std::thread::spawn(|| {
             run_only_when_idle();
@@ -145,7 +142,6 @@ mod tests {
         assert_eq!(other.join().unwrap(), IOPRIO_BEST_EFFORT);
     }
 
-    #[test]
     fn a_processor_that_is_not_there_is_an_error() {
         for cpu in [1023, 1024, usize::MAX] {
             assert_eq!(
@@ -153,5 +149,14 @@ mod tests {
                 Some(libc::EINVAL)
             );
         }
+    }
+
+    pub(crate) fn all() -> Vec<crate::harness::Trial> {
+        tests![NOTHING:
+            a_thread_stays_on_the_processor_it_was_given,
+            only_the_calling_thread_becomes_idle,
+            an_idle_thread_does_not_get_the_idle_class_for_its_reads,
+            a_processor_that_is_not_there_is_an_error,
+        ]
     }
 }

@@ -27,6 +27,13 @@
 // The one package that may: each block states the guarantee it stands on.
 #![allow(unsafe_code)]
 
+#[cfg(test)]
+extern crate self as quorate_ring;
+#[cfg(test)]
+#[macro_use]
+#[path = "../tests/common/harness.rs"]
+mod harness;
+
 mod buffer;
 #[doc(hidden)]
 pub mod clocks;
@@ -58,3 +65,20 @@ pub use ring::{Ring, probe};
 pub use setup::{Engine, Facility, RingConfig, RingError};
 pub use tcp::{Delivered, delivered};
 pub use waker::Waker;
+
+#[cfg(test)]
+fn main() -> std::process::ExitCode {
+    harness::run([
+        buffer::tests::all(),
+        cpu::tests::all(),
+        map::tests::all(),
+        names::tests::all(),
+        pace::tests::all(),
+        setup::tests::all(),
+        slots::tests::all(),
+        tcp::tests::all(),
+        threads::tests::all(),
+        uring::tests::all(),
+        waker::tests::all(),
+    ])
+}

@@ -36,16 +36,21 @@ impl Deref for Mapped {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use std::io::Write;
 
-    #[test]
     fn page_that_cannot_be_read_is_an_error_and_no_signal() {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(b"finished").unwrap();
         let file = OwnedFd::from(file);
         assert_eq!(&*Mapped::of_finished(&file, 3, 5).unwrap(), b"ished");
         assert!(Mapped::of_finished(&file, 0, 1 << 20).is_err());
+    }
+
+    pub(crate) fn all() -> Vec<crate::harness::Trial> {
+        tests![NOTHING:
+            page_that_cannot_be_read_is_an_error_and_no_signal,
+        ]
     }
 }

@@ -59,7 +59,7 @@ pub fn use_built_in_resolver() {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     fn at(last_bytes: &[u8], port: u16) -> Vec<SocketAddr> {
@@ -69,7 +69,6 @@ mod tests {
             .collect()
     }
 
-    #[test]
     fn each_address_is_bound_once_and_a_busy_one_fails_all() {
         let sockets = bind_each(at(&[71, 72, 71], 0)).unwrap();
         let bound: Vec<_> = sockets
@@ -80,5 +79,11 @@ mod tests {
         assert_eq!(bound, at(&[71, 72], port));
         let busy = bind_each(at(&[73, 72], port)).unwrap_err();
         assert_eq!(busy.kind(), io::ErrorKind::AddrInUse);
+    }
+
+    pub(crate) fn all() -> Vec<crate::harness::Trial> {
+        tests![NOTHING:
+            each_address_is_bound_once_and_a_busy_one_fails_all,
+        ]
     }
 }

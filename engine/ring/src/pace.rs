@@ -66,11 +66,10 @@ impl SnapshotPace {
 
 #[cfg(test)]
 #[allow(clippy::disallowed_methods)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use std::time::Duration;
 
-    #[test]
     fn work_is_spread_only_while_something_is_appended() {
         let appended = Appended::default();
         let mut pace = SnapshotPace::new(appended.clone());
@@ -87,5 +86,11 @@ mod tests {
             begun.elapsed() >= Duration::from_millis(15),
             "1 MiB of 32 a second"
         );
+    }
+
+    pub(crate) fn all() -> Vec<crate::harness::Trial> {
+        tests![NOTHING:
+            work_is_spread_only_while_something_is_appended,
+        ]
     }
 }

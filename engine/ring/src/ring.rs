@@ -330,3 +330,15 @@ pub fn probe() -> Result<(), RingError> {
     ring.turn(Wait::No, &mut Vec::new())
         .map_err(|error| explain("io_uring_enter", error))
 }
+
+impl RingConfig {
+    /// The default, but on threads where io_uring is forbidden: for tests that need any ring.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn available() -> Self {
+        Self {
+            engine: probe().map_or(Engine::Threads, |()| Engine::Uring),
+            ..Self::default()
+        }
+    }
+}

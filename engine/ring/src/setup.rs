@@ -299,10 +299,9 @@ fn seccomp_filter_active() -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    #[test]
     fn the_hint_names_who_forbids_it() {
         // Setting the sysctl would take io_uring from everything on the machine, so it is not
         // tried out.
@@ -321,5 +320,11 @@ mod tests {
         }
         assert!(HINT_SYSCTL.contains("kernel.io_uring_disabled"));
         assert!(HINT_SECCOMP.contains("--security-opt seccomp="));
+    }
+
+    pub(crate) fn all() -> Vec<crate::harness::Trial> {
+        tests![NOTHING:
+            the_hint_names_who_forbids_it,
+        ]
     }
 }

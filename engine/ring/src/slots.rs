@@ -129,10 +129,9 @@ impl Slots {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    #[test]
     fn a_reused_slot_has_another_key() {
         let mut slots = Slots::default();
         let first = slots.insert(Op::Cancel { key: 1 }, 10);
@@ -144,13 +143,20 @@ mod tests {
         assert_eq!(slots.get_mut(second).user, 20);
     }
 
-    #[test]
-    #[should_panic(expected = "was reused")]
     fn a_completion_of_an_ended_operation_is_noticed() {
-        let mut slots = Slots::default();
-        let first = slots.insert(Op::Cancel { key: 1 }, 10);
-        slots.remove(first);
-        slots.insert(Op::Cancel { key: 2 }, 20);
-        slots.remove(first);
+        crate::harness::assert_panics("was reused", || {
+            let mut slots = Slots::default();
+            let first = slots.insert(Op::Cancel { key: 1 }, 10);
+            slots.remove(first);
+            slots.insert(Op::Cancel { key: 2 }, 20);
+            slots.remove(first);
+        });
+    }
+
+    pub(crate) fn all() -> Vec<crate::harness::Trial> {
+        tests![NOTHING:
+            a_reused_slot_has_another_key,
+            a_completion_of_an_ended_operation_is_noticed,
+        ]
     }
 }

@@ -55,13 +55,12 @@ pub fn delivered(socket: &impl AsFd) -> io::Result<Delivered> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use std::io::{Read, Write};
     use std::net::{TcpListener, TcpStream};
     use std::time::Duration;
 
-    #[test]
     #[allow(clippy::disallowed_methods)] // the other end acknowledges when it likes
     fn bytes_count_as_delivered_once_the_other_end_has_them() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -91,9 +90,15 @@ mod tests {
         assert!(all.bytes - before.bytes >= sent as u64);
     }
 
-    #[test]
     fn other_sockets_are_refused() {
         let (socket, _other) = std::os::unix::net::UnixStream::pair().unwrap();
         assert!(delivered(&socket).is_err());
+    }
+
+    pub(crate) fn all() -> Vec<crate::harness::Trial> {
+        tests![NOTHING:
+            bytes_count_as_delivered_once_the_other_end_has_them,
+            other_sockets_are_refused,
+        ]
     }
 }

@@ -167,4 +167,4 @@ impl Threads {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

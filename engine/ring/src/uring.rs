@@ -234,4 +234,4 @@ impl Uring {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -116,11 +116,10 @@ impl WakeState {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use std::io::Read;
 
-    #[test]
     fn wake_before_the_sleep_keeps_the_loop_awake() {
         let state = WakeState::new().unwrap();
         state.waker().wake();
@@ -134,7 +133,6 @@ mod tests {
         assert!(!state.awake());
     }
 
-    #[test]
     fn only_a_sleeping_loop_costs_a_write() {
         let state = WakeState::new().unwrap();
         let waker = state.waker();
@@ -146,5 +144,12 @@ mod tests {
         let mut count = [0; 8];
         (&state.eventfd).read_exact(&mut count).unwrap();
         assert_eq!(u64::from_ne_bytes(count), 1);
+    }
+
+    pub(crate) fn all() -> Vec<crate::harness::Trial> {
+        tests![NOTHING:
+            wake_before_the_sleep_keeps_the_loop_awake,
+            only_a_sleeping_loop_costs_a_write,
+        ]
     }
 }

@@ -22,6 +22,9 @@ impl World {
     pub(crate) fn fault(&mut self, planned: Planned) {
         let rng = &mut Rng::new(planned.seed);
         match self.phase {
+            Phase::Faults if self.waits_for_founding(planned.fault) => {
+                return self.put_off(planned, rng);
+            }
             Phase::Faults => {}
             Phase::Lull { .. } => return self.put_off(planned, rng),
             _ => return,

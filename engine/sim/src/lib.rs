@@ -17,6 +17,7 @@ mod damage;
 mod disk;
 mod disk_io;
 mod faults;
+mod founding;
 mod idempotent;
 mod key_clients;
 mod key_steps;

@@ -9,6 +9,7 @@ use crate::plan::Phase;
 use crate::program::AgentInput;
 use crate::queue::{MS, Nanos, S};
 use crate::rng::Rng;
+use crate::scenario::FirstCommand;
 use crate::setup::{Claim, empty_disk, id_of};
 use crate::world::{Event, World};
 use quorate_raft::{ReplicaDescription, ReplicaKey, RequestFailure};
@@ -280,11 +281,12 @@ impl World {
         self.checkers.logs[node].flushed().end() >= self.checkers.committed.log().end()
     }
 
-    fn replace_disk(&mut self, node: usize) -> Result<(), Violation> {
+    pub(crate) fn replace_disk(&mut self, node: usize) -> Result<(), Violation> {
         let is_named = !self.scenario.has_nameless_processes();
         let disks = self.nodes[node].disks + u8::from(is_named);
         let mut claim = Claim::rightful(&self.scenario, id_of(node), disks);
-        if self.voters.are_logged {
+        // The command of `quorate start` stays the same.
+        if self.voters.are_logged && self.scenario.first_command() != FirstCommand::Start {
             claim.voters.clear();
         }
         self.insert_disk(node, claim, empty_disk())

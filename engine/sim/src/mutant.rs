@@ -105,11 +105,13 @@ pub enum Mutant {
     SnapshotNeverRepaired,
     /// A leader takes no notice of conditions.
     ConditionsIgnored,
+    /// A majority of empty voters begins a quorum that should wait for all of them.
+    MajorityFounds,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 48] = [
+    pub const ALL: [Self; 49] = [
         Self::VoteNotPersisted,
         Self::VoteBeforeFlush,
         Self::CommitsOldEpoch,
@@ -158,6 +160,7 @@ impl Mutant {
         Self::ClockUnchecked,
         Self::SnapshotNeverRepaired,
         Self::ConditionsIgnored,
+        Self::MajorityFounds,
     ];
 
     /// Whether it can only be made where Fetches are pipelined.
@@ -231,6 +234,7 @@ impl Mutant {
             Self::SlowVotesIgnored => Some(CoreMutant::SlowVotesIgnored),
             Self::HistoryIgnored => Some(CoreMutant::HistoryIgnored),
             Self::EmptiedVoterHeard => Some(CoreMutant::EmptiedVoterHeard),
+            Self::MajorityFounds => Some(CoreMutant::MajorityFounds),
             Self::GateSkipped => Some(CoreMutant::GateSkipped),
             Self::ChangeNotConfirmed => Some(CoreMutant::ChangeNotConfirmed),
             Self::ObserverWaitsForEver => Some(CoreMutant::ObserverWaitsForEver),

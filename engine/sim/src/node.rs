@@ -469,9 +469,7 @@ impl Node {
         match self.older_release {
             None => {
                 state.history = Some((history, log_version, seed));
-                if scenario.is_embedded {
-                    state.founding = quorate_raft::Founding::Listening;
-                }
+                state.founding = scenario.founding();
                 state.notices_silence = scenario.notices_silence();
                 let first = quorate_storage::read_first_batch(&self.disk, &index);
                 state.first_batch = first.map(|first| (first.epoch, first.crc));

@@ -5,7 +5,7 @@ use crate::mutant::Mutant;
 use crate::plan::{Planned, plan};
 use crate::queue::{MS, Nanos, S, US};
 use crate::rng::Rng;
-use quorate_raft::{HandOver, NodeId, SlowDisk};
+use quorate_raft::{Founding, HandOver, NodeId, SlowDisk};
 use std::fmt;
 
 /// Bytes a second from which on a response counts as arriving, for the nodes of a run. Their
@@ -96,6 +96,8 @@ pub enum FirstCommand {
     Standalone,
     /// `--initial-controllers`, which names each directory id.
     InitialControllers,
+    /// `quorate start`: each node formats itself, and all listed voters begin the quorum together.
+    Start,
 }
 
 /// How long something takes: mostly `usual`, now and then up to `long`.
@@ -193,7 +195,7 @@ impl Scenario {
                 FirstCommand::FixedVoters,
                 FirstCommand::FixedVoters,
                 FirstCommand::Standalone,
-                FirstCommand::InitialControllers,
+                [FirstCommand::InitialControllers, FirstCommand::Start][(seed % 2) as usize],
             ]),
             mutant: None,
         }
@@ -269,9 +271,21 @@ impl Scenario {
     }
 
     pub(crate) fn first_command(&self) -> FirstCommand {
-        match self.needs_fixed_voters() || self.has_nameless_processes() {
-            true => FirstCommand::FixedVoters,
-            false => self.first_command,
+        match self.mutant {
+            Some(Mutant::MajorityFounds) if self.lone_voter().is_none() => FirstCommand::Start,
+            _ if self.needs_fixed_voters() || self.has_nameless_processes() => {
+                FirstCommand::FixedVoters
+            }
+            _ => self.first_command,
+        }
+    }
+
+    /// Which voters without records may begin the quorum.
+    pub(crate) fn founding(&self) -> Founding {
+        match self.first_command() {
+            FirstCommand::Start => Founding::All,
+            _ if self.is_embedded => Founding::Majority,
+            _ => Founding::Ordered,
         }
     }
 
@@ -282,7 +296,7 @@ impl Scenario {
             .filter(|_| !self.needs_fixed_voters())?;
         Some(match self.first_command() {
             FirstCommand::FixedVoters => at,
-            FirstCommand::Standalone | FirstCommand::InitialControllers => 500 * MS,
+            _ => 500 * MS,
         })
     }
 

@@ -60,7 +60,7 @@ pub(crate) fn formatted_disk(scenario: &Scenario, claim: &Claim) -> SimDisk {
     let first = first_voters(scenario);
     let keys = match scenario.first_command() {
         _ if first.iter().all(|key| key.id != claim.replica.id) => return disk,
-        FirstCommand::FixedVoters => return disk,
+        FirstCommand::FixedVoters | FirstCommand::Start => return disk,
         FirstCommand::Standalone => vec![claim.replica],
         FirstCommand::InitialControllers => first,
     };
@@ -153,7 +153,7 @@ pub(crate) fn first_voters(scenario: &Scenario) -> Vec<ReplicaKey> {
     let first_key = |id| Claim::rightful(scenario, id, 0).replica;
     let ids = voter_ids(scenario).into_iter();
     match scenario.first_command() {
-        FirstCommand::FixedVoters => ids.map(ReplicaKey::of).collect(),
+        FirstCommand::FixedVoters | FirstCommand::Start => ids.map(ReplicaKey::of).collect(),
         FirstCommand::Standalone => vec![first_key(1)],
         FirstCommand::InitialControllers => ids.map(first_key).collect(),
     }
@@ -184,7 +184,7 @@ impl Claim {
                 directory_id: DirectoryId(directory_id),
             },
             voters: match scenario.first_command() {
-                FirstCommand::FixedVoters => voter_ids(scenario),
+                FirstCommand::FixedVoters | FirstCommand::Start => voter_ids(scenario),
                 FirstCommand::Standalone | FirstCommand::InitialControllers => Vec::new(),
             },
             endpoint: endpoint(id),

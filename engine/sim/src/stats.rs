@@ -71,6 +71,12 @@ counts! {
     wipes_initial: "emptied disks with --initial-controllers",
     /// The same with fixed voters.
     wipes_fixed: "emptied disks with fixed voters",
+    /// The same with `quorate start`.
+    wipes_start: "emptied disks with quorate start",
+    /// Crashes and lost disks before the voters of `quorate start` are in the log.
+    founding_faults: "faults during a founding",
+    /// All its listed voters but one lost their disks.
+    majorities_emptied: "emptied majorities",
     /// Starts of an older release.
     older_releases: "starts of an older release",
     /// Nodes that were down when a policy was to be replaced.

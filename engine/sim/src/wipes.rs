@@ -79,6 +79,7 @@ impl World {
         let mut claim = Claim::rightful(&self.scenario, id_of(node), self.nodes[node].disks + 1);
         match command {
             FirstCommand::FixedVoters => self.stats.wipes_fixed += 1,
+            FirstCommand::Start => self.stats.wipes_start += 1,
             FirstCommand::Standalone => self.stats.wipes_standalone += 1,
             FirstCommand::InitialControllers => {
                 self.stats.wipes_initial += 1;

@@ -250,7 +250,10 @@ impl World {
 
     fn begin(&mut self) {
         self.voters.first = first_voters(&self.scenario);
-        self.voters.are_logged = self.scenario.first_command() != FirstCommand::FixedVoters;
+        self.voters.are_logged = matches!(
+            self.scenario.first_command(),
+            FirstCommand::Standalone | FirstCommand::InitialControllers
+        );
         for node in 0..self.scenario.nodes() {
             if self.scenario.lone_voter() != Some(node) {
                 self.start_later(node, 0, 20 * MS);
@@ -282,9 +285,27 @@ impl World {
             while let Some(node) = self.ready.pop() {
                 self.turn(node)?;
             }
+            self.disturb_founding()?;
         }
         self.stats.simulated = self.now;
-        self.check_final_logs()
+        self.check_final_logs()?;
+        self.empty_all_but_one()
+    }
+
+    /// Lets everything happen for a while, and calls `check` after each event.
+    pub(crate) fn run_for(
+        &mut self,
+        time: Nanos,
+        check: impl Fn(&Self) -> Result<(), Violation>,
+    ) -> Result<(), Violation> {
+        let end = self.now + time;
+        while self.now < end && self.step()? {
+            while let Some(node) = self.ready.pop() {
+                self.turn(node)?;
+            }
+            check(self)?;
+        }
+        Ok(())
     }
 
     /// Goes on to the next event or turn and lets it happen. `false`: there is none.

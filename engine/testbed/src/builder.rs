@@ -1,6 +1,8 @@
 //! What quorum to make: see [`Voters::of`].
 
-use crate::machine::{MachineLock, PEER_PORT_DISTANCE, PortBlock, THIRD_PORT_DISTANCE};
+use crate::machine::{
+    MachineLock, PEER_PORT_DISTANCE, PortBlock, THIRD_PORT_DISTANCE, needs_any_file_system,
+};
 use crate::network::Network;
 use crate::program::own_quorate;
 use crate::settings::Settings;
@@ -256,6 +258,9 @@ impl VotersBuilder {
             voters.join(","),
             directory.join(format!("voter-{id}")).display(),
         ))?;
+        if needs_any_file_system(directory) {
+            settings.set("log.dirs.any.file.system=true")?;
+        }
         let more = self.settings.iter();
         for (_, more) in more.filter(|(of, _)| of.is_none_or(|of| of == id)) {
             settings.set(more)?;

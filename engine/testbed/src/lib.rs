@@ -17,7 +17,7 @@ mod voters;
 
 pub use builder::{CLUSTER_ID, Layout, VotersBuilder};
 pub use conversation::Witness;
-pub use machine::{MachineLock, PortBlock, free_base_port};
+pub use machine::{MachineLock, PortBlock, free_base_port, needs_any_file_system};
 pub use network::{Network, Way};
 pub use program::own_quorate;
 pub use voters::{TOPIC, Voters};

@@ -3,11 +3,13 @@
 //! The locks are kernel locks on files. A killed program leaves none behind, and two `cargo test`
 //! with different target directories respect each other.
 
+use quorate_storage::FsKind;
 use std::error::Error;
 use std::fs::{self, File};
 use std::io;
 use std::net::TcpListener;
 use std::num::NonZero;
+use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::{available_parallelism, sleep};
 use std::time::Duration;
@@ -137,6 +139,16 @@ impl PortBlock {
 pub fn free_base_port(voters: u16) -> Result<u16, Box<dyn Error>> {
     assert!(voters <= NODES_MAX, "{voters} voters on {NODES_MAX} ports");
     PortBlock::acquire().map(|ports| ports.base())
+}
+
+/// Whether a node in `dir` may need `log.dirs.any.file.system`. Older releases refuse that key.
+#[doc(hidden)]
+#[must_use]
+pub fn needs_any_file_system(dir: &Path) -> bool {
+    !matches!(
+        FsKind::of_dir(dir),
+        Ok(FsKind::Ext4 | FsKind::Xfs | FsKind::F2fs)
+    )
 }
 
 fn lock_file(name: &str) -> io::Result<File> {

@@ -31,7 +31,7 @@ impl One {
         };
         let listeners = vec![Arc::new(OwnedFd::from(listener))];
         let set = ConnectionSet::listen(ListenerKind::Client, 1, listeners, Vec::new(), limits);
-        let ring = Ring::new(&RingConfig::default()).unwrap();
+        let ring = Ring::new(&RingConfig::available()).unwrap();
         let now = Instant(0).plus_ms(1);
         let mut one = Self {
             ring,

@@ -4,7 +4,7 @@ mod forward;
 
 use super::*;
 use quorate_raft::{DirectoryId, EndQuorumEpochRequest, Epoch, VoterSet};
-use quorate_ring::{Completion, Engine, RingConfig, Wait};
+use quorate_ring::{Completion, RingConfig, Wait};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -30,9 +30,8 @@ impl Bench {
             voters: VoterSet::default(),
         };
         let config = RingConfig {
-            engine: Engine::Uring,
             entries: 16,
-            ..RingConfig::default()
+            ..RingConfig::available()
         };
         Self {
             ring: Ring::new(&config).unwrap(),

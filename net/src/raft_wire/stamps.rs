@@ -42,6 +42,8 @@ fn to_wire(stamp: Stamp) -> NodeStamp {
         stored_version: stamp.stored_version.cast_signed(),
         wanted_version: stamp.wanted_version.cast_signed(),
         is_locked: stamp.is_locked,
+        names_voters: stamp.names_voters,
+        founding_list: stamp.founding_list.cast_signed(),
     }
 }
 
@@ -68,6 +70,8 @@ fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
         stored_version: wire.stored_version.cast_unsigned(),
         wanted_version: wire.wanted_version.cast_unsigned(),
         is_locked: wire.is_locked,
+        names_voters: wire.names_voters,
+        founding_list: wire.founding_list.cast_unsigned(),
     })
 }
 

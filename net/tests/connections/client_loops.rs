@@ -12,18 +12,17 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::time::timeout;
 
-/// Does `work` on each kind of loop, one after the other.
+/// Does `work` on each kind of loop. That of the library is tokio-uring, where that is allowed.
 fn on_each_loop(work: impl AsyncFn()) {
     let plain = Builder::new_current_thread().enable_all().build();
     plain.expect("a loop").block_on(work());
     let threads = Builder::new_multi_thread().enable_all().build();
     threads.expect("a loop").block_on(work());
     run(work()).expect("a loop");
-    tokio_uring::start(work());
 }
 
 /// A node that leads and answers everything but what `is_lost` picks.
-fn serve(port: Port, is_lost: fn(&ApiRequest) -> bool) {
+pub fn serve(port: Port, is_lost: fn(&ApiRequest) -> bool) {
     let ports = [port.number()];
     port.serve(ListenerKind::Client, move |request| match request {
         request if is_lost(request) => Reply::Silence,
@@ -34,7 +33,7 @@ fn serve(port: Port, is_lost: fn(&ApiRequest) -> bool) {
     });
 }
 
-async fn connect(bootstrap: &[(String, u16)]) -> Client {
+pub async fn connect(bootstrap: &[(String, u16)]) -> Client {
     let client = Client::builder(bootstrap, ListenerKind::Client)
         .options(options())
         .connect()
@@ -72,21 +71,6 @@ fn spawned_clients_work_on_all_threads_of_a_tokio_loop() {
             assert_eq!(offset.expect("an answer"), Offset(7));
         }
     });
-}
-
-#[test]
-fn task_of_a_tokio_uring_loop_uses_a_client_although_it_is_not_local() {
-    let port = Port::open();
-    let bootstrap = [port.address()];
-    serve(port, |_| false);
-    let spawned = run(async {
-        let task = tokio::spawn(async move {
-            let mut client = connect(&bootstrap).await;
-            client.list_offsets(OffsetSpec::Latest).await
-        });
-        task.await.expect("the task")
-    });
-    assert_eq!(spawned.expect("a loop").expect("an answer"), Offset(7));
 }
 
 /// The node serves one connection at a time: it responds to the next call only if that of the

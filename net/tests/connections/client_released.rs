@@ -18,12 +18,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// Where a scripted node serves clients, and where it serves controllers.
-struct Node {
+pub struct Node {
     client: [(String, u16); 1],
     controller: [(String, u16); 1],
 }
 
-fn node() -> Node {
+pub fn node() -> Node {
     let (client, controller) = (Port::open(), Port::open());
     let addresses = Node {
         client: [client.address()],
@@ -58,7 +58,7 @@ fn options() -> ClientOptions {
 }
 
 /// Makes every call once, in a future that stays on its thread.
-async fn make_every_call(node: &Node) -> Result<(), ClientError> {
+pub async fn make_every_call(node: &Node) -> Result<(), ClientError> {
     let on_this_thread = Rc::new(());
     let options = options();
     let mut client =
@@ -101,12 +101,6 @@ fn released_program_runs_on_the_loop_of_the_library() {
     let node = node();
     let finished: Result<Result<(), ClientError>, ClientError> = run(make_every_call(&node));
     finished.expect("a loop").expect("every call succeeds");
-}
-
-#[test]
-fn released_program_runs_on_its_own_tokio_uring_loop() {
-    let node = node();
-    tokio_uring::start(make_every_call(&node)).expect("every call succeeds");
 }
 
 #[test]

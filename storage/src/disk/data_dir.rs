@@ -56,7 +56,11 @@ pub enum FsKind {
 
 impl FsKind {
     /// The kind of file system that `dir` is on.
-    pub(crate) fn of_dir(dir: &Path) -> io::Result<Self> {
+    ///
+    /// # Errors
+    /// What the file system says.
+    #[doc(hidden)]
+    pub fn of_dir(dir: &Path) -> io::Result<Self> {
         let stat = retry_on_intr(|| rustix::fs::statfs(dir))?;
         // The number has 32 bits; the kernel's type for it is wider and signed.
         Ok(Self::of((stat.f_type as u64) & 0xffff_ffff))
@@ -110,7 +114,8 @@ pub enum DataDirError {
     /// The file system is not known to keep what it flushed.
     #[error(
         "{} is on file system {kind}, which is not known to keep data after an fsync. Use a \
-         directory on ext4, xfs or f2fs", dir.display()
+         directory on ext4, xfs or f2fs. To accept the risk, set log.dirs.any.file.system=true",
+        dir.display()
     )]
     NotDurable {
         /// The directory.
@@ -121,7 +126,8 @@ pub enum DataDirError {
     /// btrfs with copy-on-write.
     #[error(
         "{} is on btrfs with copy-on-write. Disable copy-on-write with `chattr +C` on the empty \
-         directory, or use a directory on ext4, xfs or f2fs", dir.display()
+         directory, or use a directory on ext4, xfs or f2fs. To accept the risk, set \
+         log.dirs.any.file.system=true", dir.display()
     )]
     CopyOnWrite {
         /// The directory.
@@ -223,7 +229,7 @@ fn probe(dir: &Path, path: &Path, kind: FsKind) -> Result<u32, DataDirError> {
     if alignment == 0 {
         return Err(no_direct_io());
     }
-    if alignment as usize > BLOCK_BYTES || !BLOCK_BYTES.is_multiple_of(alignment as usize) {
+    if !fits_blocks(alignment) {
         return Err(DataDirError::Alignment {
             dir: dir.to_path_buf(),
             alignment,
@@ -236,9 +242,14 @@ fn probe(dir: &Path, path: &Path, kind: FsKind) -> Result<u32, DataDirError> {
     Ok(alignment)
 }
 
+/// Whether direct I/O with this alignment can write the blocks of the log.
+pub(super) fn fits_blocks(alignment: u32) -> bool {
+    BLOCK_BYTES.is_multiple_of(alignment as usize)
+}
+
 /// The larger of what memory and positions must be aligned to; 0 without direct I/O. Where the
 /// kernel does not say (btrfs), whole blocks, which are about to be tried.
-fn direct_alignment(file: &File) -> io::Result<u32> {
+pub(super) fn direct_alignment(file: &File) -> io::Result<u32> {
     let wanted = StatxFlags::DIOALIGN;
     let stat = rustix::fs::statx(file, "", AtFlags::EMPTY_PATH, wanted)?;
     let is_known = stat.stx_mask & wanted.bits() != 0;

@@ -1,9 +1,10 @@
 //! The real disk: files of the operating system. The log writer's groups go to the same file
 //! descriptors through the ring; everything else comes through here, on a background thread.
 
+use crate::disk::data_dir::{direct_alignment, fits_blocks};
 use crate::disk::{Disk, DiskFile, OpenMode};
 use quorate_ring::Mapped;
-use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fcntl_getfl};
+use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fcntl_getfl, fcntl_setfl};
 use rustix::io::{Errno, retry_on_intr};
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -83,6 +84,9 @@ impl Disk for FileDisk {
             }
             opened => opened?,
         };
+        if mode.is_direct() && direct_alignment(&file).is_ok_and(|bytes| !fits_blocks(bytes)) {
+            fcntl_setfl(&file, fcntl_getfl(&file)? - OFlags::DIRECT)?;
+        }
         let fd = Arc::new(OwnedFd::from(file));
         Ok(LogFile { fd })
     }
@@ -100,7 +104,12 @@ impl Disk for FileDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        File::open(dir)?.sync_all()
+        match File::open(dir)?.sync_all() {
+            // Shared folders of virtual machines have no fsync for directories. Each file system
+            // that a node takes without log.dirs.any.file.system has one.
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::INVAL) => Ok(()),
+            synced => synced,
+        }
     }
 
     fn unique_id(&self) -> io::Result<[u8; 16]> {

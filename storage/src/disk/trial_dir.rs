@@ -25,12 +25,18 @@ pub struct OnlyForTrials {
 /// would refuse it, if it would.
 ///
 /// # Errors
-/// If files cannot be written there, or not in the blocks that the log writes.
+/// If files cannot be written there.
 pub fn check_trial_dir(dir: &Path) -> Result<(DataDir, Option<OnlyForTrials>), DataDirError> {
     let (fs_kind, file_system) = match check_data_dir(dir) {
         Ok(data_dir) => return Ok((data_dir, None)),
+        Err(DataDirError::NotDurable { kind, .. }) if kind == FsKind::Overlay => {
+            (kind, format!("{kind}, whose data goes with the container"))
+        }
         Err(DataDirError::NotDurable { kind, .. }) => (kind, kind.to_string()),
         Err(DataDirError::NoDirectIo { kind, .. }) => (kind, format!("{kind} without direct I/O")),
+        Err(DataDirError::Alignment { .. }) if let Ok(kind) = FsKind::of_dir(dir) => {
+            (kind, format!("{kind} with large sectors"))
+        }
         Err(DataDirError::CopyOnWrite { .. }) => {
             let kind = FsKind::Btrfs;
             (kind, format!("{kind} with copy-on-write"))

@@ -5,10 +5,12 @@
 //! offset, the joined epoch, and the CRC-32C of all that. It is always equally long and is
 //! overwritten in place, inside one sector. So a higher committed offset costs no fsync and no
 //! room.
+//!
+//! Two empty files beside it mark a directory that has formatted itself (`founding.rs`).
 
 use crate::disk::file_disk::FileDisk;
-use crate::disk::reserve::overwrite_file;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::reserve::{overwrite_file, write_file_atomically};
+use crate::disk::{Disk, DiskFile, found};
 use crate::error::{Context, Operation, StateFileError, StorageError};
 use crate::log::segment_index::SegmentIndex;
 use crate::log::state_file::{raise_log_version, read};
@@ -18,6 +20,12 @@ use std::io;
 use std::path::Path;
 
 pub(crate) const HISTORY_NAME: &str = "quorate-history";
+
+/// No quorum has taken this directory in yet.
+const NEWCOMER_NAME: &str = "quorate-newcomer";
+
+/// The quorum is older than this directory.
+const JOINED_NAME: &str = "quorate-joined";
 
 fn encode(stored: &StoredHistory) -> String {
     let HistoryId { origin, id } = stored.history;
@@ -39,6 +47,7 @@ fn parse(text: &str) -> Option<StoredHistory> {
         origin_epoch: Epoch(words.next()?.parse().ok()?),
         committed: Offset(words.next()?.parse().ok()?),
         joined_epoch: Epoch(words.next()?.parse().ok()?),
+        ..StoredHistory::default()
     };
     // The checksum, and that nothing is written in another way.
     (encode(&stored) == text).then_some(stored)
@@ -55,7 +64,23 @@ fn decode(content: &[u8]) -> Result<StoredHistory, FileFormatError> {
 /// If the file is there and not whole.
 #[doc(hidden)]
 pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, StateFileError> {
-    Ok(read(disk, dir, HISTORY_NAME, "1", decode)?.unwrap_or_default())
+    let is_marked = |name| read(disk, dir, name, "1", |_| Ok(())).map(|file| file.is_some());
+    Ok(StoredHistory {
+        is_newcomer: is_marked(NEWCOMER_NAME)?,
+        knows_of_quorum: is_marked(JOINED_NAME)?,
+        ..read(disk, dir, HISTORY_NAME, "1", decode)?.unwrap_or_default()
+    })
+}
+
+/// Makes or removes the empty file `name`, durably. An earlier try may have left it unflushed.
+fn mark<D: Disk>(disk: &D, dir: &Path, name: &str, is_wanted: bool) -> io::Result<()> {
+    let path = dir.join(name);
+    match (found(disk.file_bytes(&path))?.is_some(), is_wanted) {
+        (false, false) => Ok(()),
+        (false, true) => write_file_atomically(disk, dir, name, &[]),
+        (true, false) => disk.remove(&path).and_then(|()| disk.sync_dir(dir)),
+        (true, true) => disk.sync_dir(dir),
+    }
 }
 
 /// The header of the batch at offset 0, if the log has it and it can be read.
@@ -71,6 +96,10 @@ pub fn read_first_batch<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<Batch
 /// What the file system says. Each file has its old or its new content then.
 #[doc(hidden)]
 pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io::Result<()> {
+    if write.needs_fsync {
+        mark(disk, dir, JOINED_NAME, write.content.knows_of_quorum)?;
+        mark(disk, dir, NEWCOMER_NAME, write.content.is_newcomer)?;
+    }
     let content = encode(&write.content);
     let unflushed = overwrite_file(disk, dir, HISTORY_NAME, content.as_bytes())?;
     if let Some(file) = unflushed.filter(|_| write.needs_fsync) {
@@ -120,6 +149,7 @@ mod tests {
             origin_epoch: Epoch(i32::MAX),
             committed: Offset(i64::MAX),
             joined_epoch: Epoch(i32::MAX),
+            ..StoredHistory::default()
         };
         let content = encode(&largest).into_bytes();
         assert_eq!(decode(&content), Ok(largest));

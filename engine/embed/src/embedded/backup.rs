@@ -5,7 +5,7 @@ use quorate_format::{LoggedVoters, SavedState, StateBatch};
 use quorate_raft::Offset;
 use quorate_state::StateMachine;
 use quorate_state::driver::Spec;
-use quorate_storage::{Backup, DerivedState, ProducerLimits, StateSave};
+use quorate_storage::{Backup, DerivedState, Disk, FileDisk, ProducerLimits, StateSave};
 use std::path::Path;
 use std::{fs, io};
 
@@ -20,7 +20,7 @@ pub fn write_backup<S: StateMachine>(state: &S, path: impl AsRef<Path>) -> io::R
     let scratch = tempfile::tempdir_in(&dir)?;
     write_file(state, &scratch.path().join("backup"))?;
     fs::rename(scratch.path().join("backup"), path)?;
-    fs::File::open(dir)?.sync_all()
+    FileDisk.sync_dir(&dir)
 }
 
 fn write_file<S: StateMachine>(state: &S, path: &Path) -> io::Result<()> {

@@ -1,11 +1,16 @@
 //! The configuration of an embedded node: the keys of a server, set by a program.
 
 use super::directory::IfEmpty;
+use super::free_port::FreePort;
+use quorate_config::sources::Sources;
 use quorate_config::{ServerConfig, parse_remote};
-use quorate_properties as properties;
 use quorate_state::Error;
-use std::fs;
 use std::path::{Path, PathBuf, absolute};
+
+/// Stands for the program's own settings in messages.
+const SOURCE: &str = "Config";
+
+const VOTERS: &str = "controller.quorum.voters";
 
 /// Where a node keeps its log, and how it finds the others. [`Node::start`](crate::Node::start)
 /// checks it.
@@ -16,20 +21,30 @@ use std::path::{Path, PathBuf, absolute};
 #[derive(Clone)]
 #[must_use]
 pub struct Config {
-    file: Option<PathBuf>,
-    keys: Vec<(String, String)>,
+    sources: Sources,
     /// A wrong argument of a constructor.
     fault: Option<String>,
-    pub(super) if_empty: IfEmpty,
+    if_empty: IfEmpty,
+    /// The id and the host of an only voter with port 0.
+    needs_port: Option<(i32, String)>,
+    /// The system has just chosen the ports of all voters.
+    pub(super) has_new_addresses: bool,
+}
+
+/// A checked configuration, for one start.
+pub(super) struct Setup {
+    pub server: ServerConfig,
+    pub if_empty: IfEmpty,
+    pub has_new_addresses: bool,
+    /// The port that the system has chosen for this start.
+    pub reserved: Option<FreePort>,
 }
 
 impl std::fmt::Debug for Config {
     /// Leaves the values out, because some are secrets.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let keys: Vec<&String> = self.keys.iter().map(|(key, _)| key).collect();
         f.debug_struct("Config")
-            .field("file", &self.file)
-            .field("keys", &keys)
+            .field("keys", &Vec::from_iter(self.sources.keys()))
             .finish_non_exhaustive()
     }
 }
@@ -38,8 +53,10 @@ impl Config {
     /// One of the first voters, such as `1@host1:7001,2@host2:7001,3@host3:7001`. All of them need
     /// the same list. The node listens at its own address there, and has no other listener.
     ///
-    /// A majority of them starts the quorum. Once all have been up together, the log names the
-    /// voters. The list then only gives the node its address, and can stay as it is.
+    /// A majority of them starts the quorum, unless they [wait for all](Self::found_with_all). Once
+    /// all have been up together, the log names the voters, and the list only gives addresses.
+    ///
+    /// An only voter may have port 0. It then takes a free port at each start.
     pub fn new(dir: impl AsRef<Path>, id: i32, voters: &str) -> Self {
         let mut entries = voters.split(',').filter_map(|entry| entry.split_once('@'));
         let own = entries.find(|(other, _)| other.trim().parse() == Ok(id));
@@ -50,7 +67,20 @@ impl Config {
             )
         };
         let address = own.map(|(_, address)| address).ok_or_else(missing);
-        Self::listening(dir.as_ref(), id, address).set("controller.quorum.voters", voters)
+        let host = (address.as_ref().ok()).and_then(|address| address.trim().strip_suffix(":0"));
+        match host {
+            None => Self::listening(dir.as_ref(), id, address).set(VOTERS, voters),
+            Some(_) if voters.contains(',') => {
+                let fault = "only a quorum of one can use port 0. Give each voter a fixed port";
+                Self::of(None, Some(fault.to_owned()))
+            }
+            Some(host) => Self {
+                needs_port: Some((id, host.to_owned())),
+                has_new_addresses: true,
+                // Any port will do, because each start replaces it.
+                ..Self::listening(dir.as_ref(), id, Ok(&format!("{host}:1")))
+            },
+        }
     }
 
     /// A node that listens at `address`, and finds its quorum through `others`, such as
@@ -71,16 +101,15 @@ impl Config {
 
     /// Sets a key of docs/configuration.md. The last value counts.
     pub fn set(mut self, key: &str, value: impl ToString) -> Self {
-        self.keys.retain(|(other, _)| other != key);
-        self.keys.push((key.to_owned(), value.to_string()));
+        self.sources.set(SOURCE, key, value);
         self
     }
 
     /// Creates the log if the directory has none. A directory with a log stays as it is.
     ///
-    /// Ask for this only at a node's first start. An empty voter listens for 2 s, and begins no
-    /// quorum if it hears of one. If all nodes with a log are out of reach, a majority of empty
-    /// first voters begins a second quorum.
+    /// With [`found_with_all`](Self::found_with_all), each start can ask for this. Otherwise only
+    /// a node's first start may: a majority of empty first voters begins a quorum if it hears of
+    /// none for 2 s.
     pub fn format_if_empty(self) -> Self {
         Self {
             if_empty: IfEmpty::Format,
@@ -88,8 +117,16 @@ impl Config {
         }
     }
 
-    /// The same, but the log begins with a file of `quorate snapshot save`. Each first voter of
-    /// the new quorum needs the same file.
+    /// Begins a new quorum only when all voters of [`Config::new`] run and are empty. A later empty
+    /// directory only observes, also if a majority has lost its disks. Call it on all first voters.
+    ///
+    /// It sets `quorum.founding=all`.
+    pub fn found_with_all(self) -> Self {
+        self.set("quorum.founding", "all")
+    }
+
+    /// As [`format_if_empty`](Self::format_if_empty), but the log begins with a file of
+    /// `quorate snapshot save`. Each first voter of the new quorum needs the same file.
     pub fn restore_if_empty(self, backup: impl AsRef<Path>) -> Self {
         Self {
             if_empty: IfEmpty::Restore(backup.as_ref().to_owned()),
@@ -99,10 +136,11 @@ impl Config {
 
     fn of(file: Option<PathBuf>, fault: Option<String>) -> Self {
         Self {
-            file,
-            keys: Vec::new(),
+            sources: Sources::new(SOURCE, file),
             fault,
             if_empty: IfEmpty::Refuse,
+            needs_port: None,
+            has_new_addresses: false,
         }
     }
 
@@ -131,55 +169,35 @@ impl Config {
         }
     }
 
-    pub(super) fn read(&self) -> Result<ServerConfig, Error> {
-        self.fault
-            .clone()
-            .map_or(Ok(()), Err)
-            .and_then(|()| self.parse())
-            .map_err(Error::Setup)
+    pub(super) fn read(self) -> Result<Setup, Error> {
+        self.check().map_err(Error::Setup)
     }
 
-    /// Keys that the program has set stand in no line of a file.
-    fn without_lines(&self, path: &Path, error: &str) -> String {
-        if self.keys.is_empty() {
-            return error.to_owned();
+    fn check(mut self) -> Result<Setup, String> {
+        self.fault.take().map_or(Ok(()), Err)?;
+        let mut reserved = None;
+        if let Some((id, host)) = self.needs_port.take() {
+            let port = FreePort::reserve(&host)?;
+            let address = format!("{host}:{}", port.number());
+            self = self
+                .set("listeners", format!("CONTROLLER://{address}"))
+                .set(VOTERS, format!("{id}@{address}"));
+            reserved = Some(port);
         }
-        let place = format!("{}:", path.display());
-        let parts = error
-            .split(&place)
-            .map(|part| part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ':'));
-        parts.collect::<Vec<_>>().join(&place)
-    }
-
-    fn parse(&self) -> Result<ServerConfig, String> {
-        let path = self.file.as_deref().unwrap_or(Path::new("Config"));
-        let at_path = |error: &dyn std::error::Error| format!("{}: {error}", path.display());
-        let content = self
-            .file
-            .as_ref()
-            .map(fs::read)
-            .transpose()
-            .map_err(|error| at_path(&error))?;
-        let mut text = properties::text_of(&content.unwrap_or_default());
-        if !self.keys.is_empty() {
-            let of_file = properties::parse(&text).map_err(|error| at_path(&error))?;
-            let of_file = of_file.iter().map(|entry| (&*entry.key, &*entry.value));
-            let mut all: Vec<_> = of_file
-                .filter(|(key, _)| self.keys.iter().all(|(own, _)| own != key))
-                .collect();
-            all.extend(self.keys.iter().map(|(key, value)| (&**key, &**value)));
-            text = properties::write(&[], &all);
+        let (mut server, warnings) = self.sources.read()?;
+        for warning in warnings {
+            tracing::warn!("{warning}");
         }
-        let (mut config, warnings) = ServerConfig::on_this_host(path, &text)
-            .map_err(|error| self.without_lines(path, &error.to_string()))?;
-        warnings
-            .iter()
-            .for_each(|warning| tracing::warn!("{warning}"));
         // The program may change its working directory.
-        config.log_dir = absolute(&config.log_dir)
-            .map_err(|error| at_path(&error))?
+        server.log_dir = absolute(&server.log_dir)
+            .map_err(|error| format!("{}: {error}", server.log_dir.display()))?
             .components()
             .collect();
-        Ok(config)
+        Ok(Setup {
+            server,
+            if_empty: self.if_empty,
+            has_new_addresses: self.has_new_addresses,
+            reserved,
+        })
     }
 }

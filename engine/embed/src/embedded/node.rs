@@ -3,6 +3,7 @@
 use super::config::Config;
 use super::threads;
 use crate::link::{Link, STOPPED_BY_PROGRAM};
+use crate::machine::file_system::FileSystem;
 use quorate_client::{Client, ClientOptions, ListenerKind};
 use quorate_raft::Endpoint;
 use quorate_state::driver::{Applier, Call, Calls, Promise, Spec, may_wait, panic_text};
@@ -58,7 +59,8 @@ impl<S: StateMachine> Node<S> {
                 "a thread of a node must not start another node".to_owned(),
             ));
         }
-        let (spec, server) = (Spec::of::<S>().map_err(Error::Setup)?, config.read()?);
+        let (spec, setup) = (Spec::of::<S>().map_err(Error::Setup)?, config.read()?);
+        let server = &setup.server;
         let applier = catch_unwind(AssertUnwindSafe(|| Applier::new(state))).map_err(|panic| {
             Error::Setup(format!("next_offset panicked: {}", panic_text(&*panic)))
         })?;
@@ -85,13 +87,7 @@ impl<S: StateMachine> Node<S> {
                         .map_or(STOPPED_BY_PROGRAM, |reason| reason),
                 );
             };
-            let result = threads::run(
-                (server, config.if_empty),
-                applier,
-                link,
-                Arc::clone(&begun),
-                on_loop_end,
-            );
+            let result = threads::run(setup, applier, link, Arc::clone(&begun), on_loop_end);
             begun.finish(result.clone().map_err(Error::Setup));
             life.finish(&result.map_err(Error::Stopped));
         };
@@ -163,6 +159,20 @@ impl<S: StateMachine> Node<S> {
     #[must_use]
     pub fn status(&self) -> Status {
         self.handle.life.link.progress.status()
+    }
+
+    /// The address at which other nodes reach this one, as `host:port`. After port 0 in
+    /// [`Config::new`], it has the port that the system has chosen.
+    #[must_use]
+    pub fn address(&self) -> String {
+        self.handle.address.to_string()
+    }
+
+    /// The file system of the log, and whether it may lose acknowledged records.
+    #[must_use]
+    pub fn file_system(&self) -> &FileSystem {
+        let file_system = self.handle.life.link.file_system.get();
+        file_system.expect("the node has started")
     }
 
     /// A client of the leader's controller listener, with this node's certificate and login. It

@@ -1,11 +1,11 @@
 //! The first thread of an embedded node, and the thread of its state.
 
-use super::directory::{self, IfEmpty};
+use super::config::Setup;
+use super::directory;
 use crate::crew::{self, Crew};
 use crate::link::{Link, LoopEnd};
 use crate::process::{Controls, Process};
 use crate::start::server::{self, Purpose};
-use quorate_config::ServerConfig;
 use quorate_observe::metrics::{LogQueue, RaftMetrics};
 use quorate_ring::Waker;
 use quorate_state::StateMachine;
@@ -18,12 +18,18 @@ use std::sync::mpsc::{Receiver, channel};
 
 /// Runs the node until all its threads have ended. `on_loop_end` gets the result before they do.
 pub(super) fn run<S: StateMachine>(
-    (config, if_empty): (ServerConfig, IfEmpty),
+    setup: Setup,
     applier: Applier<S>,
     link: Arc<Link>,
     begun: Arc<Promise<()>>,
     on_loop_end: impl FnOnce(&Result<(), String>),
 ) -> Result<(), String> {
+    let Setup {
+        server: config,
+        if_empty,
+        has_new_addresses,
+        reserved: _reserved,
+    } = setup;
     let crew = Crew::new(config.node_id);
     let dir = config.log_dir.clone();
     // The loop waits for this one write. It stops anyway.
@@ -43,12 +49,12 @@ pub(super) fn run<S: StateMachine>(
         started.map_err(|error| format!("cannot start a thread: {error}"))?;
         let host = Host {
             link: Arc::clone(&link),
-            config: config.clone(),
         };
         let end = LoopEnd {
             link,
             orders,
             begun: Some(begun),
+            has_new_addresses,
         };
         let refusal = server::run_with(config, Purpose::Production, host, Some(end));
         refusal
@@ -90,7 +96,6 @@ fn apply<S: StateMachine>(mut applier: Applier<S>, ordered: &Receiver<Vec<Order>
 /// A process that belongs to another program.
 struct Host {
     link: Arc<Link>,
-    config: ServerConfig,
 }
 
 impl Process for Host {
@@ -106,9 +111,7 @@ impl Process for Host {
         }
     }
 
-    fn on_log_open(&mut self) {
-        directory::describe(&self.config);
-    }
+    fn on_log_open(&mut self) {}
 
     fn reserve_cpus(&mut self, _: &[usize]) {}
 

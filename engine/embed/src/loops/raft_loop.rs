@@ -9,6 +9,7 @@ mod cluster_refusals;
 mod deadlines;
 mod error;
 mod forwards;
+mod founding;
 mod gauges;
 mod history;
 mod lockout;
@@ -143,6 +144,7 @@ pub struct RaftLoop {
     processes: Processes,
     refusals: ClusterRefusals,
     open_cluster: OpenCluster,
+    founding: Option<founding::Reports>,
     history_writer: Option<HistoryWriter>,
     lockout: Option<lockout::Lockout>,
     failure: Option<LoopError>,
@@ -184,6 +186,7 @@ impl RaftLoop {
             processes: Processes::new(parts.problems),
             refusals: ClusterRefusals::default(),
             open_cluster: parts.open_cluster,
+            founding: None,
             history_writer,
             lockout: guard.map(lockout::Lockout::new),
             failure: None,
@@ -257,6 +260,7 @@ impl RaftLoop {
         self.store_history(now);
         self.report_processes(now);
         self.report_addresses(now);
+        self.report_founding(now);
         self.adopt_cluster();
         self.check_plain_log(now);
     }

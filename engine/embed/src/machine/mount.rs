@@ -10,10 +10,12 @@ use std::path::Path;
 /// The options of ext4, XFS, btrfs and F2FS that turn barriers off.
 const WITHOUT_BARRIERS: [&str; 3] = ["nobarrier", "barrier=0", "fsync_mode=nobarrier"];
 
+/// The options of an overlay that ignores each fsync, in older and newer kernels.
+const VOLATILE: [&str; 2] = ["volatile", "fsync=volatile"];
+
 /// Warns once for each mount without barriers that holds one of `dirs`.
 pub fn warn_of_barriers(dirs: &[&Path]) {
-    let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
-    let table = String::from_utf8_lossy(&table);
+    let table = table();
     let mut mounts: Vec<_> = dirs
         .iter()
         .filter_map(|dir| Some((mount_id(dir)?, dir)))
@@ -35,15 +37,23 @@ pub fn warn_of_barriers(dirs: &[&Path]) {
 #[doc(hidden)]
 #[must_use]
 pub fn may_block_in_writes(dir: &Path) -> bool {
-    let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
-    mount_id(dir).is_none_or(|id| journals_times(&String::from_utf8_lossy(&table), &id))
+    mount_id(dir).is_none_or(|id| journals_times(&table(), &id))
+}
+
+/// Whether the overlay that holds `dir` ignores each fsync; `None` if its options are unknown.
+pub(super) fn is_volatile(dir: &Path) -> Option<bool> {
+    let (table, id) = (table(), mount_id(dir)?);
+    Some(options(&table, &id)?.any(|option| VOLATILE.contains(&option)))
+}
+
+/// Whether two directories are known to be on one mount.
+pub(super) fn is_same(one: &Path, other: &Path) -> bool {
+    mount_id(one).is_some_and(|id| Some(id) == mount_id(other))
 }
 
 fn journals_times(table: &str, id: &str) -> bool {
-    let line = table
-        .lines()
-        .find(|line| line.split(' ').next() == Some(id));
-    line.and_then(|line| line.split_once(" - "))
+    line(table, id)
+        .and_then(|line| line.split_once(" - "))
         .is_none_or(|(_, rest)| {
             rest.starts_with("ext") && !rest.split([' ', ',']).any(|option| option == "lazytime")
         })
@@ -57,13 +67,22 @@ fn mount_id(dir: &Path) -> Option<String> {
     Some(id.trim().to_owned())
 }
 
+fn table() -> String {
+    let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
+    String::from_utf8_lossy(&table).into_owned()
+}
+
 /// A line of `table` begins with the id and ends with the options (proc_pid_mountinfo(5)).
+fn line<'a>(table: &'a str, id: &str) -> Option<&'a str> {
+    (table.lines()).find(|line| line.split(' ').next() == Some(id))
+}
+
+fn options<'a>(table: &'a str, id: &str) -> Option<impl Iterator<Item = &'a str>> {
+    Some(line(table, id)?.rsplit(' ').next()?.split(','))
+}
+
 fn unsafe_option<'a>(table: &'a str, id: &str) -> Option<&'a str> {
-    let line = table
-        .lines()
-        .find(|line| line.split(' ').next() == Some(id))?;
-    let mut options = line.rsplit(' ').next()?.split(',');
-    options.find(|option| WITHOUT_BARRIERS.contains(option))
+    options(table, id)?.find(|option| WITHOUT_BARRIERS.contains(option))
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ impl Opened {
 /// the error.
 pub(super) fn store_history(dir: &Path, write: &HistoryWrite) -> bool {
     let is_stored = write_history(&FileDisk, dir, write).is_ok();
-    if is_stored {
+    if is_stored && write.content.history.is_known() {
         tracing::info!("this log has {}", history_name(write.content.history));
     }
     is_stored

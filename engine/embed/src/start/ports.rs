@@ -83,15 +83,40 @@ fn cannot_listen(listener: &Listener, source: io::Error) -> ServerError {
     }
 }
 
-/// The sockets of the admin listener; none if it is turned off.
-pub(super) fn listen_for_admin(config: &ServerConfig) -> Result<Vec<TcpListener>, ServerError> {
+/// The sockets of the admin listener; none if it is turned off. `may_move`: several nodes may share
+/// a machine without a setting, so a busy default port gives way to a free one.
+pub(super) fn listen_for_admin(
+    config: &ServerConfig,
+    may_move: bool,
+) -> Result<Vec<TcpListener>, ServerError> {
     let Some(endpoint) = &config.admin_listener else {
         return Ok(Vec::new());
     };
-    bind_patiently(endpoint).map_err(|source| ServerError::ListenAdmin {
+    let may_move = may_move && !config.sets_admin_listener();
+    let bound = match bind_patiently(endpoint) {
+        Err(error) if may_move && error.kind() == io::ErrorKind::AddrInUse => {
+            tracing::warn!(
+                "{endpoint} is in use, so the admin listener takes a free port. Set admin.listener \
+                 for a fixed one"
+            );
+            quorate_ring::bind_all(&endpoint.host, 0)
+        }
+        bound => bound,
+    };
+    bound.map_err(|source| ServerError::ListenAdmin {
         address: endpoint.to_string(),
         source,
     })
+}
+
+/// Fails as the start of a node would, if one of the ports that it was given is in use.
+pub(super) fn check_free(config: &ServerConfig) -> Result<(), ServerError> {
+    let _controllers = Ports::bind(&config.controller_listeners)?;
+    let _clients = Ports::bind(&config.client_listeners)?;
+    match config.sets_admin_listener() {
+        true => listen_for_admin(config, false).map(drop),
+        false => Ok(()),
+    }
 }
 
 /// Waits a moment for a busy port: the kernel takes the ring of a killed

@@ -8,14 +8,16 @@ mod settings;
 
 use crate::crew;
 use crate::link::LoopEnd;
-use crate::loops::raft_loop::state::{QUORUM_FILE, State};
+use crate::loops::raft_loop::state::State;
+use crate::machine::file_system::FileSystem;
+use crate::start::directory;
 use crate::start::mending::open_and_mend;
 use crate::start::opened::{Opened, store_history};
+use crate::start::other_quorum::refuse_other_quorum;
 use crate::start::placement::{Placement, spawn};
 use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::security::{open_guard, start_reloader};
 use crate::start::warnings::warn_of_setup;
-use quorate_raft::Founding;
 use quorate_raft::{
     DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Raft,
     ReplicaKey, StoredState, VotersRecord, start_id,
@@ -33,12 +35,11 @@ use crate::start::flush_probe;
 use quorate_config::format::{FormatError, Meta, check_formatted};
 use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_config::{ServerConfig, uuid};
-use quorate_format::{ConditionSettings, Conditions};
 use quorate_net::connection_set::descriptors::ConnectionShares;
 use quorate_net::connection_set::{ConnectionSet, SetLimits};
 use quorate_net::peers::directory::Directory;
 use quorate_net::peers::{PeerOptions, Peers, Traffic};
-use quorate_observe::admin::{self, Admin, Facts, Shared, inquiry};
+use quorate_observe::admin::{self, Admin, Facts, FileSystemFacts, Shared, inquiry};
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::{LogQueue, Metrics};
 use quorate_replica::client_service::{ClientService, ProducerIds};
@@ -49,14 +50,13 @@ use quorate_ring::{Engine, Ring, Waker};
 use quorate_security::Guard;
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{
-    DataDir, DataDirError, DirLock, FileDisk, LogConfig, LoggedSet, RecoveryError, SnapshotInfo,
-    check_data_dir, check_trial_dir, lock_dir, lock_log_dir, snapshot_producers,
+    DirLock, FileDisk, LogConfig, LoggedSet, RecoveryError, SnapshotInfo, lock_dir, lock_log_dir,
+    snapshot_producers,
 };
 use quorate_wire::{KRAFT_VERSIONS, ListenerKind};
 use rustix::process::{Resource, getrlimit};
 use std::io;
 use std::net::TcpListener;
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, OnceLock};
@@ -70,30 +70,13 @@ const PEER_BUFFER_BYTES: usize = 256 * 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Purpose {
-    /// Its file system must keep what is flushed.
+    /// An operator has formatted its directory.
     Production,
     /// Every file system will do. The log names what the file system does not promise.
     Trial,
-}
-
-impl Purpose {
-    fn first_conditions(self) -> Option<ConditionSettings> {
-        matches!(self, Self::Trial).then(|| ConditionSettings {
-            conditions: Conditions::On,
-            ..ConditionSettings::default()
-        })
-    }
-
-    fn check_dir(self, dir: &Path) -> Result<DataDir, DataDirError> {
-        if self == Self::Production {
-            return check_data_dir(dir);
-        }
-        let (data_dir, only_for_trials) = check_trial_dir(dir)?;
-        if let Some(reason) = only_for_trials {
-            tracing::warn!("{reason}");
-        }
-        Ok(data_dir)
-    }
+    /// It formats an empty directory itself, and a quorum that it begins serves conditions.
+    #[doc(hidden)]
+    Start,
 }
 
 /// Runs a node until its `process` has stopped it.
@@ -121,13 +104,13 @@ pub(crate) fn run_with(
     state: Option<LoopEnd>,
 ) -> Result<Option<String>, ServerError> {
     let engine = io_engine::choose(config.io_engine)?;
-    let meta = check_formatted(&config)?;
     check_file_size_limit(log_config(&config).segment_file_bytes())?;
-    let data_dir = purpose.check_dir(&config.topic_dir())?;
-    // Something else may be mounted on the folder that holds the log.
-    if !on_one_device(&config) {
-        purpose.check_dir(&config.log_dir)?;
+    if purpose == Purpose::Start {
+        directory::format_if_empty(&config, None)?;
     }
+    let meta = check_formatted(&config)?;
+    let takes_any = purpose == Purpose::Trial || config.takes_any_file_system();
+    let file_system = FileSystem::check(&config, takes_any)?;
     let mut shared = Shared::default();
     let guard = open_guard(&config, &shared.problems)?;
     shared.guard = Some(Arc::clone(&guard));
@@ -137,12 +120,16 @@ pub(crate) fn run_with(
         lock_log_dir(&config.topic_dir())?,
     ]);
     crew::keep(Arc::clone(&locks));
-    state
-        .as_ref()
-        .inspect(|end| _ = end.link.guard.set(Arc::clone(&guard)));
+    if let Some(LoopEnd { link, .. }) = &state {
+        link.guard.get_or_init(|| Arc::clone(&guard));
+        link.file_system.get_or_init(|| file_system.clone());
+    }
     let controller_listeners = Ports::bind(&config.controller_listeners)?;
     let client_listeners = Ports::bind(&config.client_listeners)?;
-    let admin_listener = listen_for_admin(&config)?;
+    let admin_listener = listen_for_admin(&config, purpose == Purpose::Start)?;
+    if let (Purpose::Start, Some(cluster_id)) = (purpose, meta.known_cluster_id()) {
+        refuse_other_quorum(&config, cluster_id, &guard.peers())?;
+    }
     tracing::info!(
         node = config.node_id,
         role = match config.is_voter() {
@@ -152,16 +139,18 @@ pub(crate) fn run_with(
         },
         cluster = %meta.cluster_id,
         dir = %config.log_dir.display(),
-        file_system = %data_dir.fs_kind,
+        file_system = %file_system.name,
         io_engine = %engine,
         flush_method = %flush_method,
         "starting"
     );
+    file_system.warn();
     warn_of_setup(&config, state.is_some());
     let node = Node {
         purpose,
         engine,
         flush_method,
+        file_system,
         metrics: Arc::new(Metrics::new(config.client_loops)),
         traffic: Arc::default(),
         shared,
@@ -195,12 +184,6 @@ fn log_config(config: &ServerConfig) -> LogConfig {
     }
 }
 
-/// Whether the data directory and the folder in it that holds the log are on one file system.
-fn on_one_device(config: &ServerConfig) -> bool {
-    let device = |dir: &Path| flush_probe::device_of(dir).ok();
-    device(&config.log_dir) == device(&config.topic_dir())
-}
-
 fn random_u64() -> io::Result<u64> {
     Ok(getrandom::u64()?)
 }
@@ -209,6 +192,7 @@ struct Node {
     purpose: Purpose,
     engine: Engine,
     flush_method: FlushMethod,
+    file_system: FileSystem,
     config: ServerConfig,
     meta: Meta,
     _locks: Arc<[DirLock; 2]>,
@@ -260,6 +244,9 @@ impl Node {
         }
         self.controller_listeners.listen("controller")?;
         self.client_listeners.listen("client")?;
+        if self.formats_itself() {
+            directory::describe(config);
+        }
         process.on_log_open();
         let asked = stop.clone();
         let (ended, result) = sync_channel(1);
@@ -309,6 +296,10 @@ impl Node {
             sockets,
             admin,
             Arc::clone(&self.traffic),
+            FileSystemFacts {
+                name: self.file_system.name.clone(),
+                risk: self.file_system.risk,
+            },
             log_queue,
             crew::is_over,
         );
@@ -348,7 +339,7 @@ impl Node {
             let role = if is_voter { "voter" } else { "observer" };
             tracing::info!(role, voters = ?ids, "the log names the voters");
         }
-        if !records.is_empty() && !self.config.voters.is_empty() && self.state.is_none() {
+        if !records.is_empty() && !self.config.voters.is_empty() && !self.formats_itself() {
             tracing::warn!(
                 "controller.quorum.voters has no effect: the log names the voters. Replace the key \
                  by controller.quorum.bootstrap.servers"
@@ -429,11 +420,6 @@ impl Node {
         let introduction = introduction.map_err(random_failed)?;
         let first = quorate_storage::read_first_batch(&FileDisk, &opened.log.index);
         let random = random_u64().map_err(random_failed)?;
-        let founding = match self.state {
-            None => Founding::Ordered,
-            Some(_) if self.config.topic_dir().join(QUORUM_FILE).exists() => Founding::Barred,
-            Some(_) => Founding::Listening,
-        };
         let state = StoredState {
             start_epoch: Some(opened.log.start_epoch),
             voters,
@@ -441,7 +427,8 @@ impl Node {
             first_batch: first.map(|first| (first.epoch, first.crc)),
             process: Some((introduction.clone(), opened.holders)),
             may_lead: !self.guard.is_locked(),
-            founding,
+            founding: self.founding(),
+            has_new_addresses: (self.state.as_ref()).is_some_and(|end| end.has_new_addresses),
             notices_silence: self.config.is_fetch_timeout_adaptive(),
             ..StoredState::plain(opened.election, log_state)
         };
@@ -454,7 +441,7 @@ impl Node {
             voters: opened.log.voters,
             snapshot,
         };
-        let options = self.replica_options().map_err(random_failed)?;
+        let options = self.replica_options(&raft).map_err(random_failed)?;
         let mut replica = Replica::start(raft, outputs, stored, options, now);
         let session = random_u64().map_err(random_failed)?;
         let state = self.state.take().map(|end| {
@@ -463,7 +450,6 @@ impl Node {
                 agent: Agent::new(&mut replica, spec, self.state_limits(), progress, session),
                 end,
                 has_disputed_file: false,
-                has_quorum_file: founding == Founding::Barred,
             }
         });
 
@@ -538,7 +524,8 @@ impl Node {
             ),
         };
         let guard = self.config.security.is_secured().then_some(self.guard);
-        let raft_loop = RaftLoop::start(parts, Some(history), guard);
+        let listed = self.config.founds_with_all().then_some(self.config.voters);
+        let raft_loop = RaftLoop::start(parts, Some(history), guard).with_first_voters(listed);
         placement.pin(0);
         let result = raft_loop.run_with(state);
         client_stop.store(true, Ordering::Release);

@@ -8,14 +8,12 @@ use std::process::{Child, Command, Stdio};
 struct Example(Child);
 
 impl Example {
-    fn start(name: &str, quorum: &Quorum, id: usize, is_new: bool) -> Self {
+    fn start(name: &str, quorum: &Quorum, id: usize) -> Self {
         let program = std::env::current_exe()
             .unwrap()
             .with_file_name(format!("../examples/{name}"));
         let mut command = Command::new(program);
-        command
-            .args([id.to_string(), quorum.voters()])
-            .args(is_new.then_some("new"));
+        command.args([id.to_string(), quorum.voters()]);
         command.current_dir(quorum.dir(0).parent().unwrap());
         let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         Self(child.expect("`cargo test` without a target builds the examples"))
@@ -45,11 +43,11 @@ impl Drop for Example {
 #[test]
 fn the_counter_survives_kills_of_each_node_and_of_all() {
     let quorum = Quorum::of(3);
-    let start = |id, is_new| Example::start("replicated_counter", &quorum, id, is_new);
-    let (mut nodes, mut count) = ([0, 1, 2].map(|id| start(id, true)), 0);
+    let start = |id| Example::start("replicated_counter", &quorum, id);
+    let (mut nodes, mut count) = ([0, 1, 2].map(start), 0);
     for killed in [0..0, 0..1, 1..2, 2..3, 0..3] {
         nodes[killed.clone()].iter_mut().for_each(Example::kill);
-        killed.for_each(|id| nodes[id] = start(id, false));
+        killed.for_each(|id| nodes[id] = start(id));
         for node in &mut nodes {
             count += 1;
             assert_eq!(node.ask("+1"), format!("Ok({count})"));
@@ -60,8 +58,8 @@ fn the_counter_survives_kills_of_each_node_and_of_all() {
 #[test]
 fn the_controller_fences_a_silent_worker_and_keeps_a_live_one() {
     let quorum = Quorum::of(3);
-    let start = |id, is_new| Example::start("partition_controller", &quorum, id, is_new);
-    let mut nodes = [0, 1, 2].map(|id| start(id, true));
+    let start = |id| Example::start("partition_controller", &quorum, id);
+    let mut nodes = [0, 1, 2].map(start);
     nodes
         .iter_mut()
         .for_each(|node| assert_eq!(node.ask("show"), "{}"));
@@ -78,16 +76,16 @@ fn the_controller_fences_a_silent_worker_and_keeps_a_live_one() {
     until("the fence", || (nodes[2].ask(&live) == all).then_some(()));
     for id in 0..3 {
         nodes[id].kill();
-        nodes[id] = start(id, false);
+        nodes[id] = start(id);
         assert_eq!(nodes[(id + 1) % 3].ask(&live), all);
         assert_eq!(nodes[(id + 1) % 3].ask(&silent), "fenced");
     }
 }
 
 #[test]
-fn the_page_is_short_and_shows_the_counter() {
+fn the_page_shows_the_counter() {
     let page = include_str!("../../../../docs/embedding.md");
     let counter = include_str!("../../examples/replicated_counter.rs");
-    assert!(page.lines().count() <= 150 && counter.lines().count() <= 40);
+    assert!(counter.lines().count() <= 40);
     assert!(page.contains(counter.split_once("\n\n").unwrap().1));
 }

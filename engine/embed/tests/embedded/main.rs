@@ -3,6 +3,7 @@
 mod bad_input;
 mod compacted;
 mod examples;
+mod founding;
 mod partitions;
 mod proposals;
 mod quorum;

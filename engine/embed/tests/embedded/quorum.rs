@@ -138,6 +138,7 @@ impl Quorum {
     pub fn config(&self, id: u16) -> Config {
         let listener = |number| format!("CONTROLLER://{}", self.address(number));
         let config = Config::new(self.dir(id), id.into(), &self.voters())
+            .set("log.dirs.any.file.system", true)
             .set("metadata.log.max.record.bytes.between.snapshots", 65536)
             .set("internal.metadata.log.segment.bytes", 262_144);
         match self.relay_distance {

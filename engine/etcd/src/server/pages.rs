@@ -5,6 +5,7 @@ use super::maintenance::alarms;
 use super::member::Member;
 use crate::api::messages::VERSION;
 use hyper::{Response, Uri};
+use quorate_engine::FileSystem;
 use serde_json::json;
 use std::sync::atomic::Ordering;
 
@@ -105,5 +106,16 @@ fn metrics(member: &Member) -> String {
     ] {
         add("gauge", name, value);
     }
-    text
+    text + &file_system_metric(member.node.file_system())
+}
+
+/// The metric of `quorate` with the same name.
+fn file_system_metric(found: &FileSystem) -> String {
+    format!(
+        "# TYPE quorate_file_system_risk gauge\n\
+         quorate_file_system_risk{{file_system=\"{}\",risk=\"{}\"}} {}\n",
+        found.name,
+        found.risk.unwrap_or("none"),
+        u8::from(found.risk.is_some())
+    )
 }

@@ -48,6 +48,11 @@ fn listener(flags: &Flags, advertised: Option<&Url>) -> Result<Url, String> {
 }
 
 impl Cluster {
+    /// The peer port is 0, so the system chooses one at each start.
+    pub fn takes_free_port(&self) -> bool {
+        self.listener.port == 0
+    }
+
     pub fn of(flags: &Flags, stored: Option<FirstFlags>) -> Result<Self, String> {
         let name = flags
             .get("name")?
@@ -107,6 +112,12 @@ impl Cluster {
             return Err(format!(
                 "the peers {listener} and {other} differ. Use https for all, or for none"
             ));
+        }
+        if members.len() > 1 && (listener.port == 0 || members.values().any(|url| url.port == 0)) {
+            return Err(
+                "only a cluster of one can use the peer port 0. Give each member a fixed port"
+                    .to_owned(),
+            );
         }
         if first.joins && members.len() == 1 {
             return Err("a member that joins needs the others in --initial-cluster".to_owned());

@@ -70,7 +70,11 @@ pub fn write_whole(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) -> 
         write(file.as_file())?;
         file.as_file().sync_all()?;
         file.persist(path)?;
-        File::open(dir)?.sync_all()
+        match File::open(dir)?.sync_all() {
+            // Shared folders of virtual machines have no fsync for directories.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
+            synced => synced,
+        }
     };
     replace().map_err(|error| format!("cannot write {}: {error}", path.display()))
 }

@@ -12,6 +12,8 @@ use std::fs::{self, File};
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
+const ANY_FILE_SYSTEM: &str = "log.dirs.any.file.system";
+
 pub fn start(
     flags: &Flags,
     dir: &Path,
@@ -28,15 +30,21 @@ pub fn start(
         .collect::<Vec<_>>()
         .join(",");
     let config = match joins {
+        _ if cluster.takes_free_port() => {
+            let own = cluster.listener.reachable().address();
+            Config::new(dir, cluster.id, &format!("{}@{own}", cluster.id))
+        }
         true => Config::join(dir, cluster.id, &own, &listed),
         false => Config::new(dir, cluster.id, &listed),
     };
-    let mut config = config
-        .set(
-            "listeners",
-            format!("CONTROLLER://{}", cluster.listener.address()),
-        )
-        .set("advertised.listeners", format!("CONTROLLER://{own}"));
+    // etcd starts on each file system.
+    let mut config = config.set(ANY_FILE_SYSTEM, true);
+    if !cluster.takes_free_port() {
+        let listener = cluster.listener.address();
+        config = config
+            .set("listeners", format!("CONTROLLER://{listener}"))
+            .set("advertised.listeners", format!("CONTROLLER://{own}"));
+    }
     let mut key_store = None;
     if let Some(files) = settings::tls_files(flags, "peer-", cluster.listener.is_tls)? {
         config = with_tls(
@@ -76,10 +84,7 @@ pub fn start(
     };
     directory::create(dir)?;
     let node = Node::start(config, machine).map_err(|error| {
-        let text = error
-            .to_string()
-            .replace("Config::format_if_empty", "an empty directory")
-            .replace("log.dirs", "--data-dir");
+        let text = in_words_of_etcd(&error.to_string());
         key_store.map_or(text.clone(), |path| {
             text.replace(&path, flags.text("peer-cert-file"))
         })
@@ -88,6 +93,16 @@ pub fn start(
         directory::note_start(dir, &cluster.first)?;
     }
     Ok(node)
+}
+
+/// Names etcd's flags where a message of the engine names its own settings.
+fn in_words_of_etcd(message: &str) -> String {
+    let message = message.replace("Config::format_if_empty", "an empty directory");
+    let parts = message.split(ANY_FILE_SYSTEM);
+    let parts: Vec<_> = parts
+        .map(|part| part.replace("log.dirs", "--data-dir"))
+        .collect();
+    parts.join(&format!("--quorate {ANY_FILE_SYSTEM}"))
 }
 
 /// The operator wants certificates, and has asked for no peers. Only this process has the key.

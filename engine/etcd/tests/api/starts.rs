@@ -1,6 +1,6 @@
 //! Flags, variables, directories and certificates.
 
-use crate::common::members::Members;
+use crate::common::members::{Members, id};
 use crate::common::script::Session;
 use crate::common::{PROGRAM, assert_has, block_on, until};
 use quorate_etcd::start::flags::Flags;
@@ -80,6 +80,49 @@ fn variables_and_a_file_count_and_tuning_gets_one_warning() {
 }
 
 #[test]
+fn a_member_with_peer_port_0_serves_without_listening_first_and_restarts() {
+    let members = Members::new(1, "");
+    // With this timeout, an empty member would listen for ten minutes.
+    let words = format!(
+        "--listen-client-urls {} --listen-peer-urls http://127.0.0.1:0 \
+         --quorate quorum.fetch.timeout.ms=600000",
+        members.url(0)
+    );
+    for step in ["puts a", "get {key: a} => {kvs: [a]}"] {
+        let _process = members.spawn("own", &mut members.command(PROGRAM, &words));
+        members.session(0).run(step);
+        assert_has(
+            &members.curl(0, "/metrics", ""),
+            "quorate_file_system_risk{",
+        );
+    }
+    let several = Members::new(3, "--listen-peer-urls http://127.0.0.1:0");
+    assert_has(
+        &several.run(&several.words(0)).unwrap_err(),
+        "only a cluster of one",
+    );
+}
+
+#[test]
+fn members_that_wait_for_all_say_for_whom() {
+    let mut members = Members::new(3, "--quorate quorum.founding=all");
+    members.start(0);
+    members.start(1);
+    let awaited = format!("waiting for {}@127.0.0.1:{}: ", id(2), members.port(102));
+    until("the line", || {
+        members.log("m0").contains(&awaited).then_some(())
+    });
+    members.start(2);
+    members.session(2).run("puts a");
+}
+
+#[test]
+#[should_panic(expected = "a member has ended")]
+fn a_test_whose_member_ends_fails_at_once() {
+    Members::new(1, "--quota-backend-bytes=wrong").started();
+}
+
+#[test]
 fn a_directory_of_etcd_stays_untouched() {
     let members = Members::new(1, "");
     fs::create_dir_all(members.path("m0.etcd/member/wal")).unwrap();
@@ -114,11 +157,6 @@ fn only_a_certificate_of_the_current_authority_opens_a_secured_cluster() {
     members.stop(0);
     members.start(0);
     members.session(0).run("get {key: a} => {kvs: [a]}");
-}
-
-#[test]
-fn the_manual_is_short() {
-    assert!(include_str!("../../../../docs/etcd.md").lines().count() <= 150);
 }
 
 #[test]

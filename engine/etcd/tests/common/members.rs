@@ -1,7 +1,7 @@
 //! A cluster on loopback: ours, or one of etcd.
 
 use super::script::Session;
-use super::{PROGRAM, block_on, output, until};
+use super::{MEMBERS, PROGRAM, block_on, output, until};
 use quorate_client::ListenerKind;
 use quorate_etcd::start::cluster::node_id;
 use quorate_etcd::tls::Files;
@@ -26,6 +26,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         let _ = (self.0.kill(), self.0.wait());
+        MEMBERS.with_borrow_mut(|members| members.retain(|pid| *pid != Pid::from_child(&self.0)));
     }
 }
 
@@ -175,13 +176,12 @@ impl Members {
             .append(true)
             .open(self.path(&format!("{name}.log")))
             .unwrap();
-        Process(
-            command
-                .stdout(log.try_clone().unwrap())
-                .stderr(log)
-                .spawn()
-                .unwrap(),
-        )
+        let child = command.stdout(log.try_clone().unwrap()).stderr(log).spawn();
+        let process = Process(child.unwrap());
+        if command.get_program() == &*self.program {
+            MEMBERS.with_borrow_mut(|members| members.push(Pid::from_child(&process.0)));
+        }
+        process
     }
 
     pub fn log(&self, name: &str) -> String {

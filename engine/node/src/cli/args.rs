@@ -5,6 +5,7 @@ mod keys;
 mod quorum_address;
 mod recover;
 mod security;
+mod start;
 
 pub(super) use group::{GroupCommand, Target};
 pub(super) use keys::KeyCommand;
@@ -12,6 +13,7 @@ use quorum_address::addresses;
 pub(super) use quorum_address::{Access, Addresses, Bootstrap, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
 pub(super) use security::{AclCommand, CertsArgs, CopyArgs, Place, SecurityCommand, UserCommand};
+pub(super) use start::StartArgs;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
@@ -32,9 +34,10 @@ Start here:
   quorate get color
   echo hello | quorate append
   quorate tail
+  quorate start --help                               run one node of a real quorum
 
-Commands find a quorum at --bootstrap-server, else at QUORATE_BOOTSTRAP_SERVER, else at
-127.0.0.1:9092. Kafka producers (acks=all), consumers and consumer groups can connect, too."
+Commands find a quorum at --bootstrap-server, else at QUORATE_BOOTSTRAP_SERVER, else at the voters
+of `quorate dev`. Kafka producers (acks=all), consumers and consumer groups can connect, too."
 )]
 pub(super) struct Cli {
     /// The command.
@@ -87,12 +90,14 @@ impl LogLevel {
 pub(super) enum Command {
     /// Run several voters on this machine, one process each. The first run creates them
     Dev(DevArgs),
-    /// Prepare the data directory of a new node before its first start
+    /// Run one node of a quorum. The same command serves its first start and all later ones
+    Start(StartArgs),
+    /// Prepare the data directory of a new node for `quorate server`
     Format(FormatArgs),
     /// Print a random id for a new cluster
     #[command(after_help = "Example:\n  quorate random-uuid")]
     RandomUuid,
-    /// Run one node until SIGTERM or Ctrl-C
+    /// Run one node from a configuration file, on a formatted directory
     Server(ServerArgs),
     /// Show a quorum, move its leadership, or change its voters
     #[command(subcommand)]
@@ -180,7 +185,7 @@ impl Command {
     /// Whether this process is a node itself, so that its log is what the operator looks at.
     pub(super) fn runs_a_node(&self) -> bool {
         match self {
-            Self::Server(_) => true,
+            Self::Server(_) | Self::Start(_) => true,
             Self::Dev(args) => args.only.is_some(),
             _ => false,
         }

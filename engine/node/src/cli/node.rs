@@ -11,6 +11,7 @@ use quorate_config::format::{
 };
 use quorate_config::{ServerConfig, meta_properties, uuid};
 use quorate_dev::{self as dev, DevOptions, RunningQuorum, VoterLogging};
+use quorate_engine::FileSystem;
 use quorate_engine::machine::{io_engine, mount};
 use quorate_engine::start::flush_probe;
 use quorate_engine::start::flush_probe::Choice;
@@ -18,7 +19,7 @@ use quorate_engine::start::server::Purpose;
 use quorate_host::run_node;
 use quorate_raft::{ErrorCode, NodeId};
 use quorate_security::demand_rules;
-use quorate_storage::{FileDisk, check_data_dir, open_snapshot};
+use quorate_storage::{FileDisk, open_snapshot};
 use quorate_terminal::progress::Meter;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
@@ -170,12 +171,7 @@ fn check_file_system(config: &ServerConfig) -> Result<(), CliError> {
             path: dir.clone(),
             source,
         })?;
-        check_data_dir(dir)?;
-        // Another disk may be mounted on the folder that is to hold the log.
-        let log_dir = config.topic_dir();
-        if log_dir.is_dir() {
-            check_data_dir(&log_dir)?;
-        }
+        FileSystem::check(config, config.takes_any_file_system())?.warn();
     }
     Ok(())
 }

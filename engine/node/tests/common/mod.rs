@@ -18,12 +18,14 @@ pub mod keys;
 mod load;
 mod log_files;
 mod loop_disk;
+mod mounted;
 pub mod probe;
 mod raw;
 mod seccomp;
 mod secured;
 mod server;
 mod skip;
+mod started;
 pub mod stranger;
 mod typed;
 mod voters;
@@ -41,12 +43,14 @@ pub use http::{Answered, Samples, exchange, get, parse_metrics, scrape};
 pub use load::{Acked, Load, LoadReport, RecordId};
 pub use log_files::{assert_same_logs, committed_bytes, copy_files, is_cut};
 pub use loop_disk::{Kind, LoopDisk, succeeds};
+pub use mounted::Mounted;
 pub use probe::Probe;
 pub use raw::{EpochEnd, PROBE_VALUE, ProducerId, RawClient, batch, numbered_batch, sign};
 pub use seccomp::{Filter, IO_URING, limit_file_size, limit_locked_memory};
 pub use secured::{Secured, Way};
 pub use server::{REFUSAL_LIMIT, assert_refused, contents, format, server, server_command};
 pub use skip::{missing, skip};
+pub use started::Started;
 pub use typed::{call, commit_offset, committed_offset};
 pub use voters::{
     kill_while_alone, stop_and_compare, voter, voter_list, voters, wait_for_log, write_program,
@@ -125,7 +129,7 @@ pub fn pause(length: Duration) {
     thread::sleep(length);
 }
 
-/// A directory of its own on the file system that holds the build, since a node refuses tmpfs.
+/// A directory of its own on the file system that holds the build. `/tmp` may be in memory.
 pub fn scratch_dir() -> TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a temporary directory")
 }

@@ -2,31 +2,9 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{Dev, Kind, LoopDisk, TestResult, quorate, s, scratch_dir, skip, succeeds};
+use crate::common::{Dev, Kind, LoopDisk, Mounted, TestResult, quorate, s, scratch_dir, skip};
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-
-/// A file system that is unmounted when dropped.
-struct Mounted(PathBuf);
-
-impl Mounted {
-    /// Mounts one of `kind` at a new directory in `parent`. Needs root.
-    fn new(kind: &str, options: &str, parent: &Path) -> Result<Self, String> {
-        let at = parent.join(format!("on-{kind}"));
-        fs::create_dir(&at).map_err(|error| error.to_string())?;
-        let mut mount = Command::new("mount");
-        mount.args(["-t", kind, "-o", options, "none"]);
-        succeeds(mount.arg(&at)).map(|_| Self(at))
-    }
-}
-
-impl Drop for Mounted {
-    fn drop(&mut self) {
-        // Lazily: the kernel may still hold files of a ring that has just ended.
-        let _ = succeeds(Command::new("umount").arg("-l").arg(&self.0));
-    }
-}
+use std::path::Path;
 
 /// Appends a record in a quorum on `dir`, kills the quorum, and reads the record after its next
 /// start. Gives the warnings of both starts.
@@ -82,12 +60,7 @@ pub fn dev_runs_without_direct_io() -> TestResult {
 
 pub fn dev_runs_in_the_layer_of_a_container() -> TestResult {
     let dir = scratch_dir();
-    for layer in ["lower", "upper", "work"] {
-        fs::create_dir(dir.path().join(layer)).expect("a directory");
-    }
-    let at = dir.path().display();
-    let options = format!("lowerdir={at}/lower,upperdir={at}/upper,workdir={at}/work");
-    match Mounted::new("overlay", &options, dir.path()) {
+    match Mounted::overlay("", dir.path()) {
         Ok(container) => assert_warned_twice(&container.0, "overlayfs"),
         Err(reason) => skip(&format!("no overlayfs can be mounted here ({reason})")),
     }

@@ -308,20 +308,20 @@ pub fn systemd_understands_the_unit() -> TestResult {
     if tool.is_err() {
         return skip("systemd-analyze is not here");
     }
-    let dir = scratch_dir();
-    let unit = fs::read_to_string(deploy("quorate.service")).expect("the unit");
-    let installed = unit.replace("/usr/bin/quorate", QUORATE);
-    assert_ne!(installed, unit);
-    let path = dir.path().join("quorate.service");
-    fs::write(&path, installed).expect("a unit");
-    let mut verify = Command::new("systemd-analyze");
-    verify.args(["verify", "--man=no"]).arg(&path);
-    let verified = run(verify, "", s(60));
-    assert!(verified.status.success(), "{verified:?}");
-    let complaints = verified
-        .stderr
-        .lines()
-        .filter(|line| line.contains("quorate.service"));
-    assert_eq!(complaints.collect::<Vec<_>>(), [""; 0]);
+    for name in ["quorate", "quorate-etcd"] {
+        let file = format!("{name}.service");
+        let dir = scratch_dir();
+        let unit = fs::read_to_string(deploy(&file)).expect("the unit");
+        let installed = unit.replace(&format!("/usr/bin/{name}"), QUORATE);
+        assert_ne!(installed, unit);
+        let path = dir.path().join(&file);
+        fs::write(&path, installed).expect("a unit");
+        let mut verify = Command::new("systemd-analyze");
+        verify.args(["verify", "--man=no"]).arg(&path);
+        let verified = run(verify, "", s(60));
+        assert!(verified.status.success(), "{verified:?}");
+        let complaints = verified.stderr.lines().filter(|line| line.contains(&file));
+        assert_eq!(complaints.collect::<Vec<_>>(), [""; 0]);
+    }
     Ok(())
 }

@@ -1,11 +1,10 @@
 //! docs/deploy/kubernetes.yaml fits the schemas, and the commands of its pods form a quorum.
 
-use crate::common::{QUORATE, TestResult, get, quorate, run, s, scratch_dir, skip, wait_for};
+use crate::common::{QUORATE, Started, TestResult, get, s, scratch_dir, skip};
 use crate::hosts_deploy::{deploy, filter};
-use quorate_testbed::{MachineLock, PortBlock};
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use yaml_rust2::{Yaml, YamlLoader};
 
 pub fn the_example_fits_the_schemas() -> TestResult {
@@ -22,7 +21,7 @@ pub fn the_example_fits_the_schemas() -> TestResult {
     let passed = String::from_utf8_lossy(&checked.stdout)
         .matches("passed")
         .count();
-    assert!(checked.status.success() && passed == 5, "{checked:?}");
+    assert!(checked.status.success() && passed == 4, "{checked:?}");
     let dir = scratch_dir();
     let wrong = dir.path().join("wrong.yaml");
     fs::write(
@@ -36,20 +35,11 @@ pub fn the_example_fits_the_schemas() -> TestResult {
     Ok(())
 }
 
-struct Pod(Child);
-
-impl Drop for Pod {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 fn text(value: &Yaml) -> &str {
     value.as_str().expect("a text")
 }
 
-/// A loopback address stands for each pod, and a folder for each volume.
+/// Ports of 127.0.0.1 stand for each pod, and a folder for each volume.
 pub fn the_pods_of_the_example_form_a_quorum_and_keep_their_records() -> TestResult {
     let objects = YamlLoader::load_from_str(&fs::read_to_string(deploy("kubernetes.yaml"))?)?;
     let object = |kind| {
@@ -71,66 +61,76 @@ pub fn the_pods_of_the_example_form_a_quorum_and_keep_their_records() -> TestRes
         &spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0];
     assert_eq!(text(&apart["topologyKey"]), "kubernetes.io/hostname");
     assert_eq!(apart["labelSelector"], set["spec"]["selector"]);
-    let pods = 0..set["spec"]["replicas"].as_i64().expect("a number");
+    let pods = 0..u16::try_from(set["spec"]["replicas"].as_i64().expect("a number"))?;
     let name = |pod| format!("{}-{pod}", text(&set["metadata"]["name"]));
     let domain = ["name", "namespace"]
         .map(|key| text(&service["metadata"][key]))
         .join(".");
 
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
-    let (base, root) = (ports.base(), dir.path().to_string_lossy());
-    let host = |pod| format!("127.0.0.{}", pod + 1);
-    for pod in pods.clone() {
-        let file = format!("{}.properties", name(pod));
-        let mut config = text(&object("ConfigMap")["data"][&*file])
-            .replace("//:", &format!("//{}:", host(pod)))
-            .replace("=:9644", &format!("={}:{}", host(pod), base + 2))
-            .replace(":9093", &format!(":{}", base + 1))
-            .replace(":9092", &format!(":{base}"))
-            .replace("/var/lib/quorate", &format!("{root}/{pod}"));
-        for other in pods.clone() {
-            config = config.replace(&format!("{}.{domain}.svc", name(other)), &host(other));
-        }
-        assert!(!config.contains(".svc"), "the name of no pod: {config}");
-        fs::write(dir.path().join(file), config)?;
-    }
-    let command = |list: &str, pod| {
+    assert!(spec["initContainers"].is_badvalue());
+    let container = &spec["containers"][0];
+    let index = &container["env"][0];
+    let label = "metadata.labels['apps.kubernetes.io/pod-index']";
+    assert_eq!(text(&index["valueFrom"]["fieldRef"]["fieldPath"]), label);
+
+    let mut nodes = Started::new(3)?;
+    let command = |nodes: &Started, pod: u16| {
+        let localize = |argument: &Yaml| {
+            let mut argument = text(argument)
+                .replace(&format!("$({})", text(&index["name"])), &pod.to_string())
+                .replace("=:9092", &format!("={}", nodes.client(pod)))
+                .replace("=:9093", &format!("={}", nodes.peer(pod)))
+                .replace("=:9644", &format!("={}", nodes.admin(pod)))
+                .replace(
+                    text(&container["volumeMounts"][0]["mountPath"]),
+                    &nodes.dir(pod).to_string_lossy(),
+                );
+            for other in pods.clone() {
+                let address = format!("{}.{domain}.svc:9093", name(other));
+                argument = argument.replace(&address, &nodes.peer(other));
+            }
+            assert!(!argument.contains(".svc"), "the name of no pod: {argument}");
+            argument
+        };
         let mut command = Command::new(QUORATE);
-        for argument in spec[list][0]["args"].as_vec().expect("arguments") {
-            command.arg(
-                text(argument)
-                    .replace("$(POD_NAME)", &name(pod))
-                    .replace("/etc/quorate", &root),
-            );
-        }
+        command.args(
+            container["args"]
+                .as_vec()
+                .expect("arguments")
+                .iter()
+                .map(localize),
+        );
         filter().apply_to(&mut command);
         command
     };
-    let bootstrap = format!("--bootstrap-server=127.0.0.1:{base}");
-    for start in 1..=2 {
-        let mut running = Vec::new();
-        for pod in pods.clone() {
-            run(command("initContainers", pod), "", s(60)).expect_success();
-            running.push(Pod(command("containers", pod)
-                .stderr(Stdio::null())
-                .spawn()?));
+    let start_all = |nodes: &mut Started| {
+        pods.clone()
+            .for_each(|pod| nodes.spawn(pod, command(nodes, pod)));
+        for (pod, probe) in pods
+            .clone()
+            .flat_map(|pod| PROBES.map(|probe| (pod, probe)))
+        {
+            let path = text(&container[probe]["httpGet"]["path"]);
+            nodes.wait(probe, s(60), || {
+                get(&nodes.admin(pod), path)
+                    .ok()
+                    .filter(|got| got.status == 200)
+            });
         }
-        for pod in pods.clone() {
-            for probe in ["livenessProbe", "readinessProbe"] {
-                let path = text(&spec["containers"][0][probe]["httpGet"]["path"]);
-                let address = format!("{}:{}", host(pod), base + 2);
-                wait_for(probe, s(60), || {
-                    get(&address, path).ok().filter(|got| got.status == 200)
-                });
-            }
-        }
-        quorate(&["append", &bootstrap], "hello\n", s(60)).expect_success();
-        let read = quorate(&["tail", &bootstrap], "", s(60)).expect_success();
-        assert_eq!(read.matches("hello").count(), start);
-    }
+    };
+    start_all(&mut nodes);
+    nodes.put("color", "blue");
+    nodes.wait_for_voters();
+
+    // A pod loses its volume, and the manual's command makes it a voter again.
+    pods.clone().for_each(|pod| nodes.kill(pod));
+    fs::remove_dir_all(nodes.dir(0))?;
+    start_all(&mut nodes);
+    nodes.wait_for_log(0, "only observes");
+    nodes.until_done(&["quorum", "reassign", "--voters", "0,1,2", "--wait"]);
+    nodes.kill(1);
+    assert_eq!(nodes.get("color"), "blue");
     Ok(())
 }
+
+const PROBES: [&str; 2] = ["livenessProbe", "readinessProbe"];

@@ -8,6 +8,8 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod compose;
+mod containers;
 mod dev_file_systems;
 mod full_disk;
 mod full_snapshots;
@@ -21,6 +23,7 @@ mod journal;
 mod kubernetes;
 mod mounted_log;
 mod packages;
+mod readme;
 mod supervised;
 
 use common::TestResult;
@@ -38,6 +41,11 @@ macro_rules! tests {
 
 fn main() -> ExitCode {
     let tests: Vec<(&str, Test)> = tests![
+        compose::the_containers_of_the_example_serve_each_other_and_the_host,
+        containers::start_takes_the_layer_of_a_container_with_one_warning,
+        containers::start_takes_a_volatile_layer_only_with_the_key,
+        containers::start_fsyncs_without_direct_io_and_fallocate,
+        containers::start_switches_copy_on_write_off_on_btrfs,
         dev_file_systems::dev_runs_in_memory_and_warns_once_a_start,
         dev_file_systems::dev_runs_without_direct_io,
         dev_file_systems::dev_runs_in_the_layer_of_a_container,
@@ -79,6 +87,9 @@ fn main() -> ExitCode {
         mounted_log::a_mount_without_barriers_gets_one_warning,
         packages::the_debian_package_installs_serves_and_keeps_the_data,
         packages::the_static_program_serves_without_any_library,
+        packages::the_debian_package_of_etcd_installs_serves_and_keeps_the_data,
+        packages::the_static_etcd_serves_without_any_library,
+        readme::the_commands_of_the_readme_work_in_their_order,
         supervised::the_watchdog_is_fed_only_while_the_raft_loop_turns,
         supervised::sigterm_ends_a_node_that_opens_its_log_also_as_process_1,
         supervised::idle_loops_do_not_count_as_iowait,

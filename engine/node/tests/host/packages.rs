@@ -1,4 +1,4 @@
-//! The Debian package and the static program, each in a root directory and a network of its own.
+//! The Debian packages and the static programs, each in a root directory and a network of its own.
 //!
 //! With `RELEASE=1` the tests make the release build. Otherwise they pack the program under test.
 
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 
-/// Both scripts write target/dist/quorate.
+/// Both scripts write to target/dist.
 static DIST: Mutex<()> = Mutex::new(());
 
 fn file(name: &str) -> PathBuf {
@@ -41,20 +41,42 @@ fn try_out(function: &str, mut build: Command) -> TestResult {
     Ok(())
 }
 
-pub fn the_debian_package_installs_serves_and_keeps_the_data() -> TestResult {
+fn try_package(function: &str, name: &str) -> TestResult {
     if succeeds(Command::new("dpkg-shlibdeps").arg("--version")).is_err() {
         return skip("dpkg-dev is not here");
     }
-    let mut build = Command::new(file("../../packaging/deb"));
-    if !is_release() {
-        build.args([QUORATE, "."]);
-    }
-    try_out("debian", build)
+    let program = Path::new(QUORATE).with_file_name(name);
+    let mut build = Command::new("sh");
+    build.arg("-c").arg(match is_release() {
+        true => format!("$0/deb \"$($0/static {name})\""),
+        false if program.exists() => format!("$0/deb '{}' .", program.display()),
+        false => return skip(&format!("a build of {name}")),
+    });
+    build.arg(file("../../packaging"));
+    try_out(function, build)
 }
 
-pub fn the_static_program_serves_without_any_library() -> TestResult {
+fn try_static(function: &str, name: &str) -> TestResult {
     if !is_release() {
         return skip("RELEASE=1, for a release build");
     }
-    try_out("static", Command::new(file("../../packaging/static")))
+    let mut build = Command::new(file("../../packaging/static"));
+    build.arg(name);
+    try_out(function, build)
+}
+
+pub fn the_debian_package_installs_serves_and_keeps_the_data() -> TestResult {
+    try_package("debian", "quorate")
+}
+
+pub fn the_debian_package_of_etcd_installs_serves_and_keeps_the_data() -> TestResult {
+    try_package("debian_etcd", "quorate-etcd")
+}
+
+pub fn the_static_program_serves_without_any_library() -> TestResult {
+    try_static("static", "quorate")
+}
+
+pub fn the_static_etcd_serves_without_any_library() -> TestResult {
+    try_static("static_etcd", "quorate-etcd")
 }

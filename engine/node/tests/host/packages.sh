@@ -14,10 +14,10 @@ overlay() {
 }
 
 mount_volumes() {
-  mkdir -p root/proc root/dev root/var/lib/quorate
+  mkdir -p root/proc root/dev root/var/lib/$1
   mount -t proc none root/proc
   mount --bind /dev root/dev
-  mount --bind data root/var/lib/quorate
+  mount --bind data root/var/lib/$1
 }
 
 # The arguments run the program.
@@ -31,10 +31,21 @@ serve() {
   wait $!
 }
 
+# The arguments run quorate-etcd. "a" is YQ== in base64.
+serve_etcd() {
+  call() { curl -fs --noproxy '*' "http://127.0.0.1:2379/$1" ${2:+-d "$2"}; }
+  "$@" &
+  until call readyz; do kill -0 $!; sleep 0.1; done
+  call v3/kv/put "{\"key\": \"YQ==\", \"value\": \"$(printf 'hello from a package' | base64)\"}"
+  call v3/kv/range '{"key": "YQ=="}' | sed 's/.*"value":"\([^"]*\)".*/\1/' | base64 -d
+  kill $!
+  wait $!
+}
+
 debian() {
   set -x
   overlay
-  mount_volumes
+  mount_volumes quorate
   cp "$1" root/quorate.deb
   dpkg="chroot root dpkg --no-triggers --path-include=/usr/share/man/man1/quorate*"
   $dpkg --install /quorate.deb
@@ -50,7 +61,7 @@ debian() {
 # The same files as in a container of docs/deploy/Dockerfile.
 static() {
   set -x
-  mount_volumes
+  mount_volumes quorate
   cp "$1" root/quorate
   install -D "$(dirname "$0")/../../../../packaging/debian/server.properties" root$config
   echo '127.0.0.1 localhost' > root/etc/hosts
@@ -58,6 +69,34 @@ static() {
   echo 'hosts: myhostname' > root/etc/nsswitch.conf
   chown 65532 data
   serve chroot --userspec=65532:65532 root /quorate
+}
+
+debian_etcd() {
+  set -x
+  overlay
+  mount_volumes quorate-etcd
+  cp "$1" root/etcd.deb
+  chroot root dpkg --no-triggers --install /etcd.deb
+  # The unit's own user, settings and command.
+  setting() { sed -n "s/^$1=//p" root/lib/systemd/system/quorate-etcd.service; }
+  variables=$(grep '^[A-Z]' "root$(setting EnvironmentFile)")
+  serve_etcd chroot root env $variables setpriv --reuid "$(setting User)" \
+    --regid "$(setting Group)" --clear-groups "$(setting ExecStart)"
+  chroot root dpkg --no-triggers --purge quorate-etcd
+  test ! -e root/usr/bin/quorate-etcd -a -s data/meta.properties
+}
+
+# The same files as in a container of docs/deploy/Dockerfile.etcd.
+static_etcd() {
+  set -x
+  mount_volumes quorate-etcd
+  cp "$1" root/quorate-etcd
+  mkdir root/etc
+  echo '127.0.0.1 localhost' > root/etc/hosts
+  echo 'hosts: myhostname' > root/etc/nsswitch.conf
+  chown 65532 data
+  serve_etcd chroot --userspec=65532:65532 root /quorate-etcd --data-dir /var/lib/quorate-etcd \
+    --listen-client-urls http://localhost:2379
 }
 
 "$@"

@@ -3,8 +3,8 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Dev, QUORATE, TestResult, assert_refused, contents, copy_files, format, quorate, run, s,
-    scratch_dir, server, server_command, voter, voters,
+    Dev, QUORATE, TestResult, assert_refused, contents, format, quorate, run, s, scratch_dir,
+    server, server_command, voter, voters,
 };
 use quorate_testbed::PortBlock;
 use std::fs;
@@ -12,7 +12,6 @@ use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
-use tempfile::TempDir;
 
 #[test]
 fn a_second_node_on_a_directory_is_refused_and_the_first_goes_on() -> TestResult {
@@ -121,41 +120,6 @@ fn a_misspelt_key_is_named_with_its_line_and_the_nearest_right_one() -> TestResu
     Ok(())
 }
 
-/// A directory of this user's own in memory.
-fn tmpfs_dir() -> TempDir {
-    let mounts = fs::read_to_string("/proc/mounts").expect("the mounts");
-    let of_kind = |line: &str| {
-        let fields: Vec<&str> = line.split(' ').collect();
-        (fields[2] == "tmpfs").then(|| fields[1].to_owned())
-    };
-    let mut usable = mounts
-        .lines()
-        .filter_map(of_kind)
-        .filter_map(|at| tempfile::tempdir_in(at).ok());
-    usable
-        .next()
-        .expect("a writable tmpfs, /dev/shm for one: without it nothing is shown")
-}
-
-/// The data directory is on a disk, the folder in it that holds the log is not.
-#[test]
-fn a_log_in_memory_is_refused_wherever_its_data_directory_is() -> TestResult {
-    let voter = voter().configure()?;
-    let (config, log) = (voter.config(1), voter.log_dir(1));
-    let memory = tmpfs_dir();
-    fs::create_dir(voter.data_dir(1))?;
-    symlink(memory.path(), &log)?;
-    assert_refused(&format(config, &[]), &["tmpfs", &log.to_string_lossy()]);
-
-    fs::remove_file(&log)?;
-    format(config, &[]).expect_success();
-    copy_files(&log, memory.path());
-    fs::remove_dir_all(&log)?;
-    symlink(memory.path(), &log)?;
-    assert_refused(&server(config), &["tmpfs", &log.to_string_lossy()]);
-    Ok(())
-}
-
 /// Locked is the log, not only the data directory that leads to it.
 #[test]
 fn a_second_node_whose_data_directory_leads_to_the_same_log_is_refused() -> TestResult {
@@ -169,19 +133,5 @@ fn a_second_node_whose_data_directory_leads_to_the_same_log_is_refused() -> Test
     let words = ["is in use by another process", &log.to_string_lossy()];
     assert_refused(&server(second.config(1)), &words);
     assert!(first.is_running(1)?);
-    Ok(())
-}
-
-#[test]
-fn server_refuses_a_data_directory_in_memory() -> TestResult {
-    let memory = tmpfs_dir();
-    let data_dir = memory.path().join("data");
-    let voter = voter().data_dir(1, &data_dir).configure()?;
-    let words = ["tmpfs", &data_dir.to_string_lossy()];
-    let formatted = format(voter.config(1), &[]);
-    match formatted.status.success() {
-        true => assert_refused(&server(voter.config(1)), &words),
-        false => assert_refused(&formatted, &words),
-    }
     Ok(())
 }

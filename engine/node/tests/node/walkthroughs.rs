@@ -13,7 +13,7 @@ use super::pages::{Block, Page, pages};
 use crate::common::{
     QUORATE, Running, TOPIC, TestResult, get, quorate, read_all, run, s, scratch_dir, wait_for,
 };
-use quorate_testbed::{MachineLock, PortBlock};
+use quorate_testbed::{MachineLock, PortBlock, needs_any_file_system};
 use rustix::process::{Signal, getgid, getuid};
 use serde_json::Value;
 use set_up::set_up_fixed;
@@ -26,12 +26,14 @@ use std::thread;
 
 /// Sections whose shell blocks run here.
 const RUN: &[(&str, &str)] = &[
-    // Without its first block, which installs and runs all tests.
+    // tests/host/readme.rs also runs them in their order, on the default ports.
     ("README.md", "Quorate"),
     ("README.md", "Run"),
     ("docs/keys.md", "Switch conditions on"),
     ("docs/keys.md", "Commands"),
     ("docs/operations.md", "Set up a quorum"),
+    ("docs/operations.md", "Add a node"),
+    ("docs/operations.md", "Set up a quorum from files"),
     ("docs/operations.md", "Set up fixed voters"),
     ("docs/operations.md", "Change the voters"),
     ("docs/operations.md", "Grow to five voters"),
@@ -95,7 +97,17 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     ),
     (
         "docs/deploy/README.md",
-        "Containers: `seccomp.json`",
+        "Containers: `Dockerfile`",
+        "needs Docker: tests/host/packages.rs runs the files of each image",
+    ),
+    (
+        "docs/deploy/README.md",
+        "Compose: `compose.yaml`",
+        "needs Docker: tests/host/compose.rs runs the commands of the containers",
+    ),
+    (
+        "docs/deploy/README.md",
+        "io_uring in a container: `seccomp.json`",
         "needs Docker: tests/host runs nodes under the profile",
     ),
     (
@@ -154,6 +166,7 @@ struct Machine {
     dir: PathBuf,
     /// What the pages say, and what stands for it here. In this order.
     here: Vec<(String, String)>,
+    variables: Vec<(&'static str, String)>,
     servers: Vec<Child>,
 }
 
@@ -167,6 +180,7 @@ impl Machine {
         Self {
             dir,
             here: here.collect(),
+            variables: Vec::new(),
             servers: Vec::new(),
         }
     }
@@ -183,6 +197,7 @@ impl Machine {
         command
             .args(["-euo", "pipefail", "-c", script])
             .env("PATH", format!("{}:{path}", self.dir.join("bin").display()))
+            .envs(self.variables.iter().cloned())
             .current_dir(&self.dir);
         command
     }
@@ -190,9 +205,9 @@ impl Machine {
     /// Runs a block to its end. Servers are left running. What it printed.
     fn run(&mut self, code: &str) -> String {
         let mut printed = String::new();
-        let code = self.localize(code);
-        let starts_server =
-            |line: &str| line.starts_with("quorate dev") || line.starts_with("quorate server");
+        let code = self.localize(code).replace("\\\n", " ");
+        let servers = ["quorate dev", "quorate server", "quorate start"];
+        let starts_server = |line: &str| servers.iter().any(|start| line.starts_with(start));
         let mut lines = code.lines().peekable();
         while lines.peek().is_some() {
             let mut script = Vec::new();
@@ -222,7 +237,11 @@ impl Machine {
 
     /// Runs a command until it succeeds: a busy machine may take long to elect a leader.
     fn run_until_done(&mut self, code: &str) -> String {
-        self.run(&format!("until {}; do sleep 0.1; done", code.trim_end()))
+        // A server that has ended is a zombie, until this machine waits for it.
+        let runs = |server: &Child| format!("grep -qv ') Z ' /proc/{}/stat; ", server.id());
+        let checks: String = self.servers.iter().map(runs).collect();
+        let code = code.trim_end();
+        self.run(&format!("until {code}; do {checks}sleep 0.1; done"))
     }
 
     /// Stops the servers as Ctrl-C does.
@@ -284,17 +303,16 @@ fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
         scratch_dir(),
     );
     let base = ports.base();
-    let here = [
-        ("127.0.0.1:9092", format!("127.0.0.1:{base}")),
-        ("127.0.0.1:9093", format!("127.0.0.1:{}", base + 1)),
-    ];
-    let mut machine = Machine::new(dir.path().join("one"), &here);
-    let [start, use_it, kill, start_again] = &blocks("README.md", "Run")[..] else {
-        panic!("a quorum is started and used, and a voter is killed and started again");
+    let servers = (0..3).map(|voter| format!("127.0.0.1:{}", base + voter));
+    let servers = Vec::from_iter(servers).join(",");
+    let mut machine = Machine::new(dir.path().join("one"), &[]);
+    machine.variables = vec![("QUORATE_BOOTSTRAP_SERVER", servers)];
+    let [use_it, kill, start_again, real] = &blocks("README.md", "Run")[..] else {
+        panic!("a quorum is used, a voter is killed and started again, and a real node starts");
     };
-    assert_eq!(start.code, "quorate dev\n");
+    assert_eq!(real.code, blocks(PAGE, "Set up a quorum")[0].code);
     machine.run(&format!("quorate dev --base-port {base}"));
-    machine.run_until_done("quorate quorum describe --bootstrap-server 127.0.0.1:9092");
+    machine.run_until_done("quorate quorum describe");
     let printed = machine.run(&use_it.code);
     assert!(
         printed.contains("hello") && printed.contains("leader"),
@@ -314,12 +332,14 @@ fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
         &format!("pkill -9 -f {pattern}"),
         &format!("kill -9 {}", voter.pid()),
     ));
-    assert!(printed.contains("leader"), "{printed}");
+    assert!(printed.ends_with("red\n"), "{printed}");
     wait_for("the voter is gone", s(30), || {
         (!voter.is_running()).then_some(())
     });
     machine.run(&start_again.code);
-    machine.run_until_done("quorate quorum describe --bootstrap-server 127.0.0.1:9092");
+    machine.run_until_done(&format!(
+        "quorate get color --bootstrap-server 127.0.0.1:{base}"
+    ));
     machine.stop();
     Ok(())
 }
@@ -338,6 +358,8 @@ fn machines(dir: &Path, base: u16, count: usize) -> Vec<Machine> {
             ("node.id=1", format!("node.id={id}")),
             ("://one.example", format!("://{own}")),
             ("://10.0.0.1", format!("://{own}")),
+            ("--id 1 ", format!("--id {id} ")),
+            ("--listen one.example", format!("--listen {own}")),
             ("node.id=4", format!("node.id={id}")),
             ("://10.0.0.4", format!("://{own}")),
             ("four.example", own.clone()),
@@ -374,7 +396,10 @@ const PAGE: &str = "docs/operations.md";
 /// Writes the configuration of a machine.
 fn configure(machine: &Machine, config: &Block) {
     let admin = "\nadmin.listener=127.0.0.1:9644\n";
-    let text = machine.localize(&(config.code.clone() + admin));
+    let mut text = machine.localize(&(config.code.clone() + admin));
+    if needs_any_file_system(&machine.dir) {
+        text += "log.dirs.any.file.system=true\n";
+    }
     fs::write(machine.dir.join("etc/server.properties"), text).expect("a configuration");
 }
 

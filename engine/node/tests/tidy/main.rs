@@ -55,7 +55,7 @@ const PARTS: &[(&str, &[&str])] = &[
     (
         "engine/embed",
         &[
-            "embedded", "start", "loops", "machine", "link", "process", "crew",
+            "embedded", "start", "loops", "link", "machine", "process", "crew",
         ],
     ),
     (

@@ -280,7 +280,7 @@ mod tests {
     const SHORT: Duration = Duration::from_millis(20);
 
     fn ends() -> (Ring, Inquirer, Respondent) {
-        let ring = Ring::new(&RingConfig::default()).unwrap();
+        let ring = Ring::new(&RingConfig::available()).unwrap();
         let waker = Arc::new(OnceLock::new());
         let (mut inquirer, respondent) = inquiry(Arc::clone(&waker));
         let before = inquirer.ask(ms(1), SHORT).err();

@@ -1,5 +1,6 @@
 //! What /metrics shows of the log: its size, its snapshots, its writes.
 
+use super::FileSystemFacts;
 use super::exposition::{BYTES, Exposition, Kind, NUMBERS, SECONDS};
 use super::inquiry::NodeStatus;
 use super::process::LogFiles;
@@ -119,4 +120,16 @@ pub(super) fn write_log_files(page: &mut Exposition, files: LogFiles) {
     let help = "Bytes of the segment files. The active segment counts with its full size, because \
                 it is allocated in advance.";
     page.one("quorate_log_bytes", Kind::Gauge, help, files.bytes);
+}
+
+pub(super) fn write_file_system(page: &mut Exposition, facts: &FileSystemFacts) {
+    let name = "quorate_file_system_risk";
+    let help = "1 if the file system of the log may lose acknowledged records. The label risk says \
+                when.";
+    page.family(name, Kind::Gauge, help);
+    let labels = [
+        ("file_system", &*facts.name),
+        ("risk", facts.risk.unwrap_or("none")),
+    ];
+    page.sample(name, &labels, u64::from(facts.risk.is_some()));
 }

@@ -8,10 +8,11 @@ use super::exposition::{Exposition, Kind, SECONDS};
 use super::groups::write_groups;
 use super::inquiry::{NodeStatus, Silence};
 use super::log_metrics::{
-    write_keys, write_log, write_log_files, write_log_size, write_snapshot, write_snapshot_failures,
+    write_file_system, write_keys, write_log, write_log_files, write_log_size, write_snapshot,
+    write_snapshot_failures,
 };
 use super::process::{LogFiles, Process};
-use super::{Facts, Shared, health};
+use super::{Facts, FileSystemFacts, Shared, health};
 use crate::metrics::{
     CommitStages, Histogram, LogQueue, Metrics, ROLES, RaftMetrics, ReplicationStages, SetMetrics,
 };
@@ -25,6 +26,7 @@ pub(super) struct Scrape<'a> {
     pub now: Instant,
     pub wall_ms: i64,
     pub facts: &'a Facts,
+    pub file_system: &'a FileSystemFacts,
     pub metrics: &'a Metrics,
     pub shared: &'a Shared,
     pub traffic: &'a Traffic,
@@ -70,6 +72,7 @@ impl Scrape<'_> {
         write_replication(&mut page, &self.metrics.replication);
         write_raft(&mut page, &self.metrics.raft);
         write_log(&mut page, &self.metrics.log);
+        write_file_system(&mut page, self.file_system);
         if let Some(files) = self.files {
             write_log_files(&mut page, files);
         }

@@ -7,7 +7,7 @@ use quorate_raft::{
     Endpoint, Epoch, NodeId, Offset, Reassignment, ReplicaKey, Voter, VoterChange,
     VoterChangeError, VoterSet, VotersRecord,
 };
-use quorate_storage::{LoggedSet, StampedBatch};
+use quorate_storage::{DerivedState, LoggedSet, StampedBatch};
 
 /// What a record says, for the core. `listener`: the name of the listener at which voters reach
 /// each other. `None` if a voter has no address, or an id stands there twice.
@@ -181,11 +181,26 @@ impl Replica {
         };
         self.append(now, batch);
         // A new log has only the record of its leader before its voters.
-        if let Some(settings) = self
-            .first_conditions
-            .filter(|_| begins && base_offset == Offset(1))
-        {
+        if begins && base_offset == Offset(1) {
+            self.append_first_conditions(now);
+        }
+        self.finish_founding(now);
+    }
+
+    fn append_first_conditions(&mut self, now: Now) {
+        if let Some(settings) = self.first_conditions {
             let _ = self.append_condition_settings(now, settings);
+        }
+    }
+
+    /// A crash may have ended the first leader between its voters and its settings.
+    pub(super) fn finish_founding(&mut self, now: Now) {
+        let is_blank = |log: &DerivedState| log.conditions.is_none() && log.data_end <= Offset(0);
+        if self.raft.is_founder()
+            && self.raft.has_voters_in_log()
+            && self.derived_state().is_some_and(is_blank)
+        {
+            self.append_first_conditions(now);
         }
     }
 }

@@ -33,7 +33,6 @@ fn receive(ring: &mut Threads, socket: &Arc<OwnedFd>, user: u64) {
     ring.push(Op::Recv { socket, buf }, user, false);
 }
 
-#[test]
 fn a_descriptor_number_that_is_used_again_is_watched_again() {
     // Epoll forgets a socket when it is closed; whoever thinks that the number is still watched
     // waits for ever.
@@ -61,7 +60,6 @@ fn a_descriptor_number_that_is_used_again_is_watched_again() {
     panic!("hardly any number came twice: {numbers:?}");
 }
 
-#[test]
 fn receives_of_one_socket_end_in_order() {
     let (mut ours, socket) = pair();
     let mut ring = Threads::new().unwrap();
@@ -74,7 +72,6 @@ fn receives_of_one_socket_end_in_order() {
     }
 }
 
-#[test]
 fn a_listener_with_more_than_one_go_takes_is_emptied() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -91,7 +88,6 @@ fn a_listener_with_more_than_one_go_takes_is_emptied() {
     assert!(all);
 }
 
-#[test]
 fn a_broken_chain_flushes_nothing_and_ends_whole() {
     let read_only = Arc::new(OwnedFd::from(
         std::fs::File::open("/proc/self/exe").unwrap(),
@@ -125,7 +121,6 @@ fn a_broken_chain_flushes_nothing_and_ends_whole() {
     assert_eq!(Arc::strong_count(&read_only), 1, "the operations let go");
 }
 
-#[test]
 fn a_ring_without_disk_operations_has_no_threads() {
     let (mut ours, socket) = pair();
     let mut ring = Threads::new().unwrap();
@@ -133,4 +128,14 @@ fn a_ring_without_disk_operations_has_no_threads() {
     ours.write_all(b"hello").unwrap();
     run(&mut ring, 1);
     assert_eq!(ring.disk.workers_count(), 0);
+}
+
+pub(crate) fn all() -> Vec<crate::harness::Trial> {
+    tests![NOTHING:
+        a_descriptor_number_that_is_used_again_is_watched_again,
+        receives_of_one_socket_end_in_order,
+        a_listener_with_more_than_one_go_takes_is_emptied,
+        a_broken_chain_flushes_nothing_and_ends_whole,
+        a_ring_without_disk_operations_has_no_threads,
+    ]
 }

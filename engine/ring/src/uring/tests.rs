@@ -78,7 +78,6 @@ fn contents(file: &Arc<OwnedFd>) -> Vec<u8> {
     std::fs::read(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap()
 }
 
-#[test]
 fn failed_enter_keeps_the_operation_and_its_buffer() {
     // An entry that is queued when io_uring_enter fails is executed by a later one. Whoever frees
     // its buffer on the error lets the kernel write foreign memory to disk.
@@ -113,7 +112,6 @@ fn failed_enter_keeps_the_operation_and_its_buffer() {
     }
 }
 
-#[test]
 fn every_operation_ends_once_though_every_third_enter_fails() {
     let (mut ring, file) = (tiny(), scratch_file());
     let mut seen = [0; 500];
@@ -152,7 +150,6 @@ fn every_operation_ends_once_though_every_third_enter_fails() {
     );
 }
 
-#[test]
 fn every_flush_ends_though_its_submission_fails_and_the_queue_is_full() {
     // A flush that is tried only once, at the moment its write ends, is lost when the queue is full
     // just then, and the commit behind it waits for ever.
@@ -186,7 +183,6 @@ fn every_flush_ends_though_its_submission_fails_and_the_queue_is_full() {
     assert!(ring.backlog.is_empty() && ring.bounded_in_flight == 0);
 }
 
-#[test]
 fn an_interrupted_receive_is_made_again_with_its_buffer() {
     let (ours, theirs) = std::os::unix::net::UnixStream::pair().unwrap();
     let (mut ring, socket) = (tiny(), Arc::new(OwnedFd::from(theirs)));
@@ -208,7 +204,6 @@ fn an_interrupted_receive_is_made_again_with_its_buffer() {
     assert_eq!((result.unwrap(), &buf[..]), (5, &b"hello"[..]));
 }
 
-#[test]
 fn chain_is_never_cut_by_a_full_submission_queue() {
     // Seven writes leave room for one entry; the chain of three must go in later, but whole.
     let (mut ring, file) = (tiny(), scratch_file());
@@ -224,7 +219,6 @@ fn chain_is_never_cut_by_a_full_submission_queue() {
     assert_eq!(run(&mut ring, 10).len(), 10);
 }
 
-#[test]
 fn broken_chain_flushes_nothing() {
     let mut ring = tiny();
     let file = scratch_file();
@@ -247,7 +241,6 @@ fn broken_chain_flushes_nothing() {
     assert!(contents(&file).is_empty());
 }
 
-#[test]
 fn disk_operations_never_exceed_the_completion_queue() {
     let (mut ring, file) = (tiny(), scratch_file());
     for user in 0..200 {
@@ -265,7 +258,6 @@ fn disk_operations_never_exceed_the_completion_queue() {
     assert_eq!(ring.bounded_in_flight, 0);
 }
 
-#[test]
 fn late_write_of_an_old_wake_up_does_not_swallow_the_next() {
     // A waker found the loop asleep and was held up before its write; the loop woke for another
     // reason. The write then completes the standing read while the loop is awake, and a loop that
@@ -299,7 +291,6 @@ fn late_write_of_an_old_wake_up_does_not_swallow_the_next() {
     other.join().unwrap();
 }
 
-#[test]
 fn completions_beyond_the_queue_are_fetched_from_the_kernel() {
     // Receiving from a file fails at once: 200 completions for 32 places before we look.
     let (mut ring, file) = (tiny(), scratch_file());
@@ -318,15 +309,14 @@ fn completions_beyond_the_queue_are_fetched_from_the_kernel() {
     );
 }
 
-#[test]
-#[should_panic(expected = "waits for its last operation")]
 fn turn_refuses_half_a_chain() {
-    let mut ring = tiny();
-    ring.write(&scratch_file(), 0, block(1), 1, true);
-    let _ = ring.turn(Wait::No, &mut Vec::new());
+    crate::harness::assert_panics("waits for its last operation", || {
+        let mut ring = tiny();
+        ring.write(&scratch_file(), 0, block(1), 1, true);
+        let _ = ring.turn(Wait::No, &mut Vec::new());
+    });
 }
 
-#[test]
 fn cancelling_what_was_not_submitted_gives_the_buffer_back() {
     let (mut ring, file) = (tiny(), scratch_file());
     ring.recv(&file, Vec::with_capacity(10), 5);
@@ -352,7 +342,6 @@ fn cancelling_what_was_not_submitted_gives_the_buffer_back() {
     ));
 }
 
-#[test]
 #[allow(clippy::disallowed_methods)] // measures the sleep
 fn a_sleep_ends_at_the_earliest_deadline_and_timers_serve_many_sleeps() {
     let mut ring = Uring::new(&RingConfig {
@@ -387,4 +376,21 @@ fn a_sleep_ends_at_the_earliest_deadline_and_timers_serve_many_sleeps() {
         "{timers} operations for 100 sleeps of the same length"
     );
     assert!(out.is_empty());
+}
+
+pub(crate) fn all() -> Vec<crate::harness::Trial> {
+    tests![IO_URING:
+        failed_enter_keeps_the_operation_and_its_buffer,
+        every_operation_ends_once_though_every_third_enter_fails,
+        every_flush_ends_though_its_submission_fails_and_the_queue_is_full,
+        an_interrupted_receive_is_made_again_with_its_buffer,
+        chain_is_never_cut_by_a_full_submission_queue,
+        broken_chain_flushes_nothing,
+        disk_operations_never_exceed_the_completion_queue,
+        late_write_of_an_old_wake_up_does_not_swallow_the_next,
+        completions_beyond_the_queue_are_fetched_from_the_kernel,
+        turn_refuses_half_a_chain,
+        cancelling_what_was_not_submitted_gives_the_buffer_back,
+        a_sleep_ends_at_the_earliest_deadline_and_timers_serve_many_sleeps,
+    ]
 }

@@ -21,20 +21,6 @@ pub fn ring(engine: Engine, entries: u32) -> Ring {
     .unwrap()
 }
 
-/// Makes each of the functions named, which take an [`Engine`], a test on io_uring and one on
-/// threads.
-#[macro_export]
-macro_rules! on_both_engines {
-    ($($name:ident),* $(,)?) => {
-        mod uring {
-            $(#[test] fn $name() { super::$name(quorate_ring::Engine::Uring) })*
-        }
-        mod threads {
-            $(#[test] fn $name() { super::$name(quorate_ring::Engine::Threads) })*
-        }
-    };
-}
-
 pub fn shared(fd: impl Into<OwnedFd>) -> Arc<OwnedFd> {
     Arc::new(fd.into())
 }

@@ -10,13 +10,21 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
-on_both_engines! {
-    random_writes_give_the_file_that_pwrite_gives,
-    reads_return_what_was_written_and_end_at_the_end,
-    failed_write_returns_its_buffer_and_its_errno,
-    short_write_is_told_and_breaks_its_chain,
-    dropping_the_ring_waits_for_its_writes,
-    registered_buffers_and_files_write_what_others_write,
+pub fn all() -> Vec<crate::harness::Trial> {
+    on_both_engines![
+        random_writes_give_the_file_that_pwrite_gives,
+        reads_return_what_was_written_and_end_at_the_end,
+        failed_write_returns_its_buffer_and_its_errno,
+        short_write_is_told_and_breaks_its_chain,
+        dropping_the_ring_waits_for_its_writes,
+        registered_buffers_and_files_write_what_others_write,
+    ]
+}
+
+pub fn of_io_uring() -> Vec<crate::harness::Trial> {
+    tests![IO_URING:
+        disk_threads_serve_a_kernel_ring_as_well,
+    ]
 }
 
 const BLOCK: u64 = 4096;
@@ -234,7 +242,6 @@ fn dropping_the_ring_waits_for_its_writes(engine: Engine) {
     );
 }
 
-#[test]
 fn disk_threads_serve_a_kernel_ring_as_well() {
     let dir = scratch();
     let file = shared(open_direct(&dir.path().join("file")));

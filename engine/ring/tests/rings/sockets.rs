@@ -12,19 +12,21 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-on_both_engines! {
-    echo_returns_what_each_client_sent,
-    tiny_ring_serves_more_connections_than_its_queues_hold,
-    connect_reaches_a_listener_and_hears_a_refusal,
-    connect_that_nobody_answers_ends_when_it_is_shut_down_or_cancelled,
-    received_bytes_go_behind_those_already_there,
-    quiet_sends_into_a_full_socket_lose_nothing,
-    large_send_goes_in_parts_and_loses_nothing,
-    quiet_send_is_told_with_what_comes_next_or_when_the_wait_is_over,
-    send_to_a_closed_connection_is_an_error_not_a_signal,
-    cancelled_receive_gives_its_buffer_back_and_others_go_on,
-    cancelled_accept_ends_and_can_begin_again,
-    dropping_the_ring_takes_its_receives_and_accepts_back,
+pub fn all() -> Vec<crate::harness::Trial> {
+    on_both_engines![
+        echo_returns_what_each_client_sent,
+        tiny_ring_serves_more_connections_than_its_queues_hold,
+        connect_reaches_a_listener_and_hears_a_refusal,
+        connect_that_nobody_answers_ends_when_it_is_shut_down_or_cancelled,
+        received_bytes_go_behind_those_already_there,
+        quiet_sends_into_a_full_socket_lose_nothing,
+        large_send_goes_in_parts_and_loses_nothing,
+        quiet_send_is_told_with_what_comes_next_or_when_the_wait_is_over,
+        send_to_a_closed_connection_is_an_error_not_a_signal,
+        cancelled_receive_gives_its_buffer_back_and_others_go_on,
+        cancelled_accept_ends_and_can_begin_again,
+        dropping_the_ring_takes_its_receives_and_accepts_back,
+    ]
 }
 
 fn listen() -> (Arc<OwnedFd>, SocketAddr) {

@@ -10,13 +10,15 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-on_both_engines! {
-    no_wake_up_is_lost_by_a_sleeping_loop,
-    no_wake_up_is_lost_at_the_moment_of_falling_asleep,
-    no_wake_up_is_lost_by_a_spinning_loop,
-    many_wakers_at_once_end_one_wait,
-    turn_without_a_wait_leaves_the_wake_up_for_the_next_wait,
-    waker_outlives_its_ring,
+pub fn all() -> Vec<crate::harness::Trial> {
+    on_both_engines![
+        no_wake_up_is_lost_by_a_sleeping_loop,
+        no_wake_up_is_lost_at_the_moment_of_falling_asleep,
+        no_wake_up_is_lost_by_a_spinning_loop,
+        many_wakers_at_once_end_one_wait,
+        turn_without_a_wait_leaves_the_wake_up_for_the_next_wait,
+        waker_outlives_its_ring,
+    ]
 }
 
 const ROUNDS: u64 = 20_000;

@@ -307,6 +307,12 @@ pub enum Violation {
         /// The batch.
         batch: Entry,
     },
+    /// An emptied voter leads, although another one still has the log.
+    #[error("node {node} has begun a second quorum on an empty disk")]
+    SecondQuorum {
+        /// Who.
+        node: NodeId,
+    },
     /// What a replica knows of producers is not what its log says.
     #[error("the producers or group offsets of node {node} do not match its log")]
     ProducersDiffer {

@@ -55,6 +55,10 @@ message! {
         several_since: Offset [0 +];
         /// It must not lead.
         is_locked: bool [0 +] [tag 0] [ignorable];
+        /// Its log names the voters.
+        names_voters: bool [0 +] [tag 1] [ignorable];
+        /// The checksum of the voters with which it waits to begin a quorum; else 0.
+        founding_list: i32 [0 +] [tag 2] [ignorable];
     }
 
     /// Where a node serves clients, in responses to Fetch and Produce.

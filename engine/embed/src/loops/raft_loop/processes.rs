@@ -37,7 +37,7 @@ pub(super) struct Processes {
     unreached: (Vec<NodeId>, Instant),
     /// Ids of the locked nodes that were reported then.
     locked: Vec<NodeId>,
-    problems: Problems,
+    pub(super) problems: Problems,
 }
 
 impl Processes {

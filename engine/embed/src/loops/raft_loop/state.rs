@@ -3,7 +3,6 @@
 use super::RaftLoop;
 use crate::crew;
 use crate::link::{LoopEnd, STOPPED_BY_PROGRAM};
-use quorate_config::meta_properties::write_durably;
 use quorate_replica::Now;
 use quorate_replica::member::Stage;
 use quorate_replica::replica::Replica;
@@ -12,9 +11,6 @@ use quorate_state::driver::{Agent, Spec};
 /// Calls of the program in one turn, so that votes and Fetches get theirs.
 const CALLS_PER_TURN: usize = 2048;
 
-/// It says that the quorum is older than this log, so the node must never begin one.
-pub(crate) const QUORUM_FILE: &str = "quorate-joined";
-
 /// The first snapshot that differed from another one. The leader's may replace a right state.
 const DISPUTED_FILE: &str = "state-disputed.backup";
 
@@ -22,26 +18,12 @@ const DISPUTED_FILE: &str = "state-disputed.backup";
 pub(crate) struct State {
     pub agent: Agent,
     pub end: LoopEnd,
-    pub has_quorum_file: bool,
     pub has_disputed_file: bool,
 }
 
 impl State {
-    /// Writes each file once, on a thread of its own.
+    /// Keeps the disputed snapshot once, on a thread of its own.
     fn keep_evidence(&mut self, replica: &Replica) {
-        fn write(
-            name: &'static str,
-            work: impl FnOnce() -> Result<(), String> + Send + 'static,
-        ) -> bool {
-            let report = move |error| tracing::error!("cannot write {name}: {error}");
-            crew::spawn("evidence", move || work().unwrap_or_else(report)).is_ok()
-        }
-        if !self.has_quorum_file && replica.raft().knows_of_quorum() {
-            let dir = replica.log_dir().to_owned();
-            self.has_quorum_file = write(QUORUM_FILE, move || {
-                write_durably(&dir, QUORUM_FILE, &[]).map_err(|error| error.to_string())
-            });
-        }
         let differs_at = replica
             .machine_report()
             .and_then(|report| report.differs_at);
@@ -54,10 +36,14 @@ impl State {
                 info.path(replica.log_dir()),
                 replica.log_dir().with_file_name(DISPUTED_FILE),
             );
-            self.has_disputed_file = write(DISPUTED_FILE, move || match to.exists() {
-                true => Ok(()),
-                false => std::fs::hard_link(from, to).map_err(|error| error.to_string()),
-            });
+            let link = move || {
+                if !to.exists()
+                    && let Err(error) = std::fs::hard_link(from, to)
+                {
+                    tracing::error!("cannot write {DISPUTED_FILE}: {error}");
+                }
+            };
+            self.has_disputed_file = crew::spawn("evidence", link).is_ok();
         }
     }
 }

@@ -1,12 +1,13 @@
 //! The settings of a node's parts, from its configuration.
 
-use super::Node;
+use super::{Node, Purpose};
 use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_config::{ServerConfig, uuid};
+use quorate_format::{ConditionSettings, Conditions};
 use quorate_net::Limits;
 use quorate_net::connection_set::{AnswerBudget, ConnectionCount, RequestBudget, SetLimits};
 use quorate_net::raft_wire::Identity;
-use quorate_raft::{DirectoryId, NodeId, Peer, ReplicaKey};
+use quorate_raft::{DirectoryId, Founding, NodeId, Peer, Raft, ReplicaKey};
 use quorate_replica::client_service::{NodeDescription, ServiceOptions};
 use quorate_replica::replica::ReplicaOptions;
 use quorate_state::driver;
@@ -43,8 +44,25 @@ impl Node {
         }
     }
 
-    pub(super) fn replica_options(&self) -> io::Result<ReplicaOptions> {
+    pub(super) fn formats_itself(&self) -> bool {
+        self.purpose == Purpose::Start || self.state.is_some()
+    }
+
+    pub(super) fn founding(&self) -> Founding {
+        match (self.config.founds_with_all(), self.formats_itself()) {
+            (true, _) => Founding::All,
+            (false, true) => Founding::Majority,
+            (false, false) => Founding::Ordered,
+        }
+    }
+
+    pub(super) fn replica_options(&self, raft: &Raft) -> io::Result<ReplicaOptions> {
         let config = &self.config;
+        let serves_conditions = match self.purpose {
+            Purpose::Production => false,
+            Purpose::Trial => true,
+            Purpose::Start => raft.is_founder(),
+        };
         Ok(ReplicaOptions {
             tail_bytes_max: config.tail_bytes,
             listener: config.raft_listener().name.clone(),
@@ -53,7 +71,10 @@ impl Node {
             snapshot_interval_bytes: config.snapshot_interval_bytes,
             log_bytes_max: config.log_bytes_max,
             catch_up_bytes_per_s: config.catch_up_bytes_per_s,
-            first_conditions: self.purpose.first_conditions(),
+            first_conditions: serves_conditions.then(|| ConditionSettings {
+                conditions: Conditions::On,
+                ..ConditionSettings::default()
+            }),
         })
     }
 

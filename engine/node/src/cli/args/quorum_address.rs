@@ -10,9 +10,6 @@ use std::{env, io};
 /// Holds the default of `--bootstrap-server`.
 const VARIABLE: &str = "QUORATE_BOOTSTRAP_SERVER";
 
-/// Where `quorate dev` has its first voter.
-const LOCAL_SERVER: &str = "127.0.0.1:9092";
-
 /// Bootstrap addresses in one argument.
 #[derive(Clone, Debug)]
 pub(in crate::cli) struct Addresses(pub Vec<Endpoint>);
@@ -38,7 +35,7 @@ pub(in crate::cli) struct Access {
 #[group(skip)]
 pub(in crate::cli) struct Quorum {
     /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
-    /// 127.0.0.1:9092]
+    /// 127.0.0.1:9092 and the other voters of `quorate dev`]
     #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
     pub bootstrap_server: Option<Addresses>,
     /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
@@ -57,15 +54,14 @@ pub(in crate::cli) struct Quorum {
 impl Quorum {
     /// The addresses of the flag, else of the environment, else of `quorate dev`.
     pub(in crate::cli) fn servers(&self) -> io::Result<Addresses> {
-        let value = env::var_os(VARIABLE).filter(|value| !value.is_empty());
-        let text = value
-            .as_ref()
-            .map_or(LOCAL_SERVER.into(), |value| value.to_string_lossy());
-        let servers = self
-            .bootstrap_server
-            .clone()
-            .map_or_else(|| addresses(&text), Ok);
-        servers.map_err(|fault| wrong_input(format!("${VARIABLE} is wrong: {fault}")))
+        if let Some(servers) = &self.bootstrap_server {
+            return Ok(servers.clone());
+        }
+        match env::var_os(VARIABLE).filter(|value| !value.is_empty()) {
+            Some(value) => addresses(&value.to_string_lossy())
+                .map_err(|fault| wrong_input(format!("${VARIABLE} is wrong: {fault}"))),
+            None => Ok(Addresses(quorate_dev::default_servers())),
+        }
     }
 }
 

@@ -1,16 +1,17 @@
-//! The two ways to set up a quorum that docs/operations.md shows.
+//! The ways to set up a quorum that docs/operations.md shows.
 
 use super::*;
 
-/// The configuration of "Set up a quorum".
+/// The configuration of "Set up a quorum from files".
 pub(super) fn first_config() -> Block {
-    blocks(PAGE, "Set up a quorum").remove(0)
+    blocks(PAGE, "Set up a quorum from files").remove(0)
 }
 
-/// Runs the commands of "Set up a quorum" on three configured machines. `options` go to each
+/// Runs the commands of "Set up a quorum from files" on three configured machines. `options` go to each
 /// command that asks the quorum. The command that describes it.
 pub(super) fn set_up(machines: &mut [Machine], options: &str) -> String {
-    let [_, begin, join, describe, reassign] = &blocks(PAGE, "Set up a quorum")[..] else {
+    let [_, begin, join, describe, reassign] = &blocks(PAGE, "Set up a quorum from files")[..]
+    else {
         panic!("a configuration, a first node, two that join, a description, and a reassignment");
     };
     let with_options = |block: &Block| format!("{} {options}", block.code.trim_end());
@@ -45,7 +46,7 @@ pub(super) fn set_up_fixed(machines: &mut [Machine]) -> String {
         machine.here.push((" ID\n".to_owned(), format!(" {id}")));
     }
     run_on_all(machines, &begin.code);
-    let describe = blocks(PAGE, "Set up a quorum").remove(3).code;
+    let describe = blocks(PAGE, "Set up a quorum from files").remove(3).code;
     let printed = machines[0].run_until_done(&describe);
     assert!(printed.contains("leader"), "{printed}");
     describe
@@ -68,5 +69,38 @@ fn the_operations_page_sets_up_three_voters_that_outlive_the_first() -> TestResu
     machines[1].run(&format!("echo hello | quorate append {others}"));
     let read = machines[1].run(&format!("quorate tail {others}"));
     assert!(read.contains("hello"), "{read}");
+    Ok(())
+}
+
+#[test]
+fn the_operations_page_starts_three_voters_and_adds_a_fourth() -> TestResult {
+    let (_machine, ports, dir) = (
+        MachineLock::acquire()?,
+        PortBlock::acquire()?,
+        scratch_dir(),
+    );
+    let mut machines = machines(dir.path(), ports.base(), 4);
+    let ([start, use_it], [join, add]) = (
+        &blocks(PAGE, "Set up a quorum")[..],
+        &blocks(PAGE, "Add a node")[..],
+    ) else {
+        panic!("a start and its use; a node that joins, and its vote");
+    };
+    let takes_any = needs_any_file_system(dir.path()).to_string();
+    for (id, machine) in (1..).zip(&mut machines) {
+        machine.variables = vec![
+            ("QUORATE_LOG_DIRS_ANY_FILE_SYSTEM", takes_any.clone()),
+            ("QUORATE_ADMIN_LISTENER", "none".to_owned()),
+            (
+                "QUORATE_LISTEN_PEERS",
+                machine.localize(&format!("127.0.0.{id}:9093")),
+            ),
+        ];
+    }
+    run_on_all(&mut machines[..3], &start.code);
+    machines[0].run_until_done("quorate quorum describe --bootstrap-server one.example:9092");
+    assert!(machines[0].run(&use_it.code).contains("leader"));
+    machines[3].run(&join.code);
+    assert_eq!(machines[3].run_until_done(&add.code), "voters 1,2,3,4\n");
     Ok(())
 }

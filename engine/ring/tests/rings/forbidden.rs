@@ -55,16 +55,7 @@ fn install_filter(number: libc::c_long, errno: i32) {
 /// What `probe` says in a process to which `case` ("CALL ERRNO") applies.
 fn message_in_child(case: &str) -> String {
     let this = std::env::current_exe().unwrap();
-    let output = Command::new(this)
-        .args([
-            "--exact",
-            "child_prints_what_probe_says",
-            "--nocapture",
-            "--test-threads=1",
-        ])
-        .env(CASE, case)
-        .output()
-        .unwrap();
+    let output = Command::new(this).env(CASE, case).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     let line = text
         .lines()
@@ -72,10 +63,10 @@ fn message_in_child(case: &str) -> String {
     line.unwrap_or_else(|| panic!("{text}")).1.to_owned()
 }
 
-#[test]
-fn child_prints_what_probe_says() {
+/// Whether this process is the child of a test. It has then printed what `probe` says.
+pub fn serves_as_child() -> bool {
     let Ok(case) = std::env::var(CASE) else {
-        return; // run by the others only
+        return false;
     };
     let (call, errno) = case.split_once(' ').unwrap();
     let number = match call {
@@ -86,9 +77,9 @@ fn child_prints_what_probe_says() {
     install_filter(number, errno.parse().unwrap());
     let said = probe().map_or_else(|error| error.to_string(), |()| "all is well".to_owned());
     println!("probe says: {said}");
+    true
 }
 
-#[test]
 fn refusal_by_a_seccomp_filter_names_cause_and_remedy() {
     for call in ["setup", "register", "enter"] {
         for errno in [libc::EPERM, libc::ENOSYS] {
@@ -101,7 +92,6 @@ fn refusal_by_a_seccomp_filter_names_cause_and_remedy() {
     }
 }
 
-#[test]
 fn other_failures_keep_their_reason() {
     let message = message_in_child(&format!("setup {}", libc::EMFILE));
     assert_eq!(
@@ -110,7 +100,6 @@ fn other_failures_keep_their_reason() {
     );
 }
 
-#[test]
 fn kernel_without_a_flag_is_told_by_the_flags_name() {
     // EINVAL to every set-up is what a kernel without any of our flags answers.
     let message = message_in_child(&format!("setup {}", libc::EINVAL));
@@ -120,7 +109,6 @@ fn kernel_without_a_flag_is_told_by_the_flags_name() {
     );
 }
 
-#[test]
 fn probe_and_new_succeed_here() {
     probe().unwrap();
     let ring: Result<Ring, RingError> = Ring::new(&RingConfig {
@@ -129,4 +117,13 @@ fn probe_and_new_succeed_here() {
         ..RingConfig::default()
     });
     assert!(ring.is_ok());
+}
+
+pub fn all() -> Vec<crate::harness::Trial> {
+    tests![IO_URING:
+        refusal_by_a_seccomp_filter_names_cause_and_remedy,
+        other_failures_keep_their_reason,
+        kernel_without_a_flag_is_told_by_the_flags_name,
+        probe_and_new_succeed_here,
+    ]
 }

@@ -1,0 +1,48 @@
+# Three voters on one machine, each with a volume. README.md shows how to build the image.
+# Other containers connect to quorate-1:9092, and programs on the host to 127.0.0.1:9092.
+name: quorate
+
+x-node: &node
+  image: quorate:local
+  command:
+    - start
+    - --dir=/var/lib/quorate
+    - --voters=1@quorate-1:9093,2@quorate-2:9093,3@quorate-3:9093
+  restart: unless-stopped
+
+x-environment: &environment
+  # A Kafka client goes on to the address that a node advertises. The host and the containers know
+  # a node under different addresses, so each of them has a listener.
+  QUORATE_LISTENERS: CLIENT://:9092,HOST://:9094,CONTROLLER://:9093
+  QUORATE_ADMIN_LISTENER: ":9644"
+
+services:
+  quorate-1:
+    <<: *node
+    environment:
+      <<: *environment
+      QUORATE_ID: "1"
+      QUORATE_ADVERTISED_LISTENERS: CLIENT://quorate-1:9092,HOST://127.0.0.1:9092
+    ports: ["127.0.0.1:9092:9094"]
+    volumes: ["data-1:/var/lib/quorate"]
+  quorate-2:
+    <<: *node
+    environment:
+      <<: *environment
+      QUORATE_ID: "2"
+      QUORATE_ADVERTISED_LISTENERS: CLIENT://quorate-2:9092,HOST://127.0.0.1:9093
+    ports: ["127.0.0.1:9093:9094"]
+    volumes: ["data-2:/var/lib/quorate"]
+  quorate-3:
+    <<: *node
+    environment:
+      <<: *environment
+      QUORATE_ID: "3"
+      QUORATE_ADVERTISED_LISTENERS: CLIENT://quorate-3:9092,HOST://127.0.0.1:9094
+    ports: ["127.0.0.1:9094:9094"]
+    volumes: ["data-3:/var/lib/quorate"]
+
+volumes:
+  data-1:
+  data-2:
+  data-3:

@@ -1,0 +1,193 @@
+//! A configuration from several sources: a file, and settings that a program, a command line or the
+//! environment lays over it. A message names the source of the setting that it is about.
+
+use crate::{ServerConfig, host_name, keys, values, variables};
+use quorate_properties::{Property, entries, text_of};
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The checks know a setting by its line. Settings outside the file count from here, and their
+/// numbers all have the same length.
+const FIRST_LINE: usize = 1_000_000_000;
+
+#[derive(Clone)]
+struct Setting {
+    key: String,
+    value: String,
+    /// Such as `--set`.
+    source: String,
+}
+
+/// The sources of one configuration.
+#[derive(Clone)]
+pub struct Sources {
+    /// Stands for the file in messages, if there is none.
+    name: &'static str,
+    file: Option<PathBuf>,
+    settings: Vec<Setting>,
+}
+
+/// The name under which the checks know a key.
+fn own_name(key: &str) -> String {
+    let of_table = keys::find(key).map(|key| key.name.to_owned());
+    of_table
+        .or_else(|| values::listener_key(key))
+        .unwrap_or_else(|| key.to_owned())
+}
+
+impl Sources {
+    /// Begins with the keys of `file`.
+    #[must_use]
+    pub fn new(name: &'static str, file: Option<PathBuf>) -> Self {
+        Self {
+            name,
+            file,
+            settings: Vec::new(),
+        }
+    }
+
+    /// Sets a key, in place of its value in the file and in earlier calls.
+    pub fn set(&mut self, source: &str, key: &str, value: impl ToString) {
+        let name = own_name(key);
+        self.settings.retain(|one| own_name(&one.key) != name);
+        self.settings.push(Setting {
+            key: key.to_owned(),
+            value: value.to_string(),
+            source: source.to_owned(),
+        });
+    }
+
+    /// Sets the keys of the `QUORATE_*` variables, apart from those in `flags`. Returns a warning
+    /// for each variable that is far from all keys.
+    ///
+    /// # Errors
+    /// A variable looks like a key and is none, so a guard may be missing.
+    pub fn set_variables(
+        &mut self,
+        environment: impl Iterator<Item = (OsString, OsString)>,
+        flags: &[&str],
+    ) -> Result<Vec<String>, String> {
+        let found = variables::read(environment, flags)?;
+        for (key, (variable, value)) in found.keys {
+            self.set(&variable, &key, value);
+        }
+        Ok(found.warnings)
+    }
+
+    /// The keys that are set beside the file.
+    pub fn keys(&self) -> impl Iterator<Item = &str> {
+        self.settings.iter().map(|one| &*one.key)
+    }
+
+    /// The value of a key and its source, unless the key is absent or empty.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn get(&self, key: &keys::Key) -> Result<Option<(String, String)>, String> {
+        let is_it = |name: &str| own_name(name) == key.name;
+        let found = match self.settings.iter().find(|one| is_it(&one.key)) {
+            Some(one) => Some((one.value.trim().to_owned(), one.source.clone())),
+            None => entries(&self.file_text()?)
+                .flatten()
+                .find(|entry| is_it(&entry.key))
+                .map(|Property { value, line, .. }| {
+                    let source = format!("{}:{line}", self.path().display());
+                    (value.trim().to_owned(), source)
+                }),
+        };
+        Ok(found.filter(|(value, _)| !value.is_empty()))
+    }
+
+    /// The configuration, and a warning for each value that may not mean what was intended.
+    ///
+    /// # Errors
+    /// All faults, in one line.
+    pub fn read(&self) -> Result<(ServerConfig, Vec<String>), String> {
+        let text = self.file_text()?;
+        let replaced: Vec<String> = self.keys().map(own_name).collect();
+        let is_replaced = |entry: &Property| replaced.contains(&own_name(&entry.key));
+        let of_file = entries(&text).filter(|entry| !entry.as_ref().is_ok_and(is_replaced));
+        let others = self.settings.iter().zip(FIRST_LINE..).map(|(one, line)| {
+            let (key, value) = (one.key.clone(), one.value.clone());
+            Ok(Property { key, value, line })
+        });
+        match ServerConfig::read(self.path(), of_file.chain(others), &host_name()) {
+            Ok((config, warnings)) => {
+                let warnings = warnings.into_iter().map(|text| self.with_sources(text));
+                Ok((config, warnings.collect()))
+            }
+            Err(error) => Err(self.with_sources(error.to_string())),
+        }
+    }
+
+    fn path(&self) -> &Path {
+        self.file.as_deref().unwrap_or(Path::new(self.name))
+    }
+
+    fn file_text(&self) -> Result<String, String> {
+        let Some(path) = &self.file else {
+            return Ok(String::new());
+        };
+        fs::read(path)
+            .map(|bytes| text_of(&bytes))
+            .map_err(|error| {
+                let path = path.display();
+                format!("cannot read the configuration file {path}: {error}")
+            })
+    }
+
+    /// Names the source wherever a message has the line of a setting outside the file.
+    fn with_sources(&self, mut text: String) -> String {
+        let in_file = format!("{}:", self.path().display());
+        for (setting, line) in self.settings.iter().zip(FIRST_LINE..) {
+            for before in [&*in_file, "Line ", "line "] {
+                text = text.replace(&format!("{before}{line}"), &setting.source);
+            }
+        }
+        match self.file {
+            Some(_) => text,
+            None => text
+                .replace("the file needs", "the settings need")
+                .replace("emove the line", "emove it"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = "node.id=1\nprocess.roles=controller\nquorum.voters=1@a:9093\n\
+                        listeners=CONTROLLER://a:9093\ncontroller.listener.names=CONTROLLER\n\
+                        log.dirs=/data\n";
+
+    fn over(text: &str) -> (Sources, tempfile::NamedTempFile) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(file.path(), text).unwrap();
+        (Sources::new("test", Some(file.path().to_owned())), file)
+    }
+
+    #[test]
+    fn a_later_source_replaces_a_key_under_each_of_its_names() {
+        let (mut sources, _file) = over(FILE);
+        sources.set("first", "quorum.voters", "1@b:9093");
+        sources.set("second", "controller.quorum.voters", "1@c:9093");
+        let (config, _) = sources.read().unwrap();
+        assert_eq!(config.voters.voters()[0].endpoint.to_string(), "c:9093");
+        let found = sources.get(&keys::VOTERS).unwrap();
+        assert_eq!(found, Some(("1@c:9093".to_owned(), "second".to_owned())));
+    }
+
+    #[test]
+    fn each_fault_names_its_own_source() {
+        let (mut sources, _file) = over(&format!("{FILE}commit.slow.ms=x\n"));
+        sources.set("--set", "log.tail.bytes", "y");
+        let error = sources.read().unwrap_err();
+        assert!(error.contains("Line 7: commit.slow.ms"), "{error}");
+        assert!(error.contains("--set: log.tail.bytes"), "{error}");
+        sources.set("--set", "commit.slow.ms", 5);
+        let error = sources.read().unwrap_err();
+        assert!(error.starts_with("--set: log.tail.bytes"), "{error}");
+    }
+}

@@ -1,0 +1,201 @@
+//! Keys from the environment: `QUORATE_LOG_MAX_BYTES` sets `log.max.bytes`.
+//!
+//! Other programs set variables with this prefix too, so an unknown one need not be a mistake. But
+//! one that resembles a key is refused, because the operator may rely on it as a guard.
+
+use crate::{keys, unknown, values};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+
+const PREFIX: &str = "QUORATE_";
+
+/// The keys of an environment.
+#[derive(Debug, Default)]
+pub(crate) struct Variables {
+    /// The variable and the value of each key.
+    pub keys: BTreeMap<String, (String, String)>,
+    pub warnings: Vec<String>,
+}
+
+/// Reads all variables with the prefix, apart from those in `flags`.
+pub(crate) fn read(
+    environment: impl Iterator<Item = (OsString, OsString)>,
+    flags: &[&str],
+) -> Result<Variables, String> {
+    let mut found = Variables::default();
+    for (variable, value) in environment.collect::<BTreeMap<_, _>>() {
+        let variable = variable.to_string_lossy().into_owned();
+        let upper = variable.to_uppercase();
+        let Some(rest) = upper.strip_prefix(PREFIX) else {
+            continue;
+        };
+        if value.is_empty() || flags.contains(&&*variable) || is_service_link(rest, &value) {
+            continue;
+        }
+        let name = dotted(rest);
+        let Some(key) = key_of(&name) else {
+            if resembles_key(&name) || flags.iter().any(|flag| is_slip(&upper, flag)) {
+                return Err(refusal(&variable, &name, flags));
+            }
+            let warning = format!("{variable} names no key, so the node ignores it");
+            found.warnings.push(warning);
+            continue;
+        };
+        let value = (value.into_string()).map_err(|_| format!("{variable} is not UTF-8"))?;
+        if let Some((other, _)) = found.keys.get(&key).filter(|(_, other)| *other != value) {
+            return Err(format!(
+                "{other} and {variable} give {key} different values. Remove one of them"
+            ));
+        }
+        found.keys.insert(key, (variable, value));
+    }
+    Ok(found)
+}
+
+/// As in Kafka's images: `_` stands for a dot, `__` for `_`, and `___` for `-`.
+fn dotted(name: &str) -> String {
+    let name = name.to_lowercase().replace("___", "-");
+    let parts: Vec<String> = name
+        .split("__")
+        .map(|part| part.replace('_', "."))
+        .collect();
+    parts.join("_")
+}
+
+/// Keys that begin with `quorate.` need not repeat that word.
+fn key_of(name: &str) -> Option<String> {
+    let known = keys::find(name).or_else(|| keys::find(&format!("quorate.{name}")));
+    known
+        .map(|key| key.name.to_owned())
+        .or_else(|| values::listener_key(name))
+}
+
+/// Kubernetes sets such variables for each service whose name begins with `quorate`.
+fn is_service_link(name: &str, value: &OsString) -> bool {
+    let name = format!("_{name}");
+    let is_url = value.to_string_lossy().contains("://");
+    let of_port = name.split_once("_PORT_").is_some_and(|(_, rest)| {
+        rest.starts_with(|first: char| first.is_ascii_digit()) && rest.contains('_')
+    });
+    name.ends_with("_SERVICE_HOST")
+        || name.contains("_SERVICE_PORT")
+        || name.ends_with("_PORT") && is_url
+        || of_port
+}
+
+fn resembles_key(name: &str) -> bool {
+    fn first_word(key: &str) -> Option<&str> {
+        key.split_once('.').map(|(first, _)| first)
+    }
+    let shares_start = |key: &&keys::Key| {
+        let key = key.name.strip_prefix("quorate.").unwrap_or(key.name);
+        first_word(name).is_some() && first_word(key) == first_word(name)
+    };
+    unknown::is_kafkas(name)
+        || keys::misspelt(name).is_some()
+        || keys::misspelt(&format!("quorate.{name}")).is_some()
+        || keys::ALL.iter().any(shares_start)
+}
+
+/// Such as `QUORATE_CONFIG_FILE` or `QUORATE_CONF` for `QUORATE_CONFIG`.
+fn is_slip(variable: &str, flag: &str) -> bool {
+    let allowed = (flag.len() - PREFIX.len()) / 2;
+    variable.starts_with(flag) || strsim::levenshtein(variable, flag) <= allowed.min(3)
+}
+
+fn refusal(variable: &str, name: &str, flags: &[&str]) -> String {
+    let as_variable = |key: &str| format!("{PREFIX}{}", key.to_uppercase().replace('.', "_"));
+    let flag = flags
+        .iter()
+        .find(|flag| is_slip(&variable.to_uppercase(), flag));
+    let similar = flag
+        .map(|flag| (*flag).to_owned())
+        .or_else(|| keys::misspelt(name).map(as_variable));
+    match similar {
+        Some(right) => format!("{variable} names no key. The most similar variable is {right}"),
+        None => format!(
+            "{variable} names no key: docs/configuration.md has no {name}. Correct or remove the \
+             variable"
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read_all(pairs: &[(&str, &str)]) -> Result<Variables, String> {
+        let pairs = pairs
+            .iter()
+            .map(|(name, value)| (name.into(), value.into()));
+        read(pairs, &["QUORATE_CONFIG", "QUORATE_BOOTSTRAP_SERVER"])
+    }
+
+    #[test]
+    fn each_key_has_a_variable() {
+        for key in keys::ALL {
+            let variable = format!("{PREFIX}{}", key.name.to_uppercase().replace('.', "_"));
+            let found = read_all(&[(&variable, "x")]).unwrap();
+            assert_eq!(Vec::from_iter(found.keys.keys()), [key.name]);
+        }
+        let found = read_all(&[
+            ("QUORATE_CORES", "split"),
+            (
+                "QUORATE_LISTENER_NAME_MY__NAME_SCRAM___SHA___256_SASL_JAAS_CONFIG",
+                "x",
+            ),
+        ]);
+        let listener = "listener.name.my_name.scram-sha-256.sasl.jaas.config";
+        assert_eq!(
+            Vec::from_iter(found.unwrap().keys.keys()),
+            [listener, "quorate.cores"]
+        );
+    }
+
+    #[test]
+    fn a_misspelt_guard_is_refused_without_its_value() {
+        for variable in [
+            "QUORATE_SSL_CLIENT_AUT",
+            "QUORATE_SSL_REQUIRE_CERTIFICATES",
+            "QUORATE_AUTORIZER_CLASS_NAME",
+            "QUORATE_PLAINTEXT_PEER",
+            "QUORATE_CONFIG_FILE",
+            "QUORATE_CFG",
+            "quorate_config",
+        ] {
+            let error = read_all(&[(variable, "secret")]).unwrap_err();
+            assert!(
+                error.starts_with(variable) && !error.contains("secret"),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn variables_of_other_programs_stop_nothing() {
+        let found = read_all(&[
+            ("QUORATE_SERVICE_HOST", "10.0.0.1"),
+            ("QUORATE_ADMIN_SERVICE_PORT_HTTP", "9644"),
+            ("QUORATE_PORT", "tcp://10.0.0.1:9092"),
+            ("QUORATE_ADMIN_PORT_9644_TCP_PROTO", "tcp"),
+            ("QUORATE_BOOTSTRAP_SERVER", "a:9092"),
+            ("QUORATE_VERSION", "1"),
+            ("PATH", "/bin"),
+        ]);
+        let found = found.unwrap();
+        assert!(found.keys.is_empty(), "{found:?}");
+        assert_eq!(
+            found.warnings,
+            ["QUORATE_VERSION names no key, so the node ignores it"]
+        );
+    }
+
+    #[test]
+    fn two_variables_of_one_key_must_agree() {
+        let error = read_all(&[
+            ("QUORATE_CORES", "split"),
+            ("QUORATE_QUORATE_CORES", "fused"),
+        ]);
+        assert!(error.unwrap_err().contains("different values"));
+    }
+}

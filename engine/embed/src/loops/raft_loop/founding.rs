@@ -1,0 +1,166 @@
+//! Tells the operator of a node with `quorum.founding=all` what it waits for, why it does not vote,
+//! and whether its list of voters is out of date.
+
+use super::RaftLoop;
+use quorate_problems::{Problem, ProblemKind};
+use quorate_raft::{Awaited, Instant, NodeId, Raft, Voter, VoterSet};
+use quorate_replica::Now;
+
+/// The time between two looks, and before the first one.
+const LOOK_EVERY_MS: u64 = 500;
+
+/// A wait that lasts is logged again after this time.
+const REPEAT_MS: u64 = 60_000;
+
+const OTHER_LIST: &str = "its list of first voters differs from this node's, so no quorum begins. \
+                          Give all nodes the same ids and addresses, and restart the wrong ones";
+
+const NOT_FOUNDING: &str = "it does not wait to begin a quorum with all voters. It has records, \
+                            has heard of a quorum, or runs without quorum.founding=all";
+
+/// What this loop has logged.
+pub(super) struct Reports {
+    /// The voters of the configuration.
+    listed: VoterSet,
+    looked_at: Option<Instant>,
+    wait: Option<(String, Instant)>,
+    role: Option<String>,
+    difference: Option<String>,
+    /// The nodes that were reported as problems.
+    refused: Vec<NodeId>,
+}
+
+impl RaftLoop {
+    /// Has the loop report on the founding, if it needs all of the `listed` voters.
+    pub(crate) fn with_first_voters(mut self, listed: Option<VoterSet>) -> Self {
+        self.founding = listed.map(|listed| Reports {
+            listed,
+            looked_at: None,
+            wait: None,
+            role: None,
+            difference: None,
+            refused: Vec::new(),
+        });
+        self
+    }
+
+    pub(super) fn report_founding(&mut self, now: Now) {
+        let (Some(reports), now) = (&mut self.founding, now.instant) else {
+            return;
+        };
+        if now.ms_since(*reports.looked_at.get_or_insert(now)) < LOOK_EVERY_MS {
+            return;
+        }
+        reports.looked_at = Some(now);
+        let (raft, problems) = (self.member.replica.raft(), &self.processes.problems);
+        let awaited = raft.awaited_voters(now);
+        let causes = awaited.iter().filter_map(|(id, why)| match why {
+            // Its ids differ, and that problem shows both lists.
+            _ if raft.refused_peers().any(|one| one.replica.id == *id) => None,
+            Awaited::Silent => None,
+            Awaited::OtherList => Some((*id, OTHER_LIST)),
+            Awaited::NotFounding => Some((*id, NOT_FOUNDING)),
+        });
+        let causes: Vec<_> = causes.collect();
+        for id in reports.refused.drain(..) {
+            if causes.iter().all(|(other, _)| *other != id) {
+                problems.resolve(ProblemKind::Refused, id);
+            }
+        }
+        for (id, text) in causes {
+            let address = raft.address_of(id).map(ToString::to_string);
+            let address = address.unwrap_or_else(|| "an unlisted address".to_owned());
+            problems.report(now, Problem::new(ProblemKind::Refused, id, address, text));
+            reports.refused.push(id);
+        }
+        reports.tell_wait(now, wait(raft, now, &awaited));
+        if is_current(raft) {
+            warn_of_news(&mut reports.role, role(raft));
+            warn_of_news(&mut reports.difference, difference(raft, &reports.listed));
+        }
+    }
+}
+
+impl Reports {
+    fn tell_wait(&mut self, now: Instant, text: Option<String>) {
+        let is_known = |(known, at): &(String, Instant)| {
+            Some(known) == text.as_ref() && now.ms_since(*at) < REPEAT_MS
+        };
+        if !self.wait.as_ref().is_some_and(is_known) {
+            self.wait = text.map(|text| (text, now));
+            if let Some((text, _)) = &self.wait {
+                tracing::warn!("{text}");
+            }
+        }
+    }
+}
+
+fn warn_of_news(known: &mut Option<String>, text: Option<String>) {
+    if let Some(text) = text.as_ref().filter(|_| *known != text) {
+        tracing::warn!("{text}");
+    }
+    *known = text;
+}
+
+/// Whether the log names the voters, and no later record is known to follow.
+fn is_current(raft: &Raft) -> bool {
+    let committed = raft.following().map(|own| own.leader_high_watermark);
+    let lags = committed.is_some_and(|end| end.is_none_or(|end| end > raft.log_end_offset()));
+    !lags && (raft.voters_record()).is_some_and(|record| record.reassignment.is_none())
+}
+
+fn list<'a>(voters: impl IntoIterator<Item = &'a Voter>) -> String {
+    let entry = |voter: &Voter| format!("{}@{}", voter.key.id, voter.endpoint);
+    Vec::from_iter(voters.into_iter().map(entry)).join(",")
+}
+
+/// What keeps an empty node from having a quorum.
+fn wait(raft: &Raft, now: Instant, awaited: &[(NodeId, Awaited)]) -> Option<String> {
+    let has_leader = (raft.following()).is_some_and(|own| own.fetch_deadline > now);
+    if raft.awaits_existing_quorum() && !has_leader {
+        return Some(match raft.voters().is_empty() {
+            true => "waiting for the leader of the quorum that this node joins".to_owned(),
+            false => "this directory is new, but its quorum exists already. The node waits for a \
+                      leader, and does not vote. If a majority has lost its disks, see \"If the \
+                      majority is lost for good\" in docs/operations.md"
+                .to_owned(),
+        });
+    }
+    let voters = awaited.iter().filter_map(|(id, _)| raft.voters().get(*id));
+    let voters = list(voters);
+    (!voters.is_empty())
+        .then(|| format!("waiting for {voters}: a new quorum begins when all its voters run"))
+}
+
+/// Why this node only observes, and the command that changes that.
+fn role(raft: &Raft) -> Option<String> {
+    let id = raft.node_id();
+    let ids = raft
+        .voters()
+        .voters()
+        .iter()
+        .map(|one| one.key.id.to_string());
+    match raft.voters().get(id) {
+        _ if raft.is_voter() => None,
+        Some(_) => Some(format!(
+            "voter {id} had another data directory, so this node only observes, and the quorum \
+             tolerates one failure less. If that directory is lost, run: quorate quorum reassign \
+             --voters {}",
+            Vec::from_iter(ids).join(",")
+        )),
+        None => Some(format!(
+            "this node observes. To make it a voter, run: quorate quorum add-voter --id {id}"
+        )),
+    }
+}
+
+/// The listed voters could begin a second quorum if all of them lost their disks.
+fn difference(raft: &Raft, listed: &VoterSet) -> Option<String> {
+    let (listed, logged) = (list(listed.voters()), list(raft.voters().voters()));
+    (!listed.is_empty() && !listed.eq_ignore_ascii_case(&logged)).then(|| {
+        format!(
+            "this node lists the voters {listed}, but the log names {logged}. The log counts. \
+             Correct the list before the next start"
+        )
+    })
+}

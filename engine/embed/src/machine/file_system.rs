@@ -1,0 +1,174 @@
+//! Decides whether a node may keep its log in a directory, and names what it risks there.
+//!
+//! A file system that keeps data after an fsync has no risk. The layer of a container is accepted
+//! with a warning, because it is as durable as the disk below it. All others need
+//! `log.dirs.any.file.system`.
+
+use super::mount;
+use quorate_config::ServerConfig;
+use quorate_storage::{DataDirError, FsKind, check_data_dir};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// When a file system may lose acknowledged records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Risk {
+    Container,
+    Memory,
+    FsyncIgnored,
+    FsyncUnverified,
+    CopyOnWrite,
+}
+
+impl Risk {
+    fn label(self) -> &'static str {
+        match self {
+            Self::Container => "lost_with_container",
+            Self::Memory => "lost_at_reboot",
+            Self::FsyncIgnored => "fsync_ignored",
+            Self::FsyncUnverified => "fsync_unverified",
+            Self::CopyOnWrite => "copy_on_write",
+        }
+    }
+
+    fn text(self) -> &'static str {
+        match self {
+            Self::Container => {
+                "the data goes with the container. To keep acknowledged records, mount a volume there"
+            }
+            Self::Memory => {
+                "the data is in memory, so a reboot loses acknowledged records. To keep them, use \
+                 a directory on ext4, xfs or f2fs"
+            }
+            Self::FsyncIgnored => {
+                "the mount is volatile and ignores each fsync, so a crash of this machine loses \
+                 acknowledged records. To keep them, mount a volume there"
+            }
+            Self::FsyncUnverified => {
+                "it is not known to keep data after an fsync, so a crash of this machine may lose \
+                 acknowledged records. To keep them, use a directory on ext4, xfs or f2fs"
+            }
+            Self::CopyOnWrite => {
+                "with copy-on-write, a full disk stops the node, and a power cut may damage the \
+                 end of the log. Run `chattr +C` on an empty directory, and use that one"
+            }
+        }
+    }
+}
+
+/// The file system that holds the log of a node.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct FileSystem {
+    /// Its type, such as `ext4` or `overlayfs`.
+    pub name: String,
+    /// When it may lose acknowledged records, such as `lost_at_reboot`. `None` if it keeps them.
+    /// docs/operations.md lists the values.
+    pub risk: Option<&'static str>,
+    warning: Option<String>,
+}
+
+impl FileSystem {
+    /// Checks the data directory of `config`, and the folder in it that holds the log: another file
+    /// system may be mounted there. Returns the one with a risk, if there is one.
+    ///
+    /// # Errors
+    /// It has a risk that `takes_any` must allow, or it cannot be written.
+    #[doc(hidden)]
+    pub fn check(config: &ServerConfig, takes_any: bool) -> Result<Self, DataDirError> {
+        let of_dir = || Self::of(&config.log_dir, takes_any);
+        let log = config.topic_dir();
+        if !log.is_dir() || mount::is_same(&log, &config.log_dir) {
+            return of_dir();
+        }
+        let (of_log, of_dir) = (Self::of(&log, takes_any)?, of_dir()?);
+        Ok(match of_log.risk.is_none() && of_dir.risk.is_some() {
+            true => of_dir,
+            false => of_log,
+        })
+    }
+
+    /// Refuses a directory that [`Self::check`] would refuse for its type, before it is created.
+    pub(crate) fn check_parent(dir: &Path, takes_any: bool) -> Result<(), DataDirError> {
+        let Some(parent) = existing_part(dir) else {
+            return Ok(());
+        };
+        match FsKind::of_dir(&parent) {
+            Ok(kind) if !takes_any && needs_key(risk_of(kind, &parent)) => {
+                let dir = dir.to_owned();
+                Err(DataDirError::NotDurable { dir, kind })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn of(dir: &Path, takes_any: bool) -> Result<Self, DataDirError> {
+        let refusal = match check_data_dir(dir) {
+            Ok(checked) => return Ok(Self::new(dir, checked.fs_kind, None)),
+            Err(refusal) => refusal,
+        };
+        let (kind, risk) = match &refusal {
+            DataDirError::NotDurable { kind, .. } => (*kind, risk_of(*kind, dir)),
+            DataDirError::CopyOnWrite { .. } => (FsKind::Btrfs, Some(Risk::CopyOnWrite)),
+            DataDirError::NoDirectIo { .. } | DataDirError::Alignment { .. } => {
+                let kind = FsKind::of_dir(dir).map_err(unreadable(dir))?;
+                let dir = dir.display();
+                tracing::info!("{dir} has no direct I/O, so the log uses the page cache and fsync");
+                (kind, None)
+            }
+            DataDirError::Io { .. } => return Err(refusal),
+        };
+        match needs_key(risk) && !takes_any {
+            true => Err(refusal),
+            false => Ok(Self::new(dir, kind, risk)),
+        }
+    }
+
+    fn new(dir: &Path, kind: FsKind, risk: Option<Risk>) -> Self {
+        let warn = |risk: Risk| format!("{} is on {kind}: {}", dir.display(), risk.text());
+        Self {
+            name: kind.to_string(),
+            risk: risk.map(Risk::label),
+            warning: risk.map(warn),
+        }
+    }
+
+    /// Logs what is not guaranteed, if anything.
+    #[doc(hidden)]
+    pub fn warn(&self) {
+        if let Some(warning) = &self.warning {
+            tracing::warn!("{warning}");
+        }
+    }
+}
+
+fn needs_key(risk: Option<Risk>) -> bool {
+    risk.is_some_and(|risk| risk != Risk::Container)
+}
+
+/// The risk that the type of a file system and its mount show.
+fn risk_of(kind: FsKind, dir: &Path) -> Option<Risk> {
+    Some(match kind {
+        FsKind::Ext4 | FsKind::Xfs | FsKind::F2fs | FsKind::Btrfs => return None,
+        FsKind::Tmpfs | FsKind::Ramfs => Risk::Memory,
+        FsKind::Overlay => match mount::is_volatile(dir) {
+            Some(false) => Risk::Container,
+            Some(true) => Risk::FsyncIgnored,
+            None => Risk::FsyncUnverified,
+        },
+        _ => Risk::FsyncUnverified,
+    })
+}
+
+/// The longest beginning of `dir` that exists.
+fn existing_part(dir: &Path) -> Option<PathBuf> {
+    let dir = std::path::absolute(dir).ok()?;
+    dir.ancestors()
+        .find(|part| part.exists())
+        .map(Path::to_owned)
+}
+
+fn unreadable(dir: &Path) -> impl FnOnce(io::Error) -> DataDirError {
+    let (dir, what) = (dir.to_owned(), "read the kind of file system");
+    move |source| DataDirError::Io { dir, what, source }
+}

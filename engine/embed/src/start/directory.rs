@@ -1,0 +1,122 @@
+//! The data directory of a node that formats itself: `quorate start`, or an embedded node.
+
+use super::error::ServerError;
+use super::ports;
+use crate::machine::file_system::FileSystem;
+use quorate_config::format::{
+    BackupSource, FirstVoters, FormatError, FormatRequest, Meta, format_directory,
+};
+use quorate_config::meta_properties::{FROM_QUORUM, write_durably};
+use quorate_config::{ServerConfig, uuid};
+use quorate_observe::clock::Clock;
+use quorate_security::demand_rules;
+use quorate_storage::{OFFSET_GAP, lock_dir, switch_copy_on_write_off};
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+
+/// The configuration for commands that work on the directory, such as `quorate recover`.
+const COMMANDS_FILE: &str = "commands.properties";
+
+/// Formats the directory unless it has an identity. Its log begins with `backup`, if there is one.
+/// A wrong file system or a port in use leaves everything as it was.
+pub(crate) fn format_if_empty(
+    config: &ServerConfig,
+    backup: Option<&Path>,
+) -> Result<(), ServerError> {
+    let (dir, takes_any) = (&config.log_dir, config.takes_any_file_system());
+    if Meta::read(dir).map_err(FormatError::from)?.is_some() {
+        return Ok(());
+    }
+    if config.knows_only_itself() {
+        let config = config.path.clone();
+        return Err(FormatError::OnlyItself { config }.into());
+    }
+    FileSystem::check_parent(dir, takes_any)?;
+    ports::check_free(config)?;
+    create(dir)?;
+    // If this fails, the check names copy-on-write and its remedy.
+    let _ = switch_copy_on_write_off(dir);
+    FileSystem::check(config, takes_any)?;
+    let _lock = lock_dir(dir)?;
+    if backup.is_some() {
+        demand_rules(&config.security, dir).map_err(ServerError::os("restore a backup"))?;
+    }
+    let request = FormatRequest {
+        cluster_id: Some(FROM_QUORUM),
+        ignore_formatted: true,
+        now_s: Clock::new().read().wall_ms.unsigned_abs() / 1000,
+    };
+    let progress = &mut drop;
+    let from = backup.map(|path| (BackupSource { path, progress }, OFFSET_GAP));
+    format_directory(config, request, &FirstVoters::Configured, from)?;
+    Ok(())
+}
+
+/// Other users get no access to the records.
+fn create(dir: &Path) -> Result<(), FormatError> {
+    let parent = dir.parent().map_or(Ok(()), fs::create_dir_all);
+    let created = parent.and_then(|()| DirBuilder::new().recursive(true).mode(0o750).create(dir));
+    created.map_err(|source| FormatError::Io {
+        operation: "create the directory",
+        path: dir.to_owned(),
+        source,
+    })
+}
+
+/// Writes the keys that offline commands need. Such a node may have no configuration file.
+pub(super) fn describe(config: &ServerConfig) {
+    let own = config.raft_listener();
+    let voters = config
+        .voters
+        .voters()
+        .iter()
+        .filter(|voter| voter.endpoint.is_known());
+    let voters: Vec<_> = voters
+        .map(|voter| format!("{}@{}", voter.key.id, voter.endpoint))
+        .collect();
+    let servers: Vec<_> = config
+        .bootstrap_servers
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    let keys = [
+        ("process.roles", "controller"),
+        ("node.id", &config.node_id.to_string()),
+        ("metadata.log.dir", &config.log_dir.to_string_lossy()),
+        ("listeners", &format!("{}://{}", own.name, own.advertised)),
+        ("controller.listener.names", &own.name),
+        (
+            "listener.security.protocol.map",
+            &format!("{}:PLAINTEXT", own.name),
+        ),
+        ("controller.quorum.voters", &voters.join(",")),
+        ("controller.quorum.bootstrap.servers", &servers.join(",")),
+        (
+            "log.dirs.any.file.system",
+            if config.takes_any_file_system() {
+                "true"
+            } else {
+                ""
+            },
+        ),
+        ("quorum.topic.name", &config.topic_name),
+        ("quorum.topic.id", &uuid::encode(config.topic_id)),
+    ];
+    let keys: Vec<_> = keys
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty())
+        .collect();
+    let text = quorate_properties::write(
+        &[" For --config of `quorate recover`. Each start writes this file."],
+        &keys,
+    );
+    if fs::read_to_string(config.log_dir.join(COMMANDS_FILE))
+        .ok()
+        .as_ref()
+        != Some(&text)
+        && let Err(error) = write_durably(&config.log_dir, COMMANDS_FILE, text.as_bytes())
+    {
+        tracing::warn!(%error, "cannot write {COMMANDS_FILE}. The next start tries again");
+    }
+}

@@ -1,0 +1,76 @@
+//! Refuses the directory of another quorum before the log is opened.
+//!
+//! A running node notices this too, but only from the voters in its own log. A directory with a
+//! quorum of one has none to ask, and would serve its records at this node's address.
+
+use super::error::ServerError;
+use crate::loops::raft_loop::LoopError;
+use quorate_client::blocking_client::BlockingClient;
+use quorate_config::ServerConfig;
+use quorate_config::meta_properties::FROM_QUORUM;
+use quorate_net::raft_wire::ENDPOINT_TYPE_CONTROLLER;
+use quorate_raft::{Endpoint, NodeId};
+use quorate_security::ClientSecurity;
+use quorate_wire::describe_cluster::DescribeClusterRequest;
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::collections::BTreeSet;
+use std::sync::mpsc::channel;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The start waits this long for nodes that hang. Nodes that are down refuse at once.
+const PATIENCE: Duration = Duration::from_millis(500);
+
+/// Asks the other listed nodes for their cluster. One that has `cluster_id` ends the check.
+///
+/// # Errors
+/// At least half of the listed nodes belong to another cluster, and none to this one.
+#[allow(clippy::disallowed_methods)] // no loop runs yet
+pub(super) fn refuse_other_quorum(
+    config: &ServerConfig,
+    cluster_id: &str,
+    security: &ClientSecurity,
+) -> Result<(), ServerError> {
+    let listed: Vec<(NodeId, &Endpoint)> = match config.voters.voters() {
+        // Bootstrap servers have negative ids.
+        [] => (1..).map(|at| -at).zip(&config.bootstrap_servers).collect(),
+        voters => Vec::from_iter(voters.iter().map(|one| (one.key.id, &one.endpoint))),
+    };
+    let (own, (sender, responses)) = (&config.raft_listener().advertised, channel());
+    for &(id, endpoint) in listed.iter().filter(|one| one.1 != own && one.1.is_known()) {
+        let (endpoint, security, sender) = (endpoint.clone(), security.clone(), sender.clone());
+        // No thread is joined: the look-up of a name has no time limit.
+        let ask = move || _ = sender.send((id, cluster_at(&endpoint, &security)));
+        let _ = thread::Builder::new().name("cluster".into()).spawn(ask);
+    }
+    drop(sender);
+    let (begun, mut voters) = (Instant::now(), BTreeSet::new());
+    while let Ok((id, found)) = responses.recv_timeout(PATIENCE.saturating_sub(begun.elapsed())) {
+        match found {
+            Some(found) if found == cluster_id => return Ok(()),
+            Some(_) => _ = voters.insert(id),
+            None => {}
+        }
+    }
+    if voters.is_empty() || 2 * voters.len() < listed.len() {
+        return Ok(());
+    }
+    let cluster_id = cluster_id.to_owned();
+    Err(LoopError::WrongCluster { cluster_id, voters }.into())
+}
+
+fn cluster_at(endpoint: &Endpoint, security: &ClientSecurity) -> Option<String> {
+    let Endpoint { host, port } = endpoint;
+    let mut client =
+        BlockingClient::connect(host, *port, "quorate-start", PATIENCE, security).ok()?;
+    let request = ApiRequest::DescribeCluster(DescribeClusterRequest {
+        endpoint_type: ENDPOINT_TYPE_CONTROLLER,
+        ..Default::default()
+    });
+    match client.ask(&request).ok()? {
+        ApiResponse::DescribeCluster(cluster) => {
+            Some(cluster.cluster_id).filter(|id| !id.is_empty() && id != FROM_QUORUM)
+        }
+        _ => None,
+    }
+}

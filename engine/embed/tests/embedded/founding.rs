@@ -1,0 +1,93 @@
+//! How embedded nodes begin: with all voters, on a free port, and inside a test.
+
+#![allow(clippy::disallowed_methods)] // no loop runs on these threads
+
+use crate::quorum::{Counter, Quorum, add, count, counter, until};
+use quorate_engine::{Config, Error, Node, TestQuorum};
+use std::net::TcpStream;
+use std::time::Duration;
+use std::{fs, thread};
+
+/// An empty node that listened for so long would commit nothing before its test fails.
+const NEVER: (&str, u32) = ("controller.quorum.fetch.timeout.ms", 600_000);
+
+#[test]
+fn a_test_quorum_commits_without_listening_first_and_keeps_its_logs() {
+    for voters in [1, 3] {
+        let slow = |config: Config| config.set(NEVER.0, NEVER.1);
+        let mut quorum = TestQuorum::start_with(voters, || counter(None), slow).unwrap();
+        assert_eq!(add(quorum.node(1)), 1);
+        for node in quorum.nodes() {
+            assert_eq!(count(node), 1);
+        }
+        let last = voters as i32;
+        let address = quorum.node(last).address();
+        let restarted = quorum.restart(last, counter(None)).unwrap();
+        assert_eq!((add(restarted), restarted.address()), (2, address));
+    }
+}
+
+#[test]
+fn a_dropped_test_quorum_stops_the_clones_of_its_nodes() {
+    let quorum = TestQuorum::start(3, || counter(None)).unwrap();
+    let (node, address) = (quorum.node(2).clone(), quorum.node(2).address());
+    drop(quorum);
+    assert!(matches!(node.propose("+1").wait(), Err(Error::Stopped(_))));
+    assert!(TcpStream::connect(address).is_err());
+    let none = TestQuorum::start(0, || counter(None));
+    assert!(matches!(none, Err(Error::Setup(_))));
+}
+
+#[test]
+fn an_only_voter_takes_a_free_port_at_each_start() {
+    let quorum = Quorum::of(1);
+    let start = |voters| {
+        let config = Config::new(quorum.dir(0), 0, voters).set(NEVER.0, NEVER.1);
+        let config = config.set("log.dirs.any.file.system", true);
+        Node::start(config.format_if_empty(), counter(None))
+    };
+    for round in 1..=2 {
+        let node = start("0@127.0.0.1:0").unwrap();
+        assert_eq!(add(&node), round);
+        TcpStream::connect(node.address()).unwrap();
+    }
+    let error = start("0@127.0.0.1:0,1@127.0.0.1:0").unwrap_err();
+    assert!(
+        error.to_string().contains("only a quorum of one"),
+        "{error}"
+    );
+}
+
+#[test]
+fn voters_that_wait_for_all_begin_no_second_quorum() {
+    let quorum = Quorum::of(3);
+    let start = |id| {
+        let config = quorum.config(id).format_if_empty().found_with_all();
+        Node::start(config, counter(None)).unwrap()
+    };
+    let assert_no_leader = |nodes: &[Node<Counter>]| {
+        thread::sleep(Duration::from_secs(5));
+        assert!(nodes.iter().all(|node| node.status().epoch == 0));
+    };
+    let mut nodes = vec![start(0), start(1)];
+    assert_no_leader(&nodes);
+    nodes.push(start(2));
+    assert_eq!(add(&nodes[2]), 1);
+    drop(nodes);
+
+    let empty = |id| {
+        fs::rename(quorum.dir(id), quorum.dir(10 + id)).unwrap();
+        start(id)
+    };
+    let emptied = [empty(0), empty(1)];
+    assert_no_leader(&emptied);
+    // The disk of node 0 is found again.
+    let [lost, emptied] = emptied;
+    drop(lost);
+    fs::remove_dir_all(quorum.dir(0)).unwrap();
+    fs::rename(quorum.dir(10), quorum.dir(0)).unwrap();
+    let _others = [start(0), start(2)];
+    until("a leader", || emptied.status().leader);
+    assert_eq!(count(&emptied), 1);
+    assert!(!emptied.status().is_voter);
+}

@@ -1,0 +1,75 @@
+//! The flags of `quorate start`.
+
+use super::setting;
+use clap::Args;
+use quorate_config::parse_endpoint;
+use quorate_raft::{Endpoint, NodeId};
+use std::path::PathBuf;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The command formats an empty directory. A new quorum begins only when all listed voters run and are
+empty. A later empty directory only observes, until `quorate quorum reassign` makes it a voter. So
+the command is safe in a unit file or a container, also after a majority has lost its disks.
+
+Other keys of docs/configuration.md come from --set, else from variables, else from --config. For
+example, QUORATE_LOG_MAX_BYTES sets log.max.bytes.
+
+Examples:
+  quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --listen a:9092
+  quorate start --id 4 --dir /data --join a:9093,b:9093,c:9093 --listen d:9092
+  quorate start --id 1 --dir /data --voters 1@localhost:9093             (a quorum of one)")]
+pub(in crate::cli) struct StartArgs {
+    /// Id of this node
+    #[arg(
+        long,
+        value_name = "ID",
+        env = "QUORATE_ID",
+        allow_negative_numbers = true
+    )]
+    #[arg(value_parser = clap::value_parser!(NodeId).range(0..))]
+    pub id: Option<NodeId>,
+    /// Data directory
+    #[arg(long, value_name = "DIR", env = "QUORATE_DIR")]
+    pub dir: Option<PathBuf>,
+    /// The voters with their addresses for peers. All nodes need the same list
+    #[arg(long, value_name = "ID@HOST:PORT,..", env = "QUORATE_VOTERS")]
+    pub voters: Option<String>,
+    /// Join the quorum at these addresses for peers, as an observer
+    #[arg(
+        long,
+        value_name = "HOST:PORT,..",
+        env = "QUORATE_JOIN",
+        conflicts_with = "voters"
+    )]
+    pub join: Option<String>,
+    /// Address for clients. An empty host means all interfaces [default: the host for peers, and
+    /// port 9092]
+    #[arg(long, value_name = "HOST:PORT", env = "QUORATE_LISTEN", value_parser = parse_endpoint)]
+    pub listen: Option<Endpoint>,
+    /// Address for peers [default: this node's entry in --voters, else the host of --listen and
+    /// port 9093]
+    #[arg(long, value_name = "HOST:PORT", env = "QUORATE_LISTEN_PEERS")]
+    #[arg(value_parser = parse_endpoint)]
+    pub listen_peers: Option<Endpoint>,
+    /// Set a configuration key. May be given several times
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    pub set: Vec<(String, String)>,
+    /// File with further configuration keys
+    #[arg(long, short, value_name = "FILE", env = "QUORATE_CONFIG")]
+    pub config: Option<PathBuf>,
+}
+
+impl StartArgs {
+    /// The variables that stand for flags, of this command and of clients.
+    pub(in crate::cli) const VARIABLES: &[&str] = &[
+        "QUORATE_ID",
+        "QUORATE_DIR",
+        "QUORATE_VOTERS",
+        "QUORATE_JOIN",
+        "QUORATE_LISTEN",
+        "QUORATE_LISTEN_PEERS",
+        "QUORATE_CONFIG",
+        "QUORATE_BOOTSTRAP_SERVER",
+    ];
+}

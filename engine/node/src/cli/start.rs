@@ -1,0 +1,238 @@
+//! `quorate start`: turns flags, variables and a file into one configuration, and runs the node.
+//!
+//! A flag stands for keys. If another source gives such a key a different value, the command is
+//! refused: the losing value may be the one that asks for encryption.
+
+use super::args::StartArgs;
+use super::error::Failure;
+use quorate_config::format::FormatError;
+use quorate_config::keys::{self, Key};
+use quorate_config::sources::Sources;
+use quorate_config::{ServerConfig, parse_remotes, parse_voters};
+use quorate_engine::loops::raft_loop::LoopError;
+use quorate_engine::start::server::{Purpose, ServerError};
+use quorate_host::run_node;
+use quorate_raft::{Endpoint, NodeId};
+use std::path::{Path, absolute};
+
+/// Stands for the whole command line in messages.
+const COMMAND: &str = "the command";
+
+const CLIENT_PORT: u16 = 9092;
+const PEER_PORT: u16 = 9093;
+
+pub(super) fn run(args: &StartArgs) -> Result<(), Failure> {
+    let config = configuration(args).map_err(Failure::Refused)?;
+    let has_own_listeners = args.listen.is_some() || args.config.is_none();
+    let dir = config.log_dir.clone();
+    run_node(config, Purpose::Start).map_err(|error| match error {
+        ServerError::Format(FormatError::OtherNode {
+            path,
+            found,
+            configured,
+            ..
+        }) => Failure::Refused(format!(
+            "{} has node.id={found}, so the data directory belongs to another node than \
+             {configured}. Correct --id or --dir",
+            path.display()
+        )),
+        ServerError::Format(FormatError::OnlyItself { .. }) => Failure::Refused(
+            "--join lists only this node. List other nodes, or begin a quorum with --voters".into(),
+        ),
+        ServerError::Loop(LoopError::WrongCluster { cluster_id, .. }) => Failure::Refused(format!(
+            "{} belongs to cluster {cluster_id}, but the listed nodes belong to another cluster. \
+             Correct --dir, or the addresses in --voters or --join",
+            dir.display()
+        )),
+        ServerError::Listen {
+            name,
+            address,
+            source,
+        } if has_own_listeners => Failure::Refused(format!(
+            "cannot listen on {address}: {source}. Correct {}, or stop the process that uses the \
+             port",
+            match &*name {
+                "CLIENT" => "--listen",
+                "CONTROLLER" => "this node's entry in --voters, or --listen-peers",
+                _ => "listeners",
+            }
+        )),
+        error => super::CliError::from(error).into(),
+    })
+}
+
+fn configuration(args: &StartArgs) -> Result<ServerConfig, String> {
+    let mut sources = Sources::new(COMMAND, args.config.clone());
+    let ignored = sources.set_variables(std::env::vars_os(), StartArgs::VARIABLES)?;
+    for (at, (key, value)) in args.set.iter().enumerate() {
+        if (args.set[..at].iter()).any(|earlier| earlier.0 == *key && earlier.1 != *value) {
+            return Err(format!("--set gives {key} two values. Remove one of them"));
+        }
+        sources.set("--set", key, value);
+    }
+    let mut keys = Keys(sources);
+    let id = keys.set_id(args.id)?;
+    keys.set_dir(args.dir.as_deref())?;
+    let own = keys.set_quorum(args, id)?;
+    keys.set_listeners(args, own)?;
+    keys.set_default(&keys::PROCESS_ROLES, "controller")?;
+    keys.set_flag("quorate start", &keys::FOUNDING, "all")?;
+    let (config, warnings) = keys.0.read()?;
+    for warning in ignored.into_iter().chain(warnings) {
+        tracing::warn!("{warning}");
+    }
+    Ok(config)
+}
+
+/// The keys so far.
+struct Keys(Sources);
+
+impl Keys {
+    fn get(&self, key: &Key) -> Result<Option<String>, String> {
+        Ok(self.0.get(key)?.map(|(value, _)| value))
+    }
+
+    fn set_default(&mut self, key: &Key, value: &str) -> Result<(), String> {
+        if self.get(key)?.is_none() {
+            self.0.set(COMMAND, key.name, value);
+        }
+        Ok(())
+    }
+
+    fn set_flag(&mut self, flag: &str, key: &Key, value: &str) -> Result<(), String> {
+        if let Some((other, source)) = self.0.get(key)?.filter(|(other, _)| other != value) {
+            return Err(format!(
+                "{flag} means {}={value}, but {source} sets the key to {other}. Remove one of them",
+                key.name
+            ));
+        }
+        self.0.set(flag, key.name, value);
+        Ok(())
+    }
+
+    /// Returns the id, unless the checks of all keys will refuse it.
+    fn set_id(&mut self, flag: Option<NodeId>) -> Result<Option<NodeId>, String> {
+        if let Some(id) = flag {
+            self.set_flag("--id", &keys::NODE_ID, &id.to_string())?;
+        }
+        let id = self.get(&keys::NODE_ID)?;
+        let id = id.ok_or("--id is missing. Give each node a number of its own")?;
+        Ok(id.parse().ok())
+    }
+
+    fn set_dir(&mut self, flag: Option<&Path>) -> Result<(), String> {
+        let key = match self.get(&keys::METADATA_LOG_DIR)? {
+            Some(_) => &keys::METADATA_LOG_DIR,
+            None if self.get(&keys::LOG_DIRS)?.is_some() => &keys::LOG_DIRS,
+            None if flag.is_some() => &keys::METADATA_LOG_DIR,
+            None => return Err("--dir is missing. Name the directory for the data".to_owned()),
+        };
+        let Some(dir) = flag else {
+            return Ok(());
+        };
+        let whole = absolute(quorate_properties::with_home(dir)).ok();
+        let text = whole.as_deref().and_then(Path::to_str);
+        let text = text
+            .filter(|text| text.trim_end() == *text)
+            .ok_or_else(|| {
+                format!("--dir {dir:?} is not UTF-8, or ends with a space. Choose another name")
+            })?;
+        self.set_flag("--dir", key, text)
+    }
+
+    /// Returns this node's address in the list of voters.
+    fn set_quorum(
+        &mut self,
+        args: &StartArgs,
+        id: Option<NodeId>,
+    ) -> Result<Option<Endpoint>, String> {
+        if let Some(others) = &args.join {
+            // The list of the voters can serve here as it is.
+            let addresses = others.split(',').filter_map(|one| one.rsplit('@').next());
+            let addresses = Vec::from_iter(addresses).join(",");
+            parse_remotes(&addresses).map_err(|fault| format!("--join is wrong: {fault}"))?;
+            self.set_flag("--join", &keys::BOOTSTRAP_SERVERS, &addresses)?;
+            return match self.0.get(&keys::VOTERS)? {
+                Some((_, source)) => Err(format!(
+                    "--join is for a later node, but {source} lists the first voters. Remove one \
+                     of them"
+                )),
+                None => Ok(None),
+            };
+        }
+        if let Some(voters) = &args.voters {
+            self.set_flag("--voters", &keys::VOTERS, voters.trim())?;
+        }
+        let Some((voters, source)) = self.0.get(&keys::VOTERS)? else {
+            return match self.get(&keys::BOOTSTRAP_SERVERS)? {
+                Some(_) => Ok(None),
+                None => Err("--voters is missing. List the first voters, or give --join".into()),
+            };
+        };
+        let voters =
+            parse_voters(&voters).map_err(|fault| format!("{source} is wrong: {fault}"))?;
+        let own = id.and_then(|id| voters.get(id));
+        if let (Some(id), None, Some(_)) = (id, own, &args.voters) {
+            return Err(format!(
+                "--voters has no entry {id}@HOST:PORT. Add it, or use --join for a later node"
+            ));
+        }
+        Ok(own
+            .map(|own| own.endpoint.clone())
+            .filter(Endpoint::is_known))
+    }
+
+    fn set_listeners(&mut self, args: &StartArgs, own: Option<Endpoint>) -> Result<(), String> {
+        self.set_default(&keys::CONTROLLER_LISTENER_NAMES, "CONTROLLER")?;
+        let has_flags = args.listen.is_some() || args.listen_peers.is_some();
+        if !has_flags && self.get(&keys::LISTENERS)?.is_some() {
+            return Ok(());
+        }
+        let beside = |other: &Endpoint, port| Endpoint {
+            host: other.host.clone(),
+            port,
+        };
+        let peers = (args.listen_peers.clone().or(own.clone()))
+            .or_else(|| Some(beside(args.listen.as_ref()?, PEER_PORT)))
+            .ok_or("--listen is missing. Name the address of this node, such as HOST:9092")?;
+        let clients = (args.listen.clone()).unwrap_or_else(|| beside(&peers, CLIENT_PORT));
+        if clients == peers {
+            return Err(format!(
+                "{clients} is the address for clients and for peers. Give --listen another port"
+            ));
+        }
+        let listeners = format!("CLIENT://{clients},CONTROLLER://{peers}");
+        self.set_flag("--listen", &keys::LISTENERS, &listeners)?;
+        // Others reach this node under its listed name, whatever interfaces it listens on.
+        let named = own
+            .clone()
+            .or(Some(peers).filter(|peers| !is_wildcard(peers)));
+        let for_clients = named.filter(|_| is_wildcard(&clients));
+        let advertised = [
+            for_clients.map(|named| format!("CLIENT://{}", beside(&named, clients.port))),
+            own.map(|own| format!("CONTROLLER://{own}")),
+        ];
+        self.add_advertised(advertised.into_iter().flatten())
+    }
+
+    /// Adds the entries of those listeners that `advertised.listeners` leaves out.
+    fn add_advertised(&mut self, entries: impl Iterator<Item = String>) -> Result<(), String> {
+        let (given, source) = self.0.get(&keys::ADVERTISED_LISTENERS)?.unzip();
+        let name = |entry: &str| {
+            entry
+                .split(':')
+                .next()
+                .map(|name| name.trim().to_uppercase())
+        };
+        let names: Vec<_> = (given.iter().flat_map(|all| all.split(',')).map(name)).collect();
+        let missing = entries.filter(|entry| !names.contains(&name(entry)));
+        let all = Vec::from_iter(given.clone().into_iter().chain(missing)).join(",");
+        let source = source.as_deref().unwrap_or("--voters");
+        self.0.set(source, keys::ADVERTISED_LISTENERS.name, all);
+        Ok(())
+    }
+}
+
+fn is_wildcard(address: &Endpoint) -> bool {
+    quorate_config::is_wildcard(&address.host)
+}

@@ -1,0 +1,92 @@
+//! The commands of the README, as they are written and in their order.
+//!
+//! They run in a network and among processes of their own. So they get the default ports, and
+//! `pkill` finds no voter of another test.
+
+use crate::common::{QUORATE, TestResult, run, s, scratch_dir, skip, succeeds};
+use quorate_testbed::MachineLock;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+/// The reader's terminal, and its other machines.
+const PREPARE: &str = "
+set -eux
+ip link set lo up
+mount -t tmpfs none /var/lib
+mkdir -p /var/lib/quorate machine-1 machine-2 machine-3
+printf '127.0.0.1 localhost\\n127.0.0.11 one.example\\n127.0.0.12 two.example\\n' > hosts
+printf '127.0.0.13 three.example\\n' >> hosts
+mount --bind hosts /etc/hosts
+";
+
+/// The line of the README as the script has it. A reader waits for a server before the next command.
+fn in_script(line: &str) -> String {
+    let command = line.split(" #").next().unwrap_or_default().trim();
+    let until = |ready: &str| format!("until {ready}; do kill -0 $!; sleep 0.1; done");
+    match command.split(' ').take(2).collect::<Vec<_>>()[..] {
+        // `.ci/run` runs the tests, which have built the program.
+        ["cargo", _] => String::new(),
+        ["quorate", "dev"] => {
+            let is_up = "curl -fs --noproxy '*' http://127.0.0.1:9242/readyz";
+            format!("{command} > /dev/null &\n{}", until(is_up))
+        }
+        ["quorate", "watch"] => {
+            format!(
+                "{command} > seen &\n{}\nkill $!",
+                until("[ $(wc -l < seen) = 3 ]")
+            )
+        }
+        ["quorate", "start"] => {
+            let machine = |(id, name)| {
+                let own = command
+                    .replace("--id 1", &format!("--id {id}"))
+                    .replace("--listen one", &format!("--listen {name}"));
+                let disk = format!("mount --bind machine-{id} /var/lib/quorate");
+                format!("unshare --mount sh -c '{disk} && exec {own}' &\n")
+            };
+            let all = [(1, "one"), (2, "two"), (3, "three")].map(machine).concat();
+            all + "quorate put real works --bootstrap-server one.example:9092\n\
+                   quorate get real --bootstrap-server two.example:9092"
+        }
+        _ => command.to_owned(),
+    }
+}
+
+pub fn the_commands_of_the_readme_work_in_their_order() -> TestResult {
+    let (_machine, dir) = (MachineLock::acquire_alone()?, scratch_dir());
+    let isolated = |script: &str| {
+        let mut command = Command::new("unshare");
+        command.args([
+            "--map-root-user",
+            "--mount",
+            "--net",
+            "--pid",
+            "--mount-proc",
+        ]);
+        command.args(["--kill-child", "bash", "-c", &format!("{PREPARE}{script}")]);
+        let programs = Path::new(QUORATE).with_file_name("");
+        let path = std::env::var("PATH").expect("a path");
+        command.env("PATH", format!("{}:{path}", programs.display()));
+        command
+            .env_remove("QUORATE_BOOTSTRAP_SERVER")
+            .current_dir(&dir);
+        command
+    };
+    if let Err(reason) = succeeds(&mut isolated("command -v pkill")) {
+        return skip(&format!("namespaces, ip and pkill ({reason})"));
+    }
+    let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../README.md"))?;
+    let blocks = readme.split("```sh\n").skip(1);
+    let code: String = blocks.filter_map(|rest| rest.split("```").next()).collect();
+    let script = Vec::from_iter(code.replace("\\\n", " ").lines().map(in_script)).join("\n");
+    let printed = run(isolated(&script), "", s(180)).expect_success();
+    let mut lines = printed.lines();
+    for expected in ["4", "green", "red", "works"] {
+        assert!(
+            lines.any(|line| line == expected),
+            "no {expected} in {printed}"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,155 @@
+//! Which file systems a node takes, and what it says of them.
+
+use crate::common::{
+    Started, TestResult, assert_refused, copy_files, format, get, s, scratch_dir, server, voter,
+};
+use crate::harness::{Need, Trial, brief, trial};
+use quorate_storage::{DataDirError, FsKind, check_data_dir};
+use std::fs;
+use std::os::unix::fs::symlink;
+use tempfile::TempDir;
+
+const KEY: &str = "log.dirs.any.file.system=true";
+
+const DURABLE: Need = || {
+    let lack = |error| format!("needs a durable file system: {}", brief(&error));
+    check_data_dir(scratch_dir().path()).map(drop).map_err(lack)
+};
+
+const TMPFS: Need = || find_tmpfs().map(drop);
+
+/// The build is on a file system that needs no key, and there is a tmpfs.
+const DISK_AND_TMPFS: Need = || match quorate_testbed::needs_any_file_system(scratch_dir().path()) {
+    true => Err("needs a build directory on a disk".to_owned()),
+    false => TMPFS(),
+};
+
+pub fn all() -> Vec<Trial> {
+    macro_rules! with {
+        ($($need:ident: $name:ident,)*) => {
+            vec![$(trial(module_path!(), stringify!($name), $need, || $name().unwrap())),*]
+        };
+    }
+    with![
+        DURABLE: a_directory_on_a_durable_file_system_is_taken_and_left_as_it_was,
+        DURABLE: a_durable_file_system_has_no_warning_and_no_risk,
+        TMPFS: a_directory_in_memory_is_refused_by_name,
+        TMPFS: server_refuses_a_data_directory_in_memory,
+        TMPFS: start_refuses_memory_until_the_key_allows_it,
+        TMPFS: server_takes_memory_with_the_key,
+        DISK_AND_TMPFS: a_log_in_memory_is_refused_wherever_its_data_directory_is,
+    ]
+}
+
+/// A directory of this user's own in memory.
+fn find_tmpfs() -> Result<TempDir, String> {
+    let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
+    let mounts = mounts.lines().filter_map(|line| line.split(' ').nth(1));
+    let mut in_memory = mounts
+        .filter(|at| FsKind::of_dir(at.as_ref()).is_ok_and(|kind| kind == FsKind::Tmpfs))
+        .filter(|at| !at.starts_with("/sys") && *at != "/dev");
+    let dir = in_memory.find_map(|at| tempfile::tempdir_in(at).ok());
+    dir.ok_or_else(|| "needs a writable tmpfs, such as /dev/shm".to_owned())
+}
+
+fn a_directory_on_a_durable_file_system_is_taken_and_left_as_it_was() -> TestResult {
+    let dir = scratch_dir();
+    let checked = check_data_dir(dir.path())?;
+    assert!(checked.alignment.is_power_of_two() && checked.alignment <= 4096);
+    assert_eq!(fs::read_dir(dir.path())?.count(), 0);
+    Ok(())
+}
+
+fn a_durable_file_system_has_no_warning_and_no_risk() -> TestResult {
+    let voter = voter().start()?;
+    let metrics = get(&voter.admin_address(1), "/metrics")?.body;
+    assert!(metrics.contains("risk=\"none\"} 0\n"), "{metrics}");
+    assert!(!voter.log(1).contains("acknowledged records"));
+    Ok(())
+}
+
+fn a_directory_in_memory_is_refused_by_name() -> TestResult {
+    let memory = find_tmpfs()?;
+    let error = check_data_dir(memory.path()).unwrap_err();
+    let named = matches!(
+        &error,
+        DataDirError::NotDurable {
+            kind: FsKind::Tmpfs,
+            ..
+        }
+    );
+    assert!(named && error.to_string().contains("tmpfs"), "{error}");
+    assert_eq!(fs::read_dir(memory.path())?.count(), 0);
+    Ok(())
+}
+
+/// The data directory is on a disk, the folder in it that holds the log is not.
+fn a_log_in_memory_is_refused_wherever_its_data_directory_is() -> TestResult {
+    let voter = voter().configure()?;
+    let (config, log) = (voter.config(1), voter.log_dir(1));
+    let memory = find_tmpfs()?;
+    fs::create_dir(voter.data_dir(1))?;
+    symlink(memory.path(), &log)?;
+    let words = ["tmpfs", &log.to_string_lossy(), KEY];
+    assert_refused(&format(config, &[]), &words);
+
+    fs::remove_file(&log)?;
+    format(config, &[]).expect_success();
+    copy_files(&log, memory.path());
+    fs::remove_dir_all(&log)?;
+    symlink(memory.path(), &log)?;
+    assert_refused(&server(config), &words);
+    Ok(())
+}
+
+fn server_refuses_a_data_directory_in_memory() -> TestResult {
+    let memory = find_tmpfs()?;
+    let data_dir = memory.path().join("data");
+    let voter = voter()
+        .data_dir(1, &data_dir)
+        .setting("log.dirs.any.file.system=");
+    let voter = voter.configure()?;
+    let words = ["tmpfs", &data_dir.to_string_lossy(), KEY];
+    assert_refused(&format(voter.config(1), &[]), &words);
+    Ok(())
+}
+
+fn server_takes_memory_with_the_key() -> TestResult {
+    let memory = find_tmpfs()?;
+    let voter = voter().data_dir(1, memory.path()).setting(KEY);
+    let voter = voter
+        .setting("internal.metadata.log.segment.bytes=1048576")
+        .start()?;
+    voter.append("hello\n")?;
+    assert_eq!(
+        voter
+            .log(1)
+            .matches("a reboot loses acknowledged records")
+            .count(),
+        1
+    );
+    Ok(())
+}
+
+fn start_refuses_memory_until_the_key_allows_it() -> TestResult {
+    let mut nodes = Started::in_dir(1, find_tmpfs()?)?;
+    nodes.takes_any_file_system = false;
+    assert_refused(&nodes.refused(1, &[]), &["tmpfs", KEY]);
+    assert!(!nodes.dir(1).exists());
+
+    nodes.start_with(1, &["--set", KEY]);
+    nodes.put("color", "blue");
+    assert_eq!(
+        nodes
+            .log(1)
+            .matches("a reboot loses acknowledged records")
+            .count(),
+        1
+    );
+    let metrics = nodes
+        .wait("metrics", s(30), || get(&nodes.admin(1), "/metrics").ok())
+        .body;
+    let sample = "quorate_file_system_risk{file_system=\"tmpfs\",risk=\"lost_at_reboot\"} 1\n";
+    assert!(metrics.contains(sample), "{metrics}");
+    Ok(())
+}

@@ -1,0 +1,289 @@
+//! `quorate start`: one command for the first start and for all later ones.
+
+use crate::common::{Deadline, Started, TestResult, assert_refused, contents, pause, s, voters};
+use rustix::process::Signal;
+use std::fs;
+use std::net::TcpListener;
+use std::time::Duration;
+
+/// Longer than an empty node listens, and than the election that would follow.
+const FOUNDING_TIME: Duration = s(5);
+
+/// Three voters that have all stored the key `color`.
+fn founded() -> TestResult<Started> {
+    let mut nodes = Started::new(3)?;
+    [2, 3, 1].into_iter().for_each(|id| nodes.start(id));
+    nodes.put("color", "blue");
+    nodes.wait_for_voters();
+    Ok(nodes)
+}
+
+/// Fails if one of these nodes leads within [`FOUNDING_TIME`], or has led since its start.
+fn assert_no_leader(nodes: &Started, ids: &[u16]) {
+    let deadline = Deadline::after(FOUNDING_TIME);
+    while deadline.is_ahead() {
+        pause(Duration::from_millis(50));
+    }
+    nodes.wait("no node ends", s(1), || Some(()));
+    for id in ids {
+        let log = nodes.log(*id);
+        assert!(
+            log.contains("log opened") && !log.contains(HAS_WON),
+            "{log}"
+        );
+    }
+}
+
+const HAS_WON: &str = "a majority voted for this replica";
+
+#[test]
+fn a_quorum_begins_only_with_all_voters_and_survives_restarts() -> TestResult {
+    let mut nodes = Started::new(3)?;
+    nodes.start(3);
+    nodes.start(1);
+    nodes.wait_for_log(1, &format!("waiting for {}: ", nodes.list(&[2])));
+    assert_no_leader(&nodes, &[1, 3]);
+    // Nothing is fixed yet, so a waiting node may lose its disk.
+    nodes.empty(3);
+    nodes.start(2);
+    assert_eq!(
+        nodes.until_done(&["put", "color", "blue", "--if-absent"]),
+        "4\n"
+    );
+    assert!((1..=3).any(|id| nodes.log(id).contains(HAS_WON)));
+    nodes.wait_for_voters();
+
+    (1..=3).for_each(|id| nodes.kill(id));
+    nodes.start(2);
+    nodes.start(3);
+    assert_eq!(nodes.get("color"), "blue");
+    assert!(!nodes.log(2).contains("Correct the list"));
+    Ok(())
+}
+
+#[test]
+fn one_emptied_voter_observes_until_it_is_reassigned() -> TestResult {
+    let mut nodes = founded()?;
+    nodes.kill(3);
+    nodes.empty(1);
+    assert_no_leader(&nodes, &[1]);
+    assert!(!nodes.ask(&["put", "color", "red"]).status.success());
+
+    nodes.start(3);
+    nodes.wait_for_log(1, "run: quorate quorum reassign --voters 1,2,3");
+    nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
+    nodes.wait_for_voters();
+    nodes.kill(2);
+    assert_eq!(nodes.get("color"), "blue");
+    Ok(())
+}
+
+#[test]
+fn an_emptied_majority_begins_no_second_quorum_and_the_survivor_recovers() -> TestResult {
+    let mut nodes = founded()?;
+    nodes.signal(3, Signal::STOP);
+    nodes.kill(2);
+    nodes.empty(1);
+    nodes.empty(2);
+    assert_no_leader(&nodes, &[1, 2]);
+    nodes.kill(3);
+    assert_no_leader(&nodes, &[1, 2]);
+    nodes.start(3);
+    nodes.wait_for_log(1, "its quorum exists already");
+    assert_no_leader(&nodes, &[1, 2, 3]);
+
+    (1..=3).for_each(|id| nodes.kill(id));
+    let dir = nodes.dir(3).display().to_string();
+    let config = format!("{dir}/commands.properties");
+    let recover = ["recover", "--dir", &dir, "--config", &config];
+    nodes.ask(&recover).expect_success();
+    (1..=3).for_each(|id| nodes.start(id));
+    assert_eq!(nodes.get("color"), "blue");
+    nodes.wait_for_log(3, "Correct the list before the next start");
+    nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
+    nodes.wait_for_voters();
+    nodes.kill(3);
+    assert_eq!(nodes.get("color"), "blue");
+    Ok(())
+}
+
+#[test]
+fn later_nodes_join_with_either_flag_and_an_old_list_gets_a_warning() -> TestResult {
+    let mut nodes = founded()?;
+    let (first, peer) = (nodes.voters.clone(), nodes.peer(4));
+    nodes.start_with(4, &["--join", &first, "--listen-peers", &peer]);
+    let all = nodes.list(&[1, 2, 3, 4, 5]);
+    nodes.start_with(5, &["--voters", &all]);
+    for id in [4, 5] {
+        nodes.wait_for_log(id, &format!("run: quorate quorum add-voter --id {id}"));
+    }
+    nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3,4,5", "--wait"]);
+    nodes.wait_for_log(
+        1,
+        &format!("lists the voters {first}, but the log names {all}"),
+    );
+    nodes.kill(1);
+    nodes.kill(2);
+    assert_eq!(nodes.get("color"), "blue");
+    Ok(())
+}
+
+#[test]
+fn voters_whose_addresses_all_change_find_each_other_by_the_new_list() -> TestResult {
+    let mut nodes = founded()?;
+    (1..=3).for_each(|id| nodes.kill(id));
+    let moved = (1..=3).map(|id| format!("{id}@{}", nodes.peer(10 + id)));
+    nodes.voters = Vec::from_iter(moved).join(",");
+    (1..=3).for_each(|id| nodes.start(id));
+    assert_eq!(nodes.get("color"), "blue");
+    Ok(())
+}
+
+#[test]
+fn lists_that_differ_begin_no_quorum_until_they_are_corrected() -> TestResult {
+    let mut nodes = Started::new(3)?;
+    let other_address = nodes.voters.replacen("1@127.0.0.1", "1@localhost", 1);
+    for (wrong, words) in [
+        (nodes.list(&[2, 3]), "lists the ids [2, 3]"),
+        (nodes.list(&[3]), "lists the ids [3]"),
+        (other_address, "its list of first voters differs"),
+    ] {
+        nodes.start(1);
+        nodes.start(2);
+        nodes.wait_for_log(1, "log opened");
+        nodes.start_with(3, &["--voters", &wrong]);
+        nodes.wait_for_log(2, words);
+        assert_no_leader(&nodes, &[1, 2, 3]);
+    }
+    nodes.start(3);
+    nodes.put("color", "blue");
+    Ok(())
+}
+
+#[test]
+fn wrong_input_gets_one_line_and_changes_nothing() -> TestResult {
+    let mut nodes = Started::new(1)?;
+    let twice = format!("{},1@{}", nodes.voters, nodes.peer(2));
+    let (peer, file) = (nodes.peer(1), nodes.dir(9));
+    fs::write(&file, "listeners=SSL://:9092,CONTROLLER://:9093\n")?;
+    let file = file.display().to_string();
+    for (flags, words) in [
+        (&["--voters", &twice][..], "voter 1 is listed twice"),
+        (&["--voters", "a:9093"], "--voters is wrong"),
+        (&["--id", "7"], "--voters has no entry 7@"),
+        (&["--listen", &peer], "for clients and for peers"),
+        (
+            &["--join", &peer, "--listen-peers", &peer],
+            "only this node",
+        ),
+        (&["--set", "log.max.byte=1"], "--set: unknown key"),
+        (&["--set", "node.id=2"], "--id means node.id=1"),
+        (
+            &["--set", "quorum.founding=majority"],
+            "quorum.founding=all",
+        ),
+        (&["--config", &file], "SSL://:9092"),
+    ] {
+        assert_refused(&nodes.refused(1, flags), &[words]);
+    }
+    for address in [nodes.client(1), nodes.peer(1), nodes.admin(1)] {
+        let _taken = TcpListener::bind(&address)?;
+        assert_refused(&nodes.refused(1, &[]), &["cannot listen on", &address]);
+    }
+    assert!(!nodes.dir(1).exists());
+
+    nodes.start(1);
+    nodes.put("color", "blue");
+    assert_refused(&nodes.refused(1, &[]), &["is in use by another process"]);
+    nodes.kill(1);
+    let (dir, before) = (nodes.dir(1), contents(&nodes.dir(1)));
+    let flags = [
+        "--dir",
+        &dir.to_string_lossy(),
+        "--voters",
+        &nodes.list(&[2]),
+    ];
+    assert_refused(
+        &nodes.refused(2, &flags),
+        &["belongs to another node", "--id"],
+    );
+    assert!(contents(&dir) == before);
+    Ok(())
+}
+
+#[test]
+fn the_directory_of_another_quorum_stops_its_node() -> TestResult {
+    let mut nodes = founded()?;
+    nodes.kill(3);
+    let (other, alone) = (nodes.dir(8).display().to_string(), nodes.list(&[3]));
+    let stray = alone.replace(&nodes.peer(3), &nodes.peer(8));
+    nodes.start_with(3, &["--dir", &other, "--voters", &stray]);
+    nodes.wait_for_log(3, "this node belongs to cluster");
+    nodes.kill(3);
+    let before = contents(nodes.dir(8).as_path());
+    let refused = nodes.refused(3, &["--dir", &other]);
+    assert_refused(&refused, &["another cluster", "--dir"]);
+    assert!(contents(nodes.dir(8).as_path()) == before);
+    assert_eq!(nodes.get("color"), "blue");
+    Ok(())
+}
+
+#[test]
+fn set_comes_before_a_variable_and_that_before_the_file() -> TestResult {
+    let mut nodes = Started::new(1)?;
+    let file = nodes.dir(9);
+    fs::write(&file, "quorum.topic.name=of-file\n")?;
+    let config = ["--config", &file.to_string_lossy()].map(str::to_owned);
+    for (variable, set, name) in [
+        ("", "commit.slow.ms=0", "of-file"),
+        ("of-variable", "commit.slow.ms=0", "of-variable"),
+        ("of-variable", "quorum.topic.name=of-set", "of-set"),
+    ] {
+        let mut command = nodes.command(1, &[&config[0], &config[1], "--set", set]);
+        command.env("QUORATE_QUORUM_TOPIC_NAME", variable);
+        nodes.spawn(1, command);
+        nodes.wait_for_log(1, "log opened");
+        nodes.kill(1);
+        assert!(nodes.dir(1).join(format!("{name}-0")).is_dir(), "{name}");
+        fs::remove_dir_all(nodes.dir(1))?;
+    }
+    Ok(())
+}
+
+/// The upgrade of a quorum that `format` and `server` have run.
+#[test]
+fn fixed_voters_stay_fixed_and_an_emptied_majority_of_them_waits() -> TestResult {
+    let mut old = voters(3).start()?;
+    old.append("hello\n")?;
+    (1..=3).try_for_each(|id| old.wait_until_caught_up(id))?;
+    old.stop_all()?;
+    let mut nodes = Started::beside_others()?;
+    let start = |nodes: &mut Started, id: u16| {
+        let mut command = std::process::Command::new(crate::common::QUORATE);
+        command
+            .args(["start", "--config"])
+            .arg(old.config(id.into()));
+        nodes.spawn(id, command);
+    };
+    let servers = format!("--bootstrap-server={}", old.bootstrap());
+    start(&mut nodes, 1);
+    start(&mut nodes, 2);
+    assert!(nodes.until_done(&["tail", &servers]).contains("hello"));
+    let policy = nodes.until_done(&["quorum", "policy", &servers]);
+    assert!(policy.contains("conditions=off"), "{policy}");
+    let added = nodes.ask(&["quorum", "remove-voter", "--id", "3", &servers]);
+    assert!(added.stderr.contains("quorate quorum upgrade"), "{added:?}");
+
+    for id in [1, 2] {
+        nodes.kill(id);
+    }
+    for id in [1, 2] {
+        fs::remove_dir_all(old.data_dir(id.into()))?;
+        start(&mut nodes, id);
+    }
+    assert_no_leader(&nodes, &[1, 2]);
+    start(&mut nodes, 3);
+    nodes.wait_for_log(1, "its quorum exists already");
+    assert_no_leader(&nodes, &[1, 2, 3]);
+    Ok(())
+}
