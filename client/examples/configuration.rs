@@ -23,10 +23,6 @@ pub async fn main() -> Result<(), Box<dyn Error>> {
         Err(error) => return Err(error.into()),
     }
     let entry = client.get(KEY).await?.entry.ok_or("the key was deleted")?;
-    println!(
-        "{} at offset {}",
-        str::from_utf8(&entry.value)?,
-        entry.offset
-    );
+    println!("{} at offset {}", entry.value.escape_ascii(), entry.offset);
     Ok(())
 }

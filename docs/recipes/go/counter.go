@@ -10,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,21 +18,38 @@ import (
 
 const topic, key = "__cluster_metadata", "counter"
 
+// A quorum sends the next records sooner, unless it has no leader.
+const patience = 3 * time.Second
+
 type counter struct {
 	client *kgo.Client
 	// The newest known record of the key. An outdated one only causes a refusal.
 	newest *kgo.Record
 }
 
-func main() {
+// connect returns a counter that knows no record yet.
+func connect() (counter, error) {
 	nodes := cmp.Or(os.Getenv("QUORATE_BOOTSTRAP_SERVER"), "127.0.0.1:9092")
 	// By default, the producer is idempotent and the consumer starts at the earliest offset.
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(nodes, ",")...), kgo.ConsumeTopics(topic))
+	client, err := kgo.NewClient(
+		kgo.SeedBrokers(strings.Split(nodes, ",")...),
+		kgo.ConsumeTopics(topic),
+		// With these, a client leaves a leader that hangs within seconds.
+		kgo.DialTimeout(500*time.Millisecond),
+		kgo.ProduceRequestTimeout(500*time.Millisecond),
+		kgo.RequestTimeoutOverhead(time.Second),
+		kgo.FetchMaxWait(100*time.Millisecond),
+		kgo.MetadataMinAge(100*time.Millisecond),
+	)
+	return counter{client: client, newest: &kgo.Record{Offset: -1}}, err
+}
+
+func main() {
+	c, err := connect()
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer client.Close()
-	c := counter{client: client, newest: &kgo.Record{Offset: -1}}
+	defer func() { c.client.Close() }()
 	for range 5 {
 		count, err := c.increment(context.Background())
 		if err != nil {
@@ -68,14 +86,29 @@ func (c *counter) increment(ctx context.Context) (int, error) {
 	}
 }
 
-// readNewer reads until the key has a newer record. A refusal proves that there is one.
+// readNewer reads until the key has a newer record. If the log ends without one, a restore has lost
+// the known record, or its tombstone has expired. Then the counter begins again.
 func (c *counter) readNewer(ctx context.Context) error {
+	// Records of other keys may keep coming, so those that are written from now on do not count.
+	begun, deadline := time.Now(), time.Now().Add(patience)
 	for known := c.newest; c.newest == known; {
-		fetches := c.client.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
+		limited, cancel := context.WithDeadline(ctx, deadline)
+		fetches := c.client.PollFetches(limited)
+		cancel()
+		var lost *kgo.ErrDataLoss
+		err := fetches.Err()
+		if time.Now().After(deadline) || errors.As(err, &lost) {
+			c.client.Close()
+			*c, err = connect()
+			return err
+		}
+		if err != nil {
 			return err
 		}
 		for _, record := range fetches.Records() {
+			if record.Timestamp.Before(begun) {
+				deadline = time.Now().Add(patience)
+			}
 			if string(record.Key) == key && record.Offset > c.newest.Offset {
 				c.newest = record
 			}

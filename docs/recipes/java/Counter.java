@@ -1,4 +1,5 @@
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ExecutionException;
@@ -31,20 +32,24 @@ public final class Counter implements AutoCloseable {
     }
 
     Counter(String nodes) {
+        // With these timeouts, a client leaves a leader that hangs within seconds.
+        var settings = new HashMap<String, Object>(Map.of(
+            "bootstrap.servers", nodes,
+            "request.timeout.ms", 500,
+            "socket.connection.setup.timeout.ms", 300,
+            "socket.connection.setup.timeout.max.ms", 500));
         // The producer is idempotent by default.
-        producer = new KafkaProducer<>(
-            Map.of("bootstrap.servers", nodes), new StringSerializer(), new StringSerializer());
+        producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
         // A query for the latest offset waits behind a Fetch.
-        consumer = new KafkaConsumer<>(
-            Map.of("bootstrap.servers", nodes, "fetch.max.wait.ms", 50),
-            new StringDeserializer(), new StringDeserializer());
+        settings.putAll(Map.of("fetch.max.wait.ms", 50, "auto.offset.reset", "earliest"));
+        consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
         consumer.assign(List.of(LOG));
         consumer.seekToBeginning(List.of(LOG));
     }
 
     long increment() throws ExecutionException, InterruptedException {
+        catchUp();
         while (true) {
-            catchUp();
             long count = newest == null ? 1 : Long.parseLong(newest.value()) + 1;
             var record = new ProducerRecord<>(LOG.topic(), KEY, Long.toString(count));
             if (newest == null) {
@@ -61,10 +66,18 @@ public final class Counter implements AutoCloseable {
                     throw error;
                 }
             }
+            var refused = newest;
+            catchUp();
+            if (newest == refused) {
+                // A restore has lost this record, or its tombstone has expired. Read all again.
+                newest = null;
+                consumer.seekToBeginning(List.of(LOG));
+                catchUp();
+            }
         }
     }
 
-    /** Reads all writes that were acknowledged before the call. */
+    /** Reads up to the latest offset. An outdated record only causes a refusal. */
     private void catchUp() {
         long latest = consumer.endOffsets(List.of(LOG)).get(LOG);
         while (consumer.position(LOG) < latest) {

@@ -16,6 +16,8 @@ def increment(reader, writer):
             return count
         if any(change.value == value for change in reader.catch_up()):
             return count  # the first attempt has won, and only its retry was refused
+        if not reader.has_all_changes:
+            raise RuntimeError("the result is unknown: the log may have lost the first attempt")
 
 
 with Reader(KEY) as reader:

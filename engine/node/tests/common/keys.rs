@@ -1,8 +1,9 @@
 //! Quorums with conditions, and our own client for them.
 
-use super::{Finished, TestResult, run, s};
+use super::{Finished, TestResult, format, run, s};
 use quorate_client::{Client, ClientOptions, KeyError, ListenerKind, Offset};
-use quorate_testbed::Voters;
+use quorate_testbed::{CLUSTER_ID, Voters};
+use std::path::Path;
 
 /// Runs `quorate quorum policy` with these settings.
 pub fn set_policy(voters: &Voters, settings: &[&str]) -> Finished {
@@ -44,4 +45,18 @@ pub fn failure_of(result: Result<Offset, KeyError>) -> (u32, Option<Offset>) {
         Err(KeyError::ConditionFailed(failed)) => (failed.record, failed.actual),
         other => panic!("no condition has failed: {other:?}"),
     }
+}
+
+/// Empties the only voter, and starts it with `backup` under its old cluster id.
+pub fn restore(voter: &mut Voters, backup: &Path) -> TestResult {
+    voter.stop(1)?;
+    std::fs::remove_dir_all(voter.data_dir(1))?;
+    let more = [
+        "--cluster-id",
+        CLUSTER_ID,
+        "--from",
+        &backup.to_string_lossy(),
+    ];
+    format(voter.config(1), &more).expect_success();
+    Ok(voter.restart(1)?)
 }

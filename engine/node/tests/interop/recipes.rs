@@ -159,6 +159,8 @@ async fn check_cache(following: Command, lagging: Command) -> TestResult {
     let (mut voter, client) = quorum().await?;
     client.put("config/a", "1").await?;
     client.put("other", "1").await?;
+    client.put(b"config/\xff", b"\xfe").await?;
+    client.delete(b"config/\xff").await?;
     let mut cache = start(following, &voter);
     expect(&mut cache, "listed config/a=1");
     client.put("config/b", "2").await?;
@@ -253,7 +255,42 @@ fn rust_cache_follows_changes_and_lists_again() -> TestResult {
 #[test]
 fn python_cache_follows_changes_and_lists_again() -> TestResult {
     let program = python("cache.py");
-    check_cache(program(), with(program(), &["2"]))
+    check_cache(program(), program())
+}
+
+/// The steps of `paused_reader.py` and of this test take turns.
+#[tokio::test]
+async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
+    let (mut voter, client) = quorum().await?;
+    run(voter.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
+    client.put(b"config/\xff", b"\xfe").await?;
+    let replaced = client.put("config/color", "blue").await?;
+    let scratch = crate::common::scratch_dir();
+    let (backup, go) = (scratch.path().join("backup"), scratch.path().join("go"));
+    let mut command = Toolchain::Python.prepare().command("paused_reader.py");
+    command.arg(format!("{DOCS}/recipes/python")).arg(&go);
+    let mut reader = start(command, &voter);
+
+    reader.wait_for_line("knows the latest offset");
+    client.put("other", "1").await?;
+    client.put("config/color", "green").await?;
+    let deadline = Deadline::after(s(120));
+    while (read_all(&voter.bootstrap()).iter()).any(|record| record.offset == replaced.0) {
+        deadline.check("compaction hides the replaced record");
+        client.put("other", vec![0; 1 << 20]).await?;
+    }
+    fs::write(&go, "")?;
+    assert_eq!(reader.wait_for_line("after the compaction: "), "green");
+
+    let path = backup.to_str().expect("a path");
+    run(voter.client(&["snapshot", "save", path]), "", s(60)).expect_success();
+    client.put("config/color", "lost").await?;
+    reader.wait_for_line("has the lost value");
+    crate::common::keys::restore(&mut voter, &backup)?;
+    assert_eq!(reader.wait_for_line("after the restore: "), "green");
+    assert_eq!(reader.wait_for_line("bytes: "), "fe");
+    Ok(())
 }
 
 /// A block of code comes from the last file that the page links before it.
