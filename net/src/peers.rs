@@ -38,6 +38,7 @@ use reach::Reach;
 use round_trip::RoundTrip;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 const CONNECT: u64 = 0;
@@ -526,6 +527,14 @@ impl Peers {
                 }
             }
             let process = versions.and_then(|peer| raft_wire::process_from_wire(&peer.process));
+            // Names of containers lead to old addresses for a while. The next link looks again.
+            let is_name = id >= 0 && link.peer.endpoint.host.parse::<IpAddr>().is_err();
+            let met = process.as_ref().map(|process| process.replica.id);
+            let other = met.filter(|met| is_name && *met != id);
+            self.reach.on_met(now, &link.peer, other);
+            if other.is_some() {
+                return self.fail(index, RequestFailure::Disconnected);
+            }
             self.introductions
                 .extend(process.map(|process| (id, process)));
             if !self.greet(now, index) {

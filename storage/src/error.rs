@@ -80,6 +80,9 @@ pub struct StorageError {
 /// Names a limit that the kernel's words do not name.
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
+        _ if error.raw_os_error() == Some(rustix::io::Errno::MFILE.raw_os_error()) => {
+            ". Raise the limit of this process: `ulimit -n`, or systemd's LimitNOFILE="
+        }
         io::ErrorKind::FileTooLarge => {
             ". The file size limit of this process is too low: raise RLIMIT_FSIZE (`ulimit -f`, \
              systemd's LimitFSIZE=, or prlimit on the running process)"
@@ -339,7 +342,8 @@ fn restore_advice(path: &Path) -> String {
         Some("quorate-history") => ". Remove the file if this directory surely belongs to the \
                                     quorum: the node then takes the history of its leader"
             .to_owned(),
-        _ => format!(". {ADVICE}"),
+        Some("quorate-name") => ". Remove the file: the node takes the name of its quorum".into(),
+        _ => format!(". {ADVICE}. For an only voter, run `quorate recover`"),
     }
 }
 

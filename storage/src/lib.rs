@@ -63,7 +63,7 @@ pub use recovery::found::Torn;
 pub use recovery::mend::{Mended, OtherCopies, mend_log, voters_of_damaged_log};
 pub use recovery::open::open_log;
 pub use recovery::resume::{OpenedLog, RecoveryReport};
-pub use recovery::strays::{is_log_folder, refuse_stray_snapshots};
+pub use recovery::strays::{history_of_snapshots, is_log_folder, refuse_stray_snapshots};
 pub use released::*;
 pub use segment::BLOCK_BYTES;
 pub use snapshot::download::{Download, DownloadError};

@@ -64,7 +64,7 @@ impl ProducerStates {
 
 #[doc(hidden)]
 pub fn look_at_survivor(dir: &Path) -> Result<Survivor, RecoveryError> {
-    read_survivor(dir).map(|(survivor, _)| survivor)
+    read_survivor(&FileDisk, dir, false).map(|(survivor, _)| survivor)
 }
 #[doc(hidden)]
 pub fn make_only_voter(

@@ -255,6 +255,11 @@ keys! {
         "The voters that must run, with empty directories, for a new quorum to begin. With all, \
          the first leader writes their directory ids into the log, and a later empty directory \
          only observes. Set the same value on all first voters. `quorate start` always uses all.";
+    QUORUM_NAME = "quorum.name", Kind::Text("any text"), Derived("none"),
+        "Keeps two quorums apart whose lists of voters share an address. An empty node of \
+         `quorate start` or of a program follows only a quorum with its own name. The quorum \
+         stores the name when it begins, or when all its voters have it. Later values do not \
+         count.";
     ELECTION_TIMEOUT = "controller.quorum.election.timeout.ms" also "quorum.election.timeout.ms",
         ms(1),
         Value("1000"),
@@ -358,7 +363,8 @@ keys! {
         "The size of a segment file. The node writes each segment full of zeros before its first \
          use. Larger segments therefore need more free disk space in advance, and smaller ones \
          cause more rolls. The node rounds the size down to a multiple of 4,096. Above 1 GiB, \
-         which is Kafka's default, it uses 1 GiB and logs a warning.";
+         which is Kafka's default, it uses 1 GiB and logs a warning. Without this key, a segment \
+         takes at most a sixteenth of its file system.";
     INTERNAL_SEGMENT_BYTES = "internal.metadata.log.segment.bytes",
         bytes(65536, i32::MAX as i64),
         Derived("as `metadata.log.segment.bytes`"),

@@ -211,6 +211,22 @@ impl ServerConfig {
         self.has_word(&keys::FOUNDING, "all")
     }
 
+    /// The value of `quorum.name`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn quorum_name(&self) -> Option<&str> {
+        let given = described::given(&self.described, &keys::QUORUM_NAME);
+        given.map(str::trim).filter(|name| !name.is_empty())
+    }
+
+    /// Whether the operator has chosen the size of segments.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sets_segment_bytes(&self) -> bool {
+        let keys = [&keys::SEGMENT_BYTES, &keys::INTERNAL_SEGMENT_BYTES];
+        (keys.iter()).any(|key| described::given(&self.described, key).is_some())
+    }
+
     /// Whether the operator has chosen the admin listener.
     #[doc(hidden)]
     #[must_use]

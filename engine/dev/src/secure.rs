@@ -5,6 +5,8 @@ use super::certs::Authority;
 use quorate_security::{Change, ClientSecurity, Credential, Hash, UserChange, change_file, random};
 use std::fmt::Write as _;
 use std::fs;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// The user that is made. It may do everything.
@@ -78,9 +80,10 @@ pub(super) fn make(dir: &Path, now_s: u64) -> Result<(), DevError> {
          username=\"{USER}\" password=\"{password}\";\n",
         ca.display().to_string().replace('\\', "\\\\")
     );
-    fs::write(&path, text).map_err(DevError::io("write", &path))?;
-    fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600))
-        .map_err(DevError::io("protect", &path))
+    let mut options = fs::File::options();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    let written = (options.open(&path)).and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(DevError::io("write", &path))
 }
 
 /// Gives one of the first voters the first user.

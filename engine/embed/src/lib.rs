@@ -31,5 +31,6 @@ pub use process::{Controls, Process, StopRequest};
 pub use quorate_ring::use_built_in_resolver;
 #[doc(inline)]
 pub use quorate_state::{
-    Applied, Committed, Error, Pending, Proposal, Record, Save, Snapshot, StateMachine, Status,
+    Applied, Committed, Error, Fault, Health, Pending, Proposal, Record, Save, Snapshot,
+    StateMachine, Status,
 };

@@ -4,6 +4,7 @@
 mod budget;
 mod call;
 pub mod chores;
+mod effects;
 mod kv;
 mod leases;
 pub mod listener;
@@ -11,6 +12,7 @@ mod locks;
 mod maintenance;
 pub mod member;
 mod pages;
+mod rehearsal;
 mod routes;
 mod socket;
 mod watch;

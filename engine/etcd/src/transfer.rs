@@ -3,6 +3,7 @@
 pub mod client;
 mod copy;
 mod export;
+pub mod leases;
 mod progress;
 
 use crate::api::error::{self, INVALID_ARGUMENT};

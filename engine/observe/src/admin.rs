@@ -296,6 +296,7 @@ impl Listener {
             groups: self.admin.inquirer.groups(),
             keys: self.admin.inquirer.keys(),
             machine: self.admin.inquirer.machine(),
+            uncounted_voters: self.admin.inquirer.uncounted_voters(),
             snapshot_failures: self.admin.inquirer.snapshot_failures(),
             files,
         }

@@ -4,6 +4,7 @@
 //! additions per batch.
 
 mod disk_problems;
+mod uncounted;
 
 use crate::admin::FRESH_MS;
 use crate::admin::inquiry::{Change, Details, LeaderView, NodeStatus, Respondent};
@@ -14,11 +15,12 @@ use quorate_problems::Problems;
 use quorate_problems::throttle::Throttle;
 use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Role};
 use quorate_replica::Now;
-use quorate_replica::replica::{LogSize, QuotaLevel, Replica};
+use quorate_replica::replica::{LogSize, QuotaLevel, Replica, Vitals};
 use quorate_storage::{LogDone, LogEvent, ReadError, StampedBatch};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
 use std::time::Duration;
+use uncounted::Uncounted;
 
 /// Conflicting messages told in ten seconds at most: a stranger on a controller listener can send
 /// any number of them.
@@ -37,14 +39,12 @@ pub struct Observer {
     /// When this replica stood for election, until a leader is known.
     election_since: Option<Instant>,
     changed: Change,
-    caught_up_at: Option<Instant>,
-    /// End of what was flushed, and since when that has not changed while there is more.
-    flushed: Offset,
-    unflushed_since: Option<Instant>,
+    vitals: Vitals,
     conflict_lines: Throttle,
     quota_level: QuotaLevel,
     read_fault_lines: Throttle,
     disks: DiskProblems,
+    uncounted: Uncounted,
     disk_free: Option<u64>,
     /// The admin listener may read gauges until then, without asking again.
     read_until: Instant,
@@ -87,11 +87,10 @@ impl Observer {
                 wall_ms: 0,
                 reason: "starting",
             },
-            caught_up_at: None,
-            flushed: Offset(0),
-            unflushed_since: None,
+            vitals: Vitals::default(),
             conflict_lines: CONFLICT_LINES,
             quota_level: QuotaLevel::Ample,
+            uncounted: Uncounted::new(problems.clone()),
             disks: DiskProblems::new(problems),
             disk_free: None,
             read_until: Instant(0),
@@ -215,6 +214,7 @@ impl Observer {
         self.on_short_turn(now, worked, replica);
         self.watch_log_size(replica.log_size());
         self.disks.watch(worked, replica, self.disk_free);
+        self.uncounted.watch(worked, replica.raft());
     }
 
     /// The same for a turn in which only records have moved.
@@ -232,10 +232,7 @@ impl Observer {
                 "a commit was slow"
             );
         }
-        if has_caught_up(replica) {
-            self.caught_up_at = Some(now);
-        }
-        self.watch_disk(now, replica);
+        self.vitals.watch(now, replica);
         let (raft, core) = (&self.metrics.raft, replica.raft());
         raft.turns.add(1);
         raft.high_watermark
@@ -248,17 +245,6 @@ impl Observer {
     /// So many bytes are free on the disk of the log, if that is known.
     pub fn know_disk_free(&mut self, bytes: Option<u64>) {
         self.disk_free = bytes;
-    }
-
-    fn watch_disk(&mut self, now: Instant, replica: &Replica) {
-        let core = replica.raft();
-        let flushed = core.flushed_offset();
-        if flushed >= core.log_end_offset() {
-            self.unflushed_since = None;
-        } else if self.unflushed_since.is_none() || flushed != self.flushed {
-            self.unflushed_since = Some(now);
-        }
-        self.flushed = flushed;
     }
 
     /// Says once that the log comes near its quota, and once that it is there.
@@ -308,6 +294,7 @@ impl Observer {
 
     #[cfg(feature = "released")]
     pub(crate) fn replace_problems(&mut self, problems: Problems) {
+        self.uncounted = Uncounted::new(problems.clone());
         self.disks = DiskProblems::new(problems);
     }
 
@@ -385,9 +372,9 @@ impl Observer {
             lag: following.and_then(|leader| leader.lag),
             hears_leader,
             is_pipelining: following.is_some_and(|leader| leader.is_pipelining),
-            caught_up_at: self.caught_up_at,
+            caught_up_at: self.vitals.caught_up_at,
             has_majority: raft.leads_for_sure(now.instant),
-            disk_stalled_since: self.unflushed_since,
+            disk_stalled_since: self.vitals.unflushed_since,
             is_stopping,
             voters: raft.located_voters(),
             targets: targets.map(|key| key.id).collect(),
@@ -401,22 +388,13 @@ impl Observer {
             Details {
                 keys: replica.key_report(),
                 machine: replica.machine_report(),
+                uncounted_voters: raft.uncounted_voters(now.instant).count(),
                 failures,
                 groups,
                 leader_view: self.leader_view.clone(),
             },
         );
     }
-}
-
-/// Whether this follower has all that its leader says is committed.
-fn has_caught_up(replica: &Replica) -> bool {
-    let raft = replica.raft();
-    let Some(leader) = raft.following() else {
-        return false;
-    };
-    let committed = leader.leader_high_watermark;
-    leader.has_fetched && committed.is_some_and(|committed| committed <= raft.log_end_offset())
 }
 
 /// The place of a state in `metrics::ROLES`.

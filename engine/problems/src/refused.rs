@@ -66,7 +66,8 @@ fn describe(refused: &RefusedPeer, voters: &VoterSet) -> String {
         ),
         RefusalReason::OtherVoters => format!(
             "node {id} at {its_address} is refused: its --voters or controller.quorum.voters lists \
-             the ids {:?}, but this node's lists {:?}. Correct the wrong list and restart that node",
+             the ids {:?}, but this node's lists {:?}. Correct the wrong list and restart that \
+             node",
             refused.voters,
             ids(voters)
         ),

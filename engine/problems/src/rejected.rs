@@ -1,4 +1,4 @@
-//! The problems of processes with another history, or with a release that is too old.
+//! The problems of processes with another history or name, or with a release that is too old.
 
 use crate::refused::address;
 use crate::{Problem, ProblemKind};
@@ -32,6 +32,9 @@ pub fn problem(rejected: &Rejected) -> Problem {
             "it leads, but lacks records before offset {committed} that this node knows to be \
              committed. So its log has another history. {ADVICE}"
         ),
+        Mismatch::Name => "its quorum has another name. Correct the address, or give the new node \
+                           the quorum.name or --initial-cluster-token of its quorum"
+            .to_owned(),
         Mismatch::Release { needed } => format!(
             "its release cannot read log version {needed}, which this quorum uses, so it gets no \
              records. Upgrade that node"

@@ -405,7 +405,8 @@ impl Raft {
             start,
             ..
         } = self.identities.as_ref()?.held.get(&id)?.holder;
-        let is_fixed = !self.has_voters_in_log() && self.voters().len() > 2;
+        let is_fixed =
+            !self.has_voters_in_log() && self.voters().len() > 2 && !self.founds_with_all();
         let is_named = is_fixed && names_disk(start) && !self.is_mutant(Mutant::StrayHeard);
         is_named.then_some(ReplicaKey { id, directory_id })
     }

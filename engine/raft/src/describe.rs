@@ -35,6 +35,29 @@ impl Raft {
         }
     }
 
+    /// The voters that run with another data directory than the one that counts. The leader knows
+    /// all of them, and each knows of itself.
+    #[doc(hidden)]
+    pub fn uncounted_voters(&self, now: Instant) -> impl Iterator<Item = NodeId> {
+        let is_there = move |one: &Progress| one.is_there(now, self.config.fetch_timeout_ms);
+        let is_replaced = move |id: &NodeId| match &self.state {
+            State::Leader(leader) => {
+                let mut observers = leader.observers.active(now);
+                leader.voters.get(id).is_some_and(|voter| !is_there(voter))
+                    && observers.any(|one| one.key.id == *id && is_there(one))
+            }
+            // A log that is behind may lack the record that has made this directory a voter.
+            State::Follower(_) => {
+                let committed = self.following().and_then(|own| own.leader_high_watermark);
+                let is_current = committed.is_some_and(|end| end <= self.log.end());
+                *id == self.local_id() && !self.is_voter() && is_current
+            }
+            _ => false,
+        };
+        let ids = self.voters().voters().iter().map(|voter| voter.key.id);
+        ids.filter(is_replaced)
+    }
+
     pub(crate) fn describe_quorum(&self, now: Instant) -> Option<QuorumDescription> {
         // Before its election is durable a leader takes no records either.
         let State::Leader(leader) = &self.state else {

@@ -69,7 +69,7 @@ impl Raft {
         if self.version_in_use() >= version {
             return Ok(());
         }
-        self.pass_format_gate(now, version, out)
+        self.pass_format_gate(now, version, &[], out)
             .map_err(VoterChangeError::Unsupported)
     }
 
@@ -81,7 +81,7 @@ impl Raft {
     }
 
     /// Takes the next step of the gate for `version`. Call it again until it succeeds, and make the
-    /// switch only then.
+    /// switch only then. The voters `left_out` never count after the switch, so it skips them.
     ///
     /// # Errors
     /// The voters that the leader waits for.
@@ -89,6 +89,7 @@ impl Raft {
         &mut self,
         now: Instant,
         version: u8,
+        left_out: &[NodeId],
         out: &mut Outputs,
     ) -> Result<(), Vec<NodeId>> {
         assert!(version <= self.formats.readable, "log version {version}");
@@ -103,7 +104,10 @@ impl Raft {
                 voter.is_there(now, self.config.fetch_timeout_ms)
                     && voter.stamp.map_or(version <= KAFKA_READS, has)
             };
-            let lacking = leader.voters.iter().filter(|(_, voter)| !agrees(voter));
+            let lacking = leader
+                .voters
+                .iter()
+                .filter(|(id, voter)| !agrees(voter) && !left_out.contains(id));
             lacking.map(|(id, _)| *id).collect()
         };
         let unable = voters_without(&|stamp| !stamp.is_older && stamp.readable_version >= version);

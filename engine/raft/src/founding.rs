@@ -6,9 +6,10 @@
 //!
 //! With [`Founding::All`], a newcomer wins an election only with the votes of all listed voters,
 //! and each of them must be a newcomer with the same list. The winner writes their directory ids
-//! into the log before any other record can follow. From then on only those directories vote, so
-//! an emptied voter observes. A crash in between leaves either a log that names the voters, whose
-//! owner a majority can elect, or newcomers that vote again.
+//! into the log before any other record can follow. No leader commits until each of them has
+//! stored that. From then on only those directories vote, so an emptied voter observes. A crash in
+//! between leaves either a log that names the voters, whose owner a majority can elect, or
+//! newcomers that vote again.
 
 use crate::identity::Holder;
 use crate::message::VoteRequest;
@@ -54,8 +55,12 @@ pub enum Awaited {
 #[derive(Debug, Default)]
 pub(crate) struct Founders {
     pub(crate) rule: Founding,
+    /// The hash of the configured name.
+    pub(crate) name: Option<u64>,
     /// No older quorum can know the addresses of these voters, so they need not listen for one.
     has_new_addresses: bool,
+    /// The directory was a newcomer at this start.
+    was_newcomer: bool,
     /// The checksum of the configured voters; never 0.
     list: u32,
     /// When each process was last heard, and the list in its stamp.
@@ -98,7 +103,7 @@ impl Raft {
 
     /// Whether no quorum has taken this directory in yet. Its log may hold the first records of a
     /// quorum, and lack the later one that names the voters.
-    fn is_newcomer(&self) -> bool {
+    pub(crate) fn is_newcomer(&self) -> bool {
         self.founders.rule != Founding::Ordered
             && self.history.current.is_newcomer
             && !self.has_voters_in_log()
@@ -109,13 +114,11 @@ impl Raft {
         self.founders.rule == Founding::All && self.is_newcomer() && !self.knows_of_quorum()
     }
 
-    /// Whether it takes part in a founding by all voters, whose first records may still be missing.
+    /// Whether it has taken part in a founding by all voters since its start.
     #[doc(hidden)]
     #[must_use]
     pub fn is_founder(&self) -> bool {
-        self.founders.rule == Founding::All
-            && self.history.current.is_newcomer
-            && !self.knows_of_quorum()
+        self.founders.rule == Founding::All && self.founders.was_newcomer && !self.knows_of_quorum()
     }
 
     /// Takes the first steps of a start, after the history is known.
@@ -128,6 +131,7 @@ impl Raft {
             self.history.current.is_newcomer = true;
             self.state = self.restored_state(now);
         }
+        self.founders.was_newcomer = self.history.current.is_newcomer;
     }
 
     /// A leader calls a silent voter within a fetch timeout.
@@ -193,7 +197,8 @@ impl Raft {
     #[must_use]
     pub fn awaited_voters(&self, now: Instant) -> Vec<(NodeId, Awaited)> {
         if !self.founds_with_all() {
-            return Vec::new();
+            let awaited = self.founders_without_record(now);
+            return awaited.map(|id| (id, Awaited::Silent)).collect();
         }
         let mut awaited: BTreeMap<_, _> =
             (self.other_voters().map(|id| (id, Awaited::Silent))).collect();
@@ -242,8 +247,11 @@ impl Raft {
             let is_named = request
                 .voter
                 .is_some_and(|key| key.directory_id.is_defined());
+            // The first commit waits for all founders. So a founder that lacks their record
+            // beside an older quorum may be a copy from before the founding.
+            let may_be_copy = self.founders.rule == Founding::All && self.knows_of_quorum();
             return match candidate.names_voters {
-                true => is_named,
+                true => is_named && !may_be_copy,
                 false => has_records && self.voters().len() == 2,
             };
         }
@@ -289,6 +297,27 @@ impl Raft {
             }
         }
         self.append_voters(now, self.located(voters), None, &[], out);
+    }
+
+    /// The voters that a leader waits for before the first commit of its quorum. Each of them could
+    /// still take part in a second founding. One that was emptied since its vote observes.
+    pub(crate) fn founders_without_record(&self, now: Instant) -> impl Iterator<Item = NodeId> {
+        let first = match &self.state {
+            State::Leader(leader) if leader.high_watermark.is_none() && self.is_founder() => {
+                let is_open = self.stays_newcomer(self.committed.unwrap_or_default());
+                let record = self.voters_record().filter(|_| is_open);
+                record.map(|record| (leader, record.offset))
+            }
+            _ => None,
+        };
+        first.into_iter().flat_map(move |(leader, record)| {
+            let observes = move |id| leader.observers.active(now).any(|one| one.key.id == id);
+            let voters = leader.voters.values();
+            let behind = voters.filter(move |voter| voter.end <= Some(record));
+            behind
+                .map(|voter| voter.key.id)
+                .filter(move |id| !observes(*id))
+        })
     }
 
     /// A leader says which directories it counts. With fixed voters nothing else names them.

@@ -56,7 +56,8 @@ impl HistoryId {
     }
 }
 
-/// The file `quorate-history`, and the two empty files that mark a directory for `founding`.
+/// The file `quorate-history`, the two empty files that mark a directory for `founding`, and the
+/// file of the quorum's name.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoredHistory {
@@ -72,6 +73,8 @@ pub struct StoredHistory {
     pub is_newcomer: bool,
     /// Its quorum is older than the directory, so it never begins one.
     pub knows_of_quorum: bool,
+    /// The hash of the quorum's name; 0 for none.
+    pub name: u64,
 }
 
 impl StoredHistory {
@@ -129,6 +132,10 @@ impl History {
             true => self.written.history,
             false => self.current.history,
         }
+    }
+
+    pub(crate) fn has_founded(&self) -> bool {
+        self.has_founded
     }
 
     pub(crate) fn origin_epoch(&self) -> Epoch {
@@ -273,6 +280,7 @@ impl Raft {
 
     /// A leader without an id takes that of a replica, or draws one as soon as it may.
     pub(crate) fn maybe_name_history(&mut self, now: Instant) {
+        self.maybe_store_name();
         let State::Leader(leader) = &self.state else {
             return;
         };
@@ -300,6 +308,7 @@ impl Raft {
             }
         }
         self.draw_id();
+        self.maybe_store_name();
     }
 
     /// Whether the log names this replica as the only voter, but in a past before it joined. That
@@ -347,6 +356,9 @@ impl Raft {
         };
         if self.history.lacks_id() && stamp.history.id != 0 && response.diverging.is_none() {
             self.history.current.history = stamp.history;
+        }
+        if self.history.current.name == 0 && self.history.is_active() {
+            self.history.current.name = stamp.names.stored;
         }
         self.on_version_wanted(stamp.wanted_version);
     }
@@ -398,7 +410,8 @@ impl Raft {
         let log_version = self.unstored_version();
         (content != history.written || log_version.is_some()).then_some(HistoryWrite {
             content,
-            needs_fsync: content.history != history.written.history
+            needs_fsync: (content.history, content.name)
+                != (history.written.history, history.written.name)
                 || content.standing() != history.written.standing(),
             log_version,
         })

@@ -520,6 +520,9 @@ impl Raft {
         } else {
             self.log.flushed()
         };
+        if self.founders_without_record(now).next().is_some() {
+            return;
+        }
         let majority = self.voters().majority();
         let State::Leader(leader) = &mut self.state else {
             return;

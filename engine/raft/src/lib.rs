@@ -53,6 +53,7 @@ mod log_view;
 mod membership;
 mod message;
 mod mutant;
+mod name;
 mod node_map;
 mod output;
 mod pacer;
@@ -78,6 +79,7 @@ mod trouble;
 mod turn;
 mod types;
 mod unattached;
+mod upgrade;
 mod vote;
 mod voters;
 
@@ -97,6 +99,7 @@ pub use membership::{VoterChange, VoterChangeError};
 pub use message::*;
 #[cfg(feature = "mutants")]
 pub use mutant::Mutant;
+pub use name::{Names, hash_of_name};
 pub use output::*;
 pub use pacer::Pacer;
 pub use pipeline::FETCH_PIPELINE_DEPTH_MAX;

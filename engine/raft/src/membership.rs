@@ -12,7 +12,6 @@
 
 use crate::change_check::Needs;
 use crate::config::{Obstacle, TargetDescription};
-use crate::formats::VOTERS_IN_LOG;
 use crate::handover::Cause;
 use crate::identity::Introduction;
 use crate::leader::Leader;
@@ -255,72 +254,6 @@ impl Raft {
             };
             self.append_step(now, voters, back, out)
         };
-        self.settle(now, out);
-        Ok(offset)
-    }
-
-    /// Moves the voters from the configuration into the log (kraft.version 1), if each has said
-    /// that it supports it. There is no way back.
-    ///
-    /// # Errors
-    /// Nothing was written.
-    pub fn upgrade_voters(
-        &mut self,
-        now: Instant,
-        out: &mut Outputs,
-    ) -> Result<Offset, VoterChangeError> {
-        self.check_may_change()?;
-        if self.has_voters_in_log() {
-            return Err(VoterChangeError::LoggedVoters);
-        }
-        let gate = self.pass_format_gate(now, VOTERS_IN_LOG, out);
-        gate.map_err(VoterChangeError::Unsupported)?;
-        let State::Leader(leader) = &self.state else {
-            return Err(VoterChangeError::NotLeader(self.leader_info()));
-        };
-        let own = Voter {
-            key: self.config.local,
-            endpoint: self.config.local_endpoint.clone(),
-        };
-        let (mut voters, mut unsupported) = (Vec::new(), Vec::new());
-        for id in self.voters().voters().iter().map(|voter| voter.key.id) {
-            match leader.voters.get(&id).map(Progress::as_voter) {
-                None => voters.push(own.clone()),
-                Some(Some(voter)) => voters.push(voter),
-                Some(None) => unsupported.push(id),
-            }
-        }
-        if !unsupported.is_empty() && !self.is_mutant(Mutant::UpgradeWithoutDirectory) {
-            return Err(VoterChangeError::Unsupported(unsupported));
-        }
-        self.move_voters_to_log(now, self.located(voters), out)
-    }
-
-    /// The same for `voters`, which name the data directory of each.
-    ///
-    /// # Errors
-    /// Nothing was written.
-    pub fn move_voters_to_log(
-        &mut self,
-        now: Instant,
-        voters: VoterSet,
-        out: &mut Outputs,
-    ) -> Result<Offset, VoterChangeError> {
-        self.check_may_change()?;
-        let ids = |set: &VoterSet| -> Vec<NodeId> {
-            set.voters().iter().map(|voter| voter.key.id).collect()
-        };
-        let has_directories = voters
-            .voters()
-            .iter()
-            .all(|voter| voter.key.directory_id.is_defined());
-        if self.has_voters_in_log() {
-            return Err(VoterChangeError::LoggedVoters);
-        }
-        if !has_directories || ids(&voters) != ids(self.voters()) {
-            return Err(VoterChangeError::InvalidVoters);
-        }
-        let offset = self.append_voters(now, voters, None, &[], out);
         self.settle(now, out);
         Ok(offset)
     }
@@ -866,7 +799,7 @@ impl Raft {
 
 impl Progress {
     /// The replica as a voter, if it could be one.
-    fn as_voter(&self) -> Option<Voter> {
+    pub(crate) fn as_voter(&self) -> Option<Voter> {
         let endpoint = self.endpoint.clone()?;
         let key = self.key;
         key.directory_id

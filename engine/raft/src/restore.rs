@@ -45,6 +45,8 @@ pub struct StoredState {
     /// A voter may give up a silent leader before the fetch timeout.
     pub notices_silence: bool,
     pub founding: Founding,
+    /// The hash of the name in the configuration.
+    pub name: Option<u64>,
     /// No older quorum can know the addresses of the voters.
     pub has_new_addresses: bool,
     /// The simulator has the replica act as the release that reads this log version.
@@ -67,6 +69,7 @@ impl StoredState {
             may_lead: true,
             notices_silence: false,
             founding: Founding::Ordered,
+            name: None,
             has_new_addresses: false,
             #[cfg(feature = "mutants")]
             older_release: None,
@@ -95,6 +98,7 @@ impl Raft {
         raft.may_lead = stored.may_lead;
         let listed = &raft.config.voters;
         raft.founders = Founders::new(stored.founding, stored.has_new_addresses, listed);
+        raft.founders.name = stored.name;
         raft.delays = stored.notices_silence.then(Default::default);
         if let Some(epoch) = stored.start_epoch {
             raft.know_start_epoch(epoch);

@@ -10,6 +10,7 @@ use crate::history::HistoryId;
 use crate::identity::{Introduction, RefusalReason};
 use crate::message::{BatchMeta, Request, Response};
 use crate::mutant::Mutant;
+use crate::name::Names;
 use crate::output::{Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset};
@@ -48,6 +49,8 @@ pub struct Stamp {
     pub names_voters: bool,
     /// The checksum of the voters with which it waits to begin a quorum; else 0.
     pub founding_list: u32,
+    /// The name of its quorum.
+    pub names: Names,
 }
 
 /// The first batch of a log. It holds the time of the first election, so it tells histories apart
@@ -117,7 +120,7 @@ impl Stamp {
         !has_history && self.landmarks.last_epoch.is_none()
     }
 
-    /// Whether the two logs surely have different histories.
+    /// Whether the two logs surely have different histories, or their quorums different names.
     #[must_use]
     pub fn contradicts(&self, other: &Self) -> bool {
         let (own, its) = (self.history, other.history);
@@ -132,6 +135,7 @@ impl Stamp {
         let firsts = self.first_batch.zip(other.first_batch);
         other_origin
             || other_id
+            || self.names.contradict(other.names)
             || firsts.is_some_and(|(own, its)| own.contradicts(its))
             || self.landmarks.exclude(other.landmarks)
             || other.landmarks.exclude(self.landmarks)
@@ -154,6 +158,8 @@ pub enum Mismatch {
         /// This replica knows all records before this offset to be committed.
         committed: Offset,
     },
+    /// Its quorum has another name.
+    Name,
     /// Its release cannot read the log.
     Release {
         /// The log version that the quorum uses.
@@ -195,6 +201,7 @@ impl Raft {
             is_locked: !self.may_lead,
             names_voters: self.has_voters_in_log(),
             founding_list: self.founding_list(),
+            names: self.names(),
         })
     }
 
@@ -221,6 +228,11 @@ impl Raft {
         };
         let id = sender.map_or(id, |sender| sender.replica.id);
         let endpoint = sender.map(|sender| &sender.endpoint);
+        if self.has_other_name(stamp) {
+            self.reject(now, id, endpoint.cloned(), Mismatch::Name, out);
+            self.refuse_request(token, request, RefusalReason::OtherVoters, out);
+            return self.settle(now, out);
+        }
         self.on_peer_stamp(now, id, stamp);
         let too_old = || self.too_old_to_serve(stamp).filter(|_| wants_records);
         if let Some(mismatch) = self.other_history(stamp).or_else(too_old) {
@@ -254,6 +266,10 @@ impl Raft {
         voters: Vec<VotersRecord>,
         out: &mut Outputs,
     ) {
+        if self.has_other_name(stamp) {
+            self.reject_peer(now, from, Mismatch::Name, out);
+            return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
+        }
         self.on_peer_stamp(now, from, stamp);
         if let Some(mismatch) = self.other_history(stamp) {
             self.reject_peer(now, from, mismatch, out);
@@ -362,6 +378,7 @@ impl Raft {
         let what = match mismatch {
             Mismatch::History { .. } => "a process whose log has another history",
             Mismatch::LacksCommitted { .. } => "a divergence below the high watermark",
+            Mismatch::Name => "a process whose quorum has another name",
             Mismatch::Release { .. } => "a process whose release cannot read the log",
         };
         self.conflict(what, Some(id), out);

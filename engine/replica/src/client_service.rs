@@ -221,7 +221,7 @@ impl ClientService {
         responses: &mut Vec<Answer>,
     ) {
         let (cx, waiting) = &mut self.parts(now, replica, responses);
-        waiting.appends.on_commit(high_watermark, cx.responses);
+        waiting.appends.on_commit(cx, high_watermark);
         waiting.groups.on_commit(cx, high_watermark);
         waiting.readers.on_commit(cx);
         waiting.changes.retry(cx);
@@ -305,7 +305,7 @@ impl ClientService {
         if let Some(high_watermark) = cx.replica.raft().high_watermark()
             && cx.replica.raft().role() == Role::Leader
         {
-            waiting.appends.on_commit(high_watermark, cx.responses);
+            waiting.appends.on_commit(cx, high_watermark);
         }
         serve_confirmed(cx, waiting);
         waiting.key_reads.on_tick(cx, &mut waiting.readers.room);

@@ -20,7 +20,7 @@ impl World {
         self.scenario.first_command() == FirstCommand::Start && !self.voters.are_logged
     }
 
-    /// Whether a fault must wait, because it lasts until others have committed or it needs a quorum.
+    /// Whether a fault must wait: it lasts until others have committed, or it needs a quorum.
     pub(crate) fn waits_for_founding(&self, fault: Fault) -> bool {
         use Fault::{
             BreakConnections, Crash, CrashAll, CrashInDiskOperation, CutLink, Pause, Split,

@@ -285,8 +285,11 @@ impl World {
         let is_named = !self.scenario.has_nameless_processes();
         let disks = self.nodes[node].disks + u8::from(is_named);
         let mut claim = Claim::rightful(&self.scenario, id_of(node), disks);
-        // The command of `quorate start` stays the same.
-        if self.voters.are_logged && self.scenario.first_command() != FirstCommand::Start {
+        // The command of `quorate start` stays the same. But an operator corrects a list of one
+        // voter, whose empty directory would begin a quorum.
+        let keeps_list =
+            self.scenario.first_command() == FirstCommand::Start && self.scenario.voters > 1;
+        if self.voters.are_logged && !keeps_list {
             claim.voters.clear();
         }
         self.insert_disk(node, claim, empty_disk())

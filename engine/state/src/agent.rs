@@ -27,7 +27,7 @@ use quorate_net::connection_set::Origin;
 use quorate_raft::Instant;
 use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
-use quorate_replica::replica::Replica;
+use quorate_replica::replica::{Fault, Replica};
 use quorate_wire::{ApiRequest, ApiResponse};
 use reads::Read;
 use requests::Own;
@@ -276,6 +276,7 @@ impl Agent {
         if self.closed.is_none() {
             let mut status = self.progress.published();
             (status.leader, status.leads) = (None, false);
+            (status.health.is_current, status.health.fault) = (false, Some(Fault::NoLeader));
             drop(status);
             self.parts
                 .close(&mut self.out, &Error::Stopped(reason.clone()));

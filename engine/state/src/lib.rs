@@ -19,6 +19,8 @@ mod spec;
 pub use error::Error;
 pub use machine::{Save, Snapshot, StateMachine, Status};
 pub use pending::Pending;
+#[doc(inline)]
+pub use quorate_replica::replica::{Fault, Health};
 pub use record::{Applied, Committed, Proposal, Record};
 
 /// The parts that the node and the simulator drive. They can change in any release.

@@ -1,6 +1,7 @@
 //! The trait that a program implements.
 
 use crate::record::{Committed, Record};
+use quorate_replica::replica::Health;
 use std::io::{self, Read, Write};
 
 /// The state that all nodes of a quorum keep.
@@ -56,8 +57,8 @@ pub trait StateMachine: Send + 'static {
         0
     }
 
-    /// Reports a change of the leader, the epoch, the voters or the lowest version. Each node gets
-    /// other calls, so they must not change the replicated part of the state.
+    /// Reports a change of the leader, the epoch, the voters, the lowest version or the health.
+    /// Each node gets other calls, so they must not change the replicated part of the state.
     fn on_status(&mut self, status: &Status) {}
 
     /// Responds to `Node::ask_leader`, with at most 1 MiB. Only a leader gets the call, after a
@@ -130,4 +131,6 @@ pub struct Status {
     /// All voters run this [`StateMachine::VERSION`] or a later one, and none can go back. It is 0
     /// until this node has caught up.
     pub lowest_version: u16,
+    /// Whether this node can serve, and why not. It follows a change within 0.1 s.
+    pub health: Health,
 }

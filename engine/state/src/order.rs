@@ -4,6 +4,7 @@ use crate::machine::Status;
 use crate::pending::Caller;
 use bytes::Bytes;
 use quorate_raft::Offset;
+use quorate_replica::replica::Health;
 use quorate_storage::{SnapshotInfo, StateSave, StorageError};
 use std::any::Any;
 use std::path::PathBuf;
@@ -92,6 +93,12 @@ impl Progress {
         status.applied = self.applied.load(Ordering::Acquire);
         status.committed = self.committed.load(Ordering::Acquire).max(status.applied);
         status
+    }
+
+    /// The health of the status, without a copy of its voters.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        self.published().health
     }
 
     /// Stores the reason before any call hears it, because a program may exit then.

@@ -1,6 +1,6 @@
 //! A command on its way: proposed, committed, applied.
 
-use quorate_format::{BatchBuilder, Condition, Header, NewRecord};
+use quorate_format::{BatchBuilder, Condition, Header, NewRecord, is_misspelt_condition};
 use std::borrow::Cow;
 use std::time::Duration;
 
@@ -137,7 +137,10 @@ impl Proposal<'_> {
                 .iter()
                 .map(|(name, value)| (&**name, Some(&**value)));
             let headers: &[Header] = &headers.collect::<Vec<_>>();
-            let is_reserved = |name: &str| Condition::parse(name.as_bytes(), &[], drop).is_some();
+            let is_reserved = |name: &str| {
+                Condition::parse(name.as_bytes(), &[], drop).is_some()
+                    || is_misspelt_condition(name.as_bytes())
+            };
             if headers.iter().any(|(name, _)| is_reserved(name)) {
                 return Err(format!(
                     "record {index} has a quorate.if. header. Check conditions in apply instead"

@@ -46,7 +46,10 @@ pub fn batches(data: &[u8]) {
         let records = keyed_records(&header, &bytes[quorate_format::BATCH_HEADER_BYTES..]);
         let mut headers = records.flat_map(|record| record.expect("it was checked").headers());
         assert_eq!(
-            headers.any(|(name, value)| Condition::parse(name, value, drop).is_some()),
+            headers.any(
+                |(name, value)| Condition::parse(name, value, drop).is_some()
+                    || quorate_format::is_misspelt_condition(name)
+            ),
             has_conditions
         );
     }

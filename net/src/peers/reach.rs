@@ -18,6 +18,8 @@ const SILENT_MS: u64 = 1_500;
 pub(crate) struct Reach {
     problems: Problems,
     away_since: HashMap<NodeId, Instant>,
+    /// Peers whose host names have led to other nodes.
+    mistaken: Vec<NodeId>,
     /// Peers that refuse what voters ask for.
     denying: Vec<NodeId>,
     /// Peers whose addresses lead to client listeners.
@@ -42,6 +44,7 @@ impl Reach {
         Self {
             problems,
             away_since: HashMap::new(),
+            mistaken: Vec::new(),
             denying: Vec::new(),
             misdirected: Vec::new(),
         }
@@ -68,9 +71,20 @@ impl Reach {
 
     /// A peer has said something. Costs nothing unless one was away.
     pub(super) fn on_reached(&mut self, id: NodeId) {
-        if !self.away_since.is_empty() && self.away_since.remove(&id).is_some() {
+        let is_back = !self.away_since.is_empty() && !self.mistaken.contains(&id);
+        if is_back && self.away_since.remove(&id).is_some() {
             self.problems.resolve(ProblemKind::Unreachable, id);
         }
+    }
+
+    /// A new link leads to its peer, or to the node `other`.
+    pub(super) fn on_met(&mut self, now: Instant, peer: &Peer, other: Option<NodeId>) {
+        self.mistaken.retain(|id| *id != peer.id);
+        let Some(other) = other else {
+            return self.on_reached(peer.id);
+        };
+        self.mistaken.push(peer.id);
+        self.on_unreachable(now, peer, format!("its host name leads to node {other}"));
     }
 
     /// The address of a peer leads to a client listener. No retry helps, so there is no grace.

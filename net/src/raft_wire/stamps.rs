@@ -1,7 +1,7 @@
 //! The stamp of a raft message, from the wire and to it.
 
 use quorate_client::outbound::SOFTWARE_NAME;
-use quorate_raft::{Epoch, FirstBatch, HistoryId, Landmarks, Offset, Stamp};
+use quorate_raft::{Epoch, FirstBatch, HistoryId, Landmarks, Names, Offset, Stamp};
 use quorate_wire::api_versions::ApiVersionsRequest;
 use quorate_wire::{ApiRequest, ApiResponse, NodeStamp};
 
@@ -44,6 +44,9 @@ fn to_wire(stamp: Stamp) -> NodeStamp {
         is_locked: stamp.is_locked,
         names_voters: stamp.names_voters,
         founding_list: stamp.founding_list.cast_signed(),
+        stored_name: stamp.names.stored.cast_signed(),
+        configured_name: stamp.names.configured.cast_signed(),
+        is_new: stamp.names.is_new,
     }
 }
 
@@ -72,6 +75,11 @@ fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
         is_locked: wire.is_locked,
         names_voters: wire.names_voters,
         founding_list: wire.founding_list.cast_unsigned(),
+        names: Names {
+            stored: wire.stored_name.cast_unsigned(),
+            configured: wire.configured_name.cast_unsigned(),
+            is_new: wire.is_new,
+        },
     })
 }
 

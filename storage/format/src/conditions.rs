@@ -17,6 +17,53 @@ const OTHER: &str = "quorate.if.other";
 const END: &str = "quorate.if.end";
 const PART: &str = "quorate.if.part";
 
+/// A longer name is no misspelling of ours.
+pub(crate) const MISSPELT_BYTES_MAX: usize = 32;
+
+/// Whether the writer of a header with this name most likely means a condition, although it does
+/// not begin with `quorate.if.`. Capitals, signs, a leading `x` and one wrong letter do not count.
+#[doc(hidden)]
+#[must_use]
+#[inline]
+pub fn is_misspelt_condition(name: &[u8]) -> bool {
+    let is_near = |byte: &u8| matches!(byte.to_ascii_lowercase(), b'q' | b'u');
+    (CONDITION_PREFIX.len()..=MISSPELT_BYTES_MAX).contains(&name.len())
+        && name[..5].iter().any(is_near)
+        && !name[..CONDITION_PREFIX.len()].eq_ignore_ascii_case(CONDITION_PREFIX)
+        && resembles_condition(name)
+}
+
+fn resembles_condition(name: &[u8]) -> bool {
+    let (mut letters, mut count) = ([0; MISSPELT_BYTES_MAX], 0);
+    for letter in name.iter().filter(|byte| byte.is_ascii_alphabetic()) {
+        letters[count] = letter.to_ascii_lowercase();
+        count += 1;
+    }
+    let letters = &letters[..count];
+    let letters = letters.strip_prefix(b"x").unwrap_or(letters);
+    let without_if = letters.strip_prefix(b"quorate");
+    NAMES.iter().any(|known| {
+        let word = &known.as_bytes()[CONDITION_PREFIX.len()..];
+        let start = letters.strip_suffix(word);
+        let end = letters.strip_prefix(b"quorateif");
+        without_if == Some(word)
+            || start.is_some_and(|start| differs_once(start, b"quorateif"))
+            || end.is_some_and(|end| differs_once(end, word))
+    })
+}
+
+/// Whether at most one letter is wrong, missing, added, or swapped with the next.
+fn differs_once(one: &[u8], other: &[u8]) -> bool {
+    let same = one.iter().zip(other).take_while(|(a, b)| a == b).count();
+    match (&one[same..], &other[same..]) {
+        ([a, b, one @ ..], [c, d, other @ ..]) if (a, b, one) == (d, c, other) => true,
+        (one, other) => {
+            let [after, other_after] = [one, other].map(|rest| rest.get(1..).unwrap_or_default());
+            after == other_after || after == other || one == other_after
+        }
+    }
+}
+
 /// A fact that must hold for a record to be stored. `K` stands for a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -220,5 +267,20 @@ mod tests {
             }
         }
         assert_eq!(parse("quorate.iffy", "1"), None);
+    }
+
+    #[test]
+    fn near_misses_of_our_names_are_recognised_and_other_names_are_not() {
+        let misspelt = "quorate.if-absent quorate-if-offset quorate_if_other QUORATE_IF_END \
+            quorate.ifAbsent X-Quorate-If-Part quorate.absent quorat.if.offset qourate.if.end \
+            kuorate.if.absent quorate.is.absent quorate-if-ofset \u{feff}quorate.if.absent";
+        for name in misspelt.split(' ').chain([" quorate.if.absent"]) {
+            assert!(is_misspelt_condition(name.as_bytes()), "{name}");
+        }
+        let others = "quorate.if.absent quorate.iffy quorate.trace.id queue.offset traceparent \
+            quota.if.absent quorate.source.offset q";
+        for name in others.split(' ') {
+            assert!(!is_misspelt_condition(name.as_bytes()), "{name}");
+        }
     }
 }

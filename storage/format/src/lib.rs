@@ -41,7 +41,7 @@ pub use builder::{BatchBuilder, Header, NewRecord};
 pub use compressed::Decompressor;
 #[doc(hidden)]
 pub use condition_settings::{ConditionSettings, Conditions};
-pub use conditions::{Condition, FailedCondition};
+pub use conditions::{Condition, FailedCondition, is_misspelt_condition};
 #[doc(hidden)]
 pub use control::ends_memberships;
 pub use control::{
@@ -71,7 +71,7 @@ pub use machine::{
 #[doc(hidden)]
 pub use mark::{BLOCK, BLOCK_BYTES, MARK_SLOTS};
 #[doc(hidden)]
-pub use mark::{ChunkState, GROUP_BLOCKS_MAX, RunningSums, is_mark};
+pub use mark::{ChunkState, GROUP_BLOCKS_MAX, RunningSums, identity_of_mark, is_mark};
 pub use mark::{GroupSums, MARK_BYTES, Mark};
 pub use metadata_record::{MetadataRecord, decode_metadata_record};
 pub use partition_metadata::{decode_partition_metadata, encode_partition_metadata};
@@ -81,7 +81,8 @@ pub use produced::{
     with_max_timestamp, with_producer,
 };
 pub use quorum_state_file::{
-    decode_quorum_state, decode_quorum_state_voters, encode_quorum_state_v0, encode_quorum_state_v1,
+    decode_quorum_state, decode_quorum_state_voters, encode_quorum_state_v0,
+    encode_quorum_state_v1, with_quorum_state_sum,
 };
 pub use record::{Record, Records, records};
 #[doc(hidden)]

@@ -290,6 +290,13 @@ pub fn is_mark(block: &[u8]) -> bool {
         && crc32c(&block[..CRC_AT]).to_be_bytes() == block[CRC_AT..]
 }
 
+/// The identity in `block`, if that is a mark.
+#[doc(hidden)]
+#[must_use]
+pub fn identity_of_mark(block: &[u8]) -> Option<LogIdentity> {
+    is_mark(block).then(|| LogIdentity(array(block, 16)))
+}
+
 impl RunningSums {
     /// No group yet. Nothing is allocated later.
     #[doc(hidden)]

@@ -2,12 +2,16 @@
 //!
 //! Version 0 (kraft.version 0) lists the voters; version 1 names the directory that was voted for.
 //! Both are read (Kafka's `QuorumStateData`); unknown keys are ignored.
+//!
+//! A last key has the CRC-32C of the text before it. Kafka and release 0.3.0 ignore and drop it.
 
 use crate::partition_metadata::{decode_uuid, encode_uuid};
-use crate::{FileFormatError, malformed};
+use crate::{FileFormatError, crc32c, malformed};
 use quorate_raft::{DirectoryId, ElectionState, Epoch, NodeId, ReplicaKey};
 use serde::Deserialize;
 use std::fmt::Write;
+
+const SUM_KEY: &str = ",\"quorateSum\":";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -67,11 +71,28 @@ pub fn encode_quorum_state_v1(election: &ElectionState) -> Vec<u8> {
     .into_bytes()
 }
 
+/// Adds the checksum to a content of either version.
+#[doc(hidden)]
+#[must_use]
+pub fn with_quorum_state_sum(mut content: Vec<u8>) -> Vec<u8> {
+    assert_eq!(content.pop(), Some(b'}'));
+    let sum = crc32c(&content);
+    content.extend(format!("{SUM_KEY}{sum}}}").bytes());
+    content
+}
+
+fn has_wrong_sum(bytes: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(bytes);
+    text.rsplit_once(SUM_KEY).is_some_and(|(before, sum)| {
+        sum.trim_end().trim_end_matches('}').parse() != Ok(crc32c(before.as_bytes()))
+    })
+}
+
 /// Reads either version.
 ///
 /// # Errors
-/// If the file is empty, cut or not JSON, `data_version` is missing or not 0 or 1, or a number is
-/// out of range.
+/// If the file is empty, cut or not JSON, `data_version` is missing or not 0 or 1, a number is
+/// out of range, or the checksum is wrong.
 pub fn decode_quorum_state(bytes: &[u8]) -> Result<ElectionState, FileFormatError> {
     let json_error = |e: serde_json::Error| malformed(e.to_string());
     let version: VersionJson = serde_json::from_slice(bytes).map_err(json_error)?;
@@ -79,6 +100,9 @@ pub fn decode_quorum_state(bytes: &[u8]) -> Result<ElectionState, FileFormatErro
         None => return Err(malformed("it has no data_version")),
         Some(0 | 1) => {}
         Some(other) => return Err(FileFormatError::Version(other)),
+    }
+    if has_wrong_sum(bytes) {
+        return Err(malformed("its checksum is wrong"));
     }
     let json: Json = serde_json::from_slice(bytes).map_err(json_error)?;
     if json.leader_epoch < 0 || json.leader_id < -1 || json.voted_id < -1 {
@@ -141,6 +165,23 @@ mod tests {
         assert_eq!(decode_quorum_state_voters(&bytes), Ok(None));
         let v0 = decode_quorum_state(&encode_quorum_state_v0(&election, &[1, 2, 3])).unwrap();
         assert_eq!(v0.voted, Some(ReplicaKey::of(3)));
+    }
+
+    #[test]
+    fn no_flipped_bit_changes_a_vote_unnoticed() {
+        let election = ElectionState {
+            epoch: Epoch(19),
+            leader_id: Some(2),
+            voted: Some(ReplicaKey::new(3, DirectoryId([5; 16]))),
+        };
+        let content = with_quorum_state_sum(encode_quorum_state_v1(&election));
+        assert_eq!(decode_quorum_state(&content), Ok(election));
+        for bit in 0..8 * content.len() {
+            let mut damaged = content.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            let read = decode_quorum_state(&damaged);
+            assert!(read.is_err() || read == Ok(election), "bit {bit}");
+        }
     }
 
     /// Conformance 19, 23.

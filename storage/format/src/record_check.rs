@@ -4,7 +4,7 @@
 //! The layout is that of `record.rs`, whose walk gives the records themselves.
 
 use crate::batch::BatchHeader;
-use crate::conditions::CONDITION_PREFIX;
+use crate::conditions::{CONDITION_PREFIX, MISSPELT_BYTES_MAX, is_misspelt_condition};
 use crate::varint::take_i64;
 use std::io::{BufRead, ErrorKind};
 
@@ -104,7 +104,7 @@ fn next_record<B: BufRead>(
     check_record(stream, length, header, index)
 }
 
-/// Checks what follows the length of a record. Returns whether it has conditions.
+/// Checks what follows the length of a record. Returns whether it has conditions, also misspelt.
 fn check_record(
     source: &mut impl Source,
     length: u64,
@@ -130,11 +130,15 @@ fn check_record(
     let mut has_conditions = false;
     for _ in 0..headers {
         let mut length = self::length(source, "a header key is truncated", "a header has no key")?;
-        if let Some(rest) = length.checked_sub(CONDITION_PREFIX.len() as u64) {
-            let mut start = [0; CONDITION_PREFIX.len()];
-            source.fill(&mut start, "a header key is truncated")?;
-            has_conditions |= start.eq_ignore_ascii_case(CONDITION_PREFIX);
-            length = rest;
+        if length >= CONDITION_PREFIX.len() as u64 {
+            // One byte more tells a longer name from the longest misspelling.
+            let mut start = [0; MISSPELT_BYTES_MAX + 1];
+            let start = &mut start[..length.min(MISSPELT_BYTES_MAX as u64 + 1) as usize];
+            source.fill(start, "a header key is truncated")?;
+            has_conditions |= start[..CONDITION_PREFIX.len()]
+                .eq_ignore_ascii_case(CONDITION_PREFIX)
+                || is_misspelt_condition(start);
+            length -= start.len() as u64;
         }
         skip_within(source, length, end, "a header key is truncated")?;
         nullable(source, end, "a header value is truncated")?;

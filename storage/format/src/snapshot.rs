@@ -17,6 +17,7 @@
 //! | 10061 | 8 | no tombstone at or after this offset was removed |
 //! | 10080 | 25 | the policy (`policy.rs`), if no Voters record follows |
 //! | 10090 | 8, 2 | end offset and version of the state whose pieces follow (`machine.rs`) |
+//! | 10100 | 8, 8 | origin and id of the history, if its maker knew the id |
 //!
 //! | tag of the footer | bytes | field |
 //! |---|---|---|
@@ -38,7 +39,7 @@ use crate::stored_states::{HAS_CONDITIONS, join_states, split_states};
 use crate::varint::{put_unsigned, take_unsigned};
 use crate::voters::{KRAFT_VERSION, KRAFT_VOTERS, LoggedVoters, decode_voters, encode};
 use bytes::Buf;
-use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
+use quorate_raft::{Epoch, HistoryId, Offset, OffsetAndEpoch};
 
 const SNAPSHOT_HEADER: i16 = 3;
 const SNAPSHOT_FOOTER: i16 = 4;
@@ -53,6 +54,7 @@ const TOMBSTONES_FROM_TAG: u64 = 10_061;
 const POLICY_TAG: u64 = 10_080;
 
 const STATE_TAG: u64 = 10_090;
+const HISTORY_TAG: u64 = 10_100;
 const INDEX_TAG: u64 = 10_000;
 const TIMES_TAG: u64 = 10_001;
 const SUMS_TAG: u64 = 10_070;
@@ -76,6 +78,7 @@ pub struct SnapshotHeader {
     pub tombstones_from: Option<Offset>,
     pub voters: Option<LoggedVoters>,
     pub state: Option<SavedState>,
+    pub history: Option<HistoryId>,
 }
 
 /// What a snapshot covers.
@@ -210,6 +213,12 @@ pub fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
             &[&end.0.to_be_bytes()[..], &version.to_be_bytes()].concat(),
         );
     }
+    if let Some(HistoryId { origin, id }) = header.history {
+        put(
+            HISTORY_TAG,
+            &[origin.to_be_bytes(), id.to_be_bytes()].concat(),
+        );
+    }
     let mut value = vec![0, 0];
     value.extend_from_slice(&header.last_timestamp.to_be_bytes());
     put_unsigned(&mut value, count);
@@ -306,6 +315,11 @@ impl SnapshotHeader {
                         version: field.get_u16(),
                     });
                 }
+                HISTORY_TAG => {
+                    let mut field = field.get(..16)?;
+                    let (origin, id) = (field.get_u64(), field.get_u64());
+                    header.history = Some(HistoryId { origin, id });
+                }
                 POLICY_TAG => {
                     header.voters = Some(LoggedVoters::only_policy(CleanupPolicy::decode(field)?));
                 }
@@ -371,6 +385,7 @@ mod tests {
     fn header() -> SnapshotHeader {
         SnapshotHeader {
             state: None,
+            history: Some(HistoryId { origin: 3, id: 5 }),
             last_timestamp: 77,
             place: Some(SnapshotPlace {
                 id: OffsetAndEpoch::new(Offset(243), Epoch(4)),

@@ -113,9 +113,9 @@ impl fmt::Display for FsKind {
 pub enum DataDirError {
     /// The file system is not known to keep what it flushed.
     #[error(
-        "{} is on file system {kind}, which is not known to keep data after an fsync. Use a \
+        "{} is on file system {kind}, which is not known to keep data after an fsync{}. Use a \
          directory on ext4, xfs or f2fs. To accept the risk, set log.dirs.any.file.system=true",
-        dir.display()
+        dir.display(), if *kind == FsKind::Overlay { " if it is mounted as volatile" } else { "" }
     )]
     NotDurable {
         /// The directory.

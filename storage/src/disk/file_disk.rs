@@ -16,6 +16,9 @@ use std::sync::Arc;
 /// What a file system without O_DIRECT says.
 const NO_DIRECT: Option<Errno> = Some(Errno::INVAL);
 
+/// Other users get no access to a new file. The umask decides about the group.
+pub(crate) const FILE_MODE: u32 = 0o660;
+
 /// The operating system's files.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FileDisk;
@@ -72,7 +75,11 @@ impl Disk for FileDisk {
                 options.write(true);
             }
             OpenMode::Create | OpenMode::CreateDirect => {
-                options.write(true).create(true).truncate(true);
+                options
+                    .write(true)
+                    .create(true)
+                    .truncate(true)
+                    .mode(FILE_MODE);
             }
         }
         if mode.is_direct() {

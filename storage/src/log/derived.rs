@@ -84,6 +84,7 @@ impl DerivedState {
             self.group_bytes.add(header.base_offset, header.size);
             self.group_members.set(group, members);
         } else if let Some(refusal) = LoggedRefusal::in_batch(batch) {
+            self.group_bytes.add(header.base_offset, header.size);
             self.refusals.add(header.base_offset, refusal);
         } else if let Some(settings) = ConditionSettings::in_batch(batch) {
             self.conditions = Some(settings);
@@ -95,7 +96,8 @@ impl DerivedState {
         }
     }
 
-    /// Bytes of the records of consumer groups from `start` on. It may say a little less.
+    /// Bytes of the records of consumer groups and of refusals from `start` on. It may say a little
+    /// less.
     #[must_use]
     pub fn group_bytes_from(&self, start: Offset) -> u64 {
         self.group_bytes.from(start)

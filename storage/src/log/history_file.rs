@@ -6,7 +6,8 @@
 //! overwritten in place, inside one sector. So a higher committed offset costs no fsync and no
 //! room.
 //!
-//! Two empty files beside it mark a directory that has formatted itself (`founding.rs`).
+//! Two empty files beside it mark a directory that has formatted itself (`founding.rs`). The
+//! file `quorate-name` has the hash of the quorum's name and its CRC-32C, in hex (`name.rs`).
 
 use crate::disk::file_disk::FileDisk;
 use crate::disk::reserve::{overwrite_file, write_file_atomically};
@@ -26,6 +27,24 @@ const NEWCOMER_NAME: &str = "quorate-newcomer";
 
 /// The quorum is older than this directory.
 const JOINED_NAME: &str = "quorate-joined";
+
+const NAME_FILE: &str = "quorate-name";
+
+fn encode_name(hash: u64) -> String {
+    format!("{hash:016x} {:08x}\n", crc32c(&hash.to_be_bytes()))
+}
+
+fn read_name<D: Disk>(disk: &D, dir: &Path) -> Result<u64, StateFileError> {
+    let decode = |content: &[u8]| {
+        let text = std::str::from_utf8(content).unwrap_or_default();
+        let hash = text
+            .get(..16)
+            .and_then(|hex| u64::from_str_radix(hex, 16).ok());
+        let hash = hash.filter(|hash| encode_name(*hash) == text);
+        hash.ok_or_else(|| FileFormatError::Malformed("its checksum is wrong".to_owned()))
+    };
+    Ok(read(disk, dir, NAME_FILE, "1", decode)?.unwrap_or_default())
+}
 
 fn encode(stored: &StoredHistory) -> String {
     let HistoryId { origin, id } = stored.history;
@@ -68,6 +87,7 @@ pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, Stat
     Ok(StoredHistory {
         is_newcomer: is_marked(NEWCOMER_NAME)?,
         knows_of_quorum: is_marked(JOINED_NAME)?,
+        name: read_name(disk, dir)?,
         ..read(disk, dir, HISTORY_NAME, "1", decode)?.unwrap_or_default()
     })
 }
@@ -98,6 +118,10 @@ pub fn read_first_batch<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<Batch
 pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io::Result<()> {
     if write.needs_fsync {
         mark(disk, dir, JOINED_NAME, write.content.knows_of_quorum)?;
+        if write.content.name != 0 {
+            let content = encode_name(write.content.name);
+            write_file_atomically(disk, dir, NAME_FILE, content.as_bytes())?;
+        }
         mark(disk, dir, NEWCOMER_NAME, write.content.is_newcomer)?;
     }
     let content = encode(&write.content);

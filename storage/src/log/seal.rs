@@ -204,6 +204,8 @@ pub(crate) struct SpareInProgress<F> {
     done: u64,
     /// The next step only allocates the rest, which then reads as zeros too.
     pub skips_zeros: bool,
+    /// It takes no room before the reserve is whole.
+    keeps_reserve: bool,
     /// How far the active segment was filled at the step before.
     filled_before: Option<u64>,
     layout: Layout,
@@ -224,6 +226,7 @@ impl<F> SpareInProgress<F> {
             zeros: None,
             done: 0,
             skips_zeros: false,
+            keeps_reserve: true,
             filled_before: None,
             layout,
             identity,
@@ -345,7 +348,9 @@ impl<F: DiskFile> SpareInProgress<F> {
             return Ok(Arc::clone(file));
         }
         // First, as the spare may take all that is left.
-        reserve::make(disk, dir).during(Operation::Write, &dir.join(RESERVE_NAME))?;
+        if self.keeps_reserve {
+            reserve::make(disk, dir).during(Operation::Write, &dir.join(RESERVE_NAME))?;
+        }
         let file = disk
             .open(path, OpenMode::CreateDirect)
             .during(Operation::Open, path)?;
@@ -369,6 +374,34 @@ impl<F: DiskFile> SpareInProgress<F> {
             }
         }
     }
+}
+
+/// A spare with the `wanted` layout, or a smaller one if the disk is full. A node can then still
+/// begin an epoch, and serve reads and backups. The smallest takes half of the reserve.
+pub(crate) fn largest_spare<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    wanted: Layout,
+    identity: LogIdentity,
+) -> Result<Spare<D::File>, StorageError> {
+    const DATA_BYTES_MIN: u64 = 16 * 1024;
+    let mut layout = wanted;
+    loop {
+        match SpareInProgress::new(layout, identity).finish(disk, dir) {
+            Err(error) if error.is_no_room() && layout.data_bytes() > DATA_BYTES_MIN => {
+                layout = Layout::for_data((layout.data_bytes() / 8).max(DATA_BYTES_MIN));
+            }
+            Err(error) if error.is_no_room() => break,
+            made => return made,
+        }
+    }
+    reserve::release(disk, dir).during(Operation::Remove, &dir.join(RESERVE_NAME))?;
+    let mut smallest = SpareInProgress::new(layout, identity);
+    smallest.keeps_reserve = false;
+    let made = smallest.finish(disk, dir);
+    // As large as there is room for.
+    let _ = reserve::make(disk, dir);
+    made
 }
 
 /// A finished spare that an earlier run left behind, if it has the wanted layout and is this log's.

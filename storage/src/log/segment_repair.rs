@@ -84,7 +84,12 @@ impl SegmentRepair {
         fetch: FetchRecords<'_>,
     ) -> Result<Repaired, StorageError> {
         let path = self.plan.segment();
-        match self.plan.is_last || self.is_part {
+        // After a start, the index knows the next segment only when that has a record.
+        let is_sealed = || {
+            disk.file_bytes(&path)
+                .is_ok_and(|bytes| bytes == self.plan.end_position)
+        };
+        match self.plan.is_last && !is_sealed() || self.is_part {
             true => self.repair_active(disk, &path, fetch),
             false => self.replace(disk, &path, fetch),
         }
@@ -118,7 +123,8 @@ impl SegmentRepair {
         done
     }
 
-    /// The writer goes on with the last block, also after a truncation. So that one stays.
+    /// The writer goes on with the last block, also after a truncation. So that one stays, unless
+    /// the segment is sealed.
     fn repair_active<D: Disk>(
         &self,
         disk: &D,

@@ -11,7 +11,7 @@ use quorate_format::{
     FileFormatError, LogFormat, LogIdentity, crc32c, decode_epoch_checkpoint, decode_log_identity,
     decode_names_voters, decode_partition_metadata, decode_quorum_state,
     decode_quorum_state_voters, decode_voter_holders, encode_epoch_checkpoint,
-    encode_quorum_state_v0, encode_quorum_state_v1, encode_voter_holders,
+    encode_quorum_state_v0, encode_quorum_state_v1, encode_voter_holders, with_quorum_state_sum,
 };
 use quorate_raft::{CONDITIONS_IN_LOG, DirectoryId, ElectionState, EpochStart, Holder, NodeId};
 use std::io;
@@ -140,7 +140,7 @@ pub fn write_quorum_state<D: Disk>(
         _ => Vec::new(),
     };
     let voters = if voters.is_empty() { &kept } else { voters };
-    let content = encode_quorum_state_v0(election, voters);
+    let content = with_quorum_state_sum(encode_quorum_state_v0(election, voters));
     write_file_atomically(disk, dir, QUORUM_STATE_NAME, &content)
 }
 
@@ -157,7 +157,7 @@ pub fn write_quorum_state_without_voters<D: Disk>(
         disk,
         dir,
         QUORUM_STATE_NAME,
-        &encode_quorum_state_v1(election),
+        &with_quorum_state_sum(encode_quorum_state_v1(election)),
     )
 }
 

@@ -25,6 +25,8 @@ pub(crate) struct Inspection<'a> {
     pub producers: ProducerLimits,
     /// Segments before this one are read through memory maps.
     pub mapped_below: Option<Offset>,
+    /// The batches may stand in for the file of the epochs, and the marks for that of the identity.
+    pub is_salvage: bool,
 }
 
 /// Called with the segment that is read and the bytes of the log that were read so far, every few

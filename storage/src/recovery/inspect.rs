@@ -23,7 +23,7 @@
 //! does not flush before it acknowledges and cuts at the first bad batch; so do we there, but only
 //! in the last segment.
 
-use crate::disk::{Disk, found};
+use crate::disk::{Disk, OpenMode, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::clean_shutdown::{CleanShutdown, read_clean_shutdown};
 use crate::log::derived::DerivedState;
@@ -36,6 +36,7 @@ use crate::log::state_file::{
 };
 use crate::log::voter_sets::{LoggedSet, voters_of_snapshot};
 use crate::recovery::found::{Found, Inspection, Progress, Tail};
+use crate::recovery::marks::identity_in_marks;
 use crate::recovery::read_ahead::{CHUNK_BYTES, ReadAhead};
 use crate::recovery::snapshot::{is_damaged_snapshot, newest_within, sound_snapshots};
 use crate::recovery::walk::{Place, Skipped, Walk};
@@ -81,7 +82,16 @@ pub(crate) fn read_directory<D: Disk>(
     let names = found(disk.list(what.dir)).during(Operation::List, what.dir)?;
     let names = names.unwrap_or_default();
     let has_partition_metadata = check_topic(disk, what)?;
-    let identity = read_log_identity(disk, what.dir)?;
+    let mut identity = read_log_identity(disk, what.dir)?;
+    if what.is_salvage
+        && identity.is_none()
+        && let Some(last) = segments_of(&names).pop()
+    {
+        let path = segment_path(what.dir, last, SegmentFile::Log);
+        let file = disk.open(&path, OpenMode::ReadDirect);
+        let found = file.and_then(|file| identity_in_marks(&file));
+        identity = found.during(Operation::Read, &path)?;
+    }
     let checkpoint = read_epoch_checkpoint(disk, what.dir)?;
     let clean = read_clean_shutdown(disk, what.dir)?;
     // Kafka's files are removed at each start, so what is there is newer than our clean stop: since

@@ -4,7 +4,7 @@ use crate::disk::DiskFile;
 use crate::error::Fault;
 use crate::log::scan::read_blocks;
 use crate::segment::{BLOCK, BLOCK_BYTES, Layout, MARK_SLOTS, block_floor};
-use quorate_format::{ChunkState, LogIdentity, Mark, is_mark};
+use quorate_format::{ChunkState, LogIdentity, Mark, identity_of_mark, is_mark};
 use quorate_raft::Offset;
 use quorate_ring::AlignedBuf;
 use std::io;
@@ -27,9 +27,7 @@ pub(crate) fn read_marks<F: DiskFile>(
     identity: Option<LogIdentity>,
     base: Offset,
 ) -> io::Result<Marks> {
-    let mut slots = AlignedBuf::zeroed(MARK_SLOTS as usize * BLOCK_BYTES);
-    let wanted = slots.len();
-    read_blocks(file, &mut slots, layout.data_bytes(), wanted)?;
+    let slots = read_slots(file, layout)?;
     let blocks = || slots.chunks_exact(BLOCK_BYTES);
     let Some(identity) = identity else {
         // With an identity this can be a client's record at the end of a sealed segment.
@@ -54,6 +52,22 @@ pub(crate) fn read_marks<F: DiskFile>(
     let before = marks.pop();
     let before = before.filter(|mark| mark.sequence + 1 == newest.sequence);
     Ok(Marks::Of(Box::new(newest), before.map(Box::new)))
+}
+
+/// The identity that the marks of this active segment carry.
+pub(crate) fn identity_in_marks<F: DiskFile>(file: &F) -> io::Result<Option<LogIdentity>> {
+    let Some(layout) = Layout::of_file(file.len()?) else {
+        return Ok(None);
+    };
+    let slots = read_slots(file, layout)?;
+    Ok(slots.chunks_exact(BLOCK_BYTES).find_map(identity_of_mark))
+}
+
+fn read_slots<F: DiskFile>(file: &F, layout: Layout) -> io::Result<AlignedBuf> {
+    let mut slots = AlignedBuf::zeroed(MARK_SLOTS as usize * BLOCK_BYTES);
+    let wanted = slots.len();
+    read_blocks(file, &mut slots, layout.data_bytes(), wanted)?;
+    Ok(slots)
 }
 
 /// The damage in a group that is not whole. `None`: the group is only torn, a write that was

@@ -35,6 +35,7 @@ pub fn open_log<D: Disk>(
     let inspection = Inspection {
         dir: &config.dir,
         mapped_below: None,
+        is_salvage: false,
         topic_id: Some(config.topic_id),
         index_interval_bytes: config.index_interval_bytes,
         quorum_epoch,

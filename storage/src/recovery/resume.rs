@@ -17,7 +17,7 @@ use crate::log::known_end::KnownEnd;
 use crate::log::log_writer::{LogWriter, WriterStart};
 use crate::log::scan::read_blocks;
 use crate::log::seal::{
-    SealAt, Spare, SpareInProgress, activate, cut, reuse_spare, seal, write_indexes,
+    SealAt, Spare, activate, cut, largest_spare, reuse_spare, seal, write_indexes,
 };
 use crate::log::segment_index::SegmentIndex;
 use crate::log::state_file::{LOG_IDENTITY_NAME, PARTITION_METADATA_NAME, write_epoch_checkpoint};
@@ -374,7 +374,7 @@ impl<D: Disk> Repair<'_, D> {
         }
         let spare = match left {
             Some(spare) => spare,
-            None => SpareInProgress::new(layout, identity).finish(self.disk, self.dir)?,
+            None => largest_spare(self.disk, self.dir, layout, identity)?,
         };
         activate(self.disk, self.dir, self.found.log_end)?;
         Ok(spare)

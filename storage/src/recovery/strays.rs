@@ -6,8 +6,8 @@ use crate::error::{Operation, StorageError};
 use crate::log::history_file::read_history;
 use crate::log::state_file::{PARTITION_METADATA_NAME, QUORUM_STATE_NAME};
 use crate::segment::{is_first_snapshot, parse_segment_name, parse_snapshot_id};
-use crate::snapshot::info::open_snapshot;
-use quorate_raft::Offset;
+use crate::snapshot::info::{open_snapshot, read_header};
+use quorate_raft::{HistoryId, Offset};
 use std::io;
 use std::path::Path;
 
@@ -19,7 +19,25 @@ pub fn is_log_folder(dir: &Path) -> bool {
     names.iter().any(|name| dir.join(name).exists())
 }
 
-/// Refuses a snapshot of another cluster than `cluster_id`, and a file of `quorate checkpoint`.
+fn history_of<D: Disk>(disk: &D, snapshot: &Path) -> Option<HistoryId> {
+    read_header(disk, snapshot).ok()?.0.history
+}
+
+/// The history that the newest snapshot in `dir` names. A log that has lost the file of its history
+/// must not draw another id, or its own snapshots would look like strays.
+#[doc(hidden)]
+pub fn history_of_snapshots<D: Disk>(disk: &D, dir: &Path) -> Option<HistoryId> {
+    let names = disk.list(dir).ok()?;
+    let snapshots = names
+        .iter()
+        .filter(|name| parse_snapshot_id(name).is_some());
+    snapshots
+        .rev()
+        .find_map(|name| history_of(disk, &dir.join(name)))
+}
+
+/// Refuses a snapshot of another cluster than `cluster_id` or of another history, and a file of
+/// `quorate checkpoint`.
 ///
 /// Such a file looks like a snapshot of Kafka. So it is refused only if the log has a history id,
 /// which Kafka's quorums lack, and has its records without the file.
@@ -37,7 +55,8 @@ pub fn refuse_stray_snapshots<D: Disk>(
     };
     let bases = names.iter().filter_map(|name| parse_segment_name(name));
     let first_base = bases.map(|(base, _)| base).min();
-    let has_id = read_history(disk, dir).is_ok_and(|stored| stored.history.id != 0);
+    let history = read_history(disk, dir).unwrap_or_default().history;
+    let has_id = history.id != 0;
     let mut is_whole = first_base == Some(Offset(0));
     let is_snapshot =
         |name: &&String| !is_first_snapshot(name) && parse_snapshot_id(name).is_some();
@@ -49,6 +68,9 @@ pub fn refuse_stray_snapshots<D: Disk>(
         let why = match (cluster_id, snapshot.cluster_id.as_deref()) {
             (Some(own), Some(other)) if own != other => {
                 format!("it is a snapshot of cluster {other}, and this node belongs to {own}")
+            }
+            _ if has_id && history_of(disk, &path).is_some_and(|its| its != history) => {
+                "it is a snapshot of another history, such as one before a restore".to_owned()
             }
             _ if snapshot.readable_from.is_none() && has_id && is_whole => {
                 "it is an export for Kafka's tools, and the log does not need it".to_owned()

@@ -152,7 +152,8 @@ impl<'a> Walk<'a> {
             return Err(RecoveryError::NoSegments { dir });
         }
         // The checkpoint is written before the first batch of an epoch.
-        if identity.is_some() && self.checkpoint.is_none() && !segments.is_empty() {
+        let needs_checkpoint = identity.is_some() && !self.what.is_salvage;
+        if needs_checkpoint && self.checkpoint.is_none() && !segments.is_empty() {
             return Err(RecoveryError::StateFile(StateFileError::Malformed {
                 path: self
                     .what

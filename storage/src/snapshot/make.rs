@@ -15,6 +15,7 @@ use crate::disk::{Disk, OpenMode, found};
 use crate::error::{Context, Operation, ReadError, StorageError};
 use crate::log::ages::Ages;
 use crate::log::derived::DerivedState;
+use crate::log::history_file::read_history;
 use crate::log::producers::ProducerLimits;
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::segment_index::SegmentIndex;
@@ -322,6 +323,9 @@ impl SnapshotPlan {
             tombstones_from: Some(self.tombstones_from()),
             voters: since.voters.clone(),
             state,
+            history: (read_history(disk, self.index.dir()).ok())
+                .map(|stored| stored.history)
+                .filter(|history| history.id != 0),
         }
     }
 

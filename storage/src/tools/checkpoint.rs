@@ -5,6 +5,7 @@
 //! count from 0, and every batch is of the epoch of the last.
 
 use crate::disk::Disk;
+use crate::disk::file_disk::FILE_MODE;
 use crate::disk::file_disk::FileDisk;
 use crate::segment::{TEMPORARY_SUFFIX, snapshot_name};
 use quorate_format::{
@@ -15,6 +16,7 @@ use quorate_raft::{Epoch, Offset};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::FileExt;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// A snapshot file that is being written. Unless it is finished, nothing of it stays.
@@ -39,9 +41,11 @@ impl CheckpointWriter {
     pub fn create(dir: &Path, end: Offset, epoch: Epoch, last_timestamp: i64) -> io::Result<Self> {
         let name = snapshot_name(end, epoch);
         let temporary = dir.join(format!("{name}{TEMPORARY_SUFFIX}"));
+        let mut options = File::options();
+        options.write(true).create(true).truncate(true);
         let mut writer = Self {
             path: dir.join(name),
-            out: BufWriter::new(File::create(&temporary)?),
+            out: BufWriter::new(options.mode(FILE_MODE).open(&temporary)?),
             temporary,
             epoch,
             last_timestamp,

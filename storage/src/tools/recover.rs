@@ -1,7 +1,8 @@
 //! Reads what a stopped node has, for a quorum that has lost its majority for good.
 
-use crate::disk::file_disk::FileDisk;
-use crate::error::{Context, Operation, RecoveryError};
+use crate::disk::Disk;
+use crate::error::{Context, Operation, RecoveryError, StateFileError};
+use crate::log::log_start::{LOG_START_NAME, LogStart};
 use crate::log::producers::ProducerLimits;
 use crate::log::state_file::{read_quorum_state, read_quorum_voters};
 use crate::log::voter_sets::LoggedSet;
@@ -30,29 +31,45 @@ pub struct Survivor {
 }
 
 /// Reads the log in `dir` and changes nothing.
-pub(crate) fn read_survivor(dir: &Path) -> Result<(Survivor, Found), RecoveryError> {
+pub(crate) fn read_survivor<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    is_salvage: bool,
+) -> Result<(Survivor, Found), RecoveryError> {
     std::fs::read_dir(dir).during(Operation::List, dir)?;
-    let election = read_quorum_state(&FileDisk, dir)?.unwrap_or_default();
+    let election = read_quorum_state(disk, dir)?;
     let inspection = Inspection {
         dir,
         mapped_below: None,
+        is_salvage,
         topic_id: None,
         index_interval_bytes: 4096,
-        quorum_epoch: election.epoch,
+        quorum_epoch: election.map_or(Epoch(i32::MAX), |election| election.epoch),
         producers: ProducerLimits::default(),
     };
-    let directory = read_directory(&FileDisk, &inspection)?;
-    let found: Found = match trust(&FileDisk, &inspection, &directory) {
+    let directory = read_directory(disk, &inspection)?;
+    let newest = directory
+        .snapshots
+        .last()
+        .map(|snapshot| snapshot.id.offset);
+    let knows_start = LogStart::read(disk, dir)?.is_some() || !directory.segments.is_empty();
+    if let Some(log_start) = newest.filter(|end| *end > Offset(0) && !knows_start) {
+        // Only the file of the log's start says that the snapshot is the whole log.
+        let path = dir.join(LOG_START_NAME);
+        let reason = format!("the log begins at offset {log_start}, and no file says so");
+        return Err(StateFileError::Malformed { path, reason }.into());
+    }
+    let found: Found = match trust(disk, &inspection, &directory) {
         Some(found) => found,
-        None => inspect(&FileDisk, &inspection, directory, None, &mut |_, _| {})?,
+        None => inspect(disk, &inspection, directory, None, &mut |_, _| {})?,
     };
     let survivor = Survivor {
         dir: dir.to_path_buf(),
-        quorum_epoch: election.epoch,
+        quorum_epoch: election.map_or(found.end_epoch, |election| election.epoch),
         last_epoch: found.end_epoch,
         log_end: found.log_end,
         voters: newest_voters(&found).pop(),
-        configured: read_quorum_voters(&FileDisk, dir)?,
+        configured: read_quorum_voters(disk, dir)?,
     };
     Ok((survivor, found))
 }

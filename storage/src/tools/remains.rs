@@ -8,17 +8,18 @@ use crate::disk::found;
 use crate::error::{Context, Operation, ReadError, RecoveryError, StorageError};
 use crate::log::history_file::read_history;
 use crate::log::segment_index::SegmentIndex;
-use crate::log::state_file::read_voter_holders;
+use crate::log::state_file::{PARTITION_METADATA_NAME, read_voter_holders};
 use crate::log::voter_sets::LoggedSet;
 use crate::recovery::found::Found;
 use crate::recovery::resume::newest_voters;
 use crate::snapshot::check::check_batches;
 use crate::tools::recover::{Survivor, read_survivor};
+use crate::tools::salvage::Without;
 use quorate_format::{BatchHeader, batches};
 use quorate_raft::{
     DirectoryId, Epoch, FIRST_LEADER_END, Holder, Offset, OffsetAndEpoch, StoredHistory,
 };
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// One line: the offset at which a recovered log began, and the folder of the log before it.
@@ -40,6 +41,8 @@ pub struct Remains {
     pub holders: Vec<Holder>,
     /// The history of the log, and how much of it the node knew to be committed.
     pub history: StoredHistory,
+    /// The small files that were left out.
+    pub damaged: Vec<PathBuf>,
     pub(super) found: Found,
 }
 
@@ -67,14 +70,17 @@ impl Remains {
     }
 
     fn read_folder(dir: &Path, own: DirectoryId) -> Result<Self, RecoveryError> {
-        let (mut survivor, found) = read_survivor(dir)?;
+        let mut disk = Without::default();
+        let (mut survivor, found) = disk.read(|disk| read_survivor(disk, dir, true))?;
+        let history = disk.read(|disk| Ok(read_history(disk, dir)?))?;
         leave_out_forced_voter(&mut survivor, &found);
         Ok(Self {
             survivor,
             recovered: None,
             // A damaged list proves nothing, like a missing one.
             holders: read_voter_holders(&FileDisk, dir, own).unwrap_or_default(),
-            history: read_history(&FileDisk, dir)?,
+            history,
+            damaged: disk.0,
             found,
         })
     }
@@ -157,7 +163,8 @@ impl Remains {
     /// Whether a node has ever opened the folder, or `quorate format` has made it.
     #[must_use]
     pub fn is_log(&self) -> bool {
-        self.found.has_partition_metadata
+        let is_damaged = |path: &PathBuf| path.ends_with(PARTITION_METADATA_NAME);
+        self.found.has_partition_metadata || self.damaged.iter().any(is_damaged)
     }
 
     /// About the size of a copy of the records.

@@ -36,6 +36,8 @@ pub struct Successor<'a> {
     pub voter: LoggedVoter,
     /// The id of the cluster, if the node knows it.
     pub cluster_id: Option<&'a str>,
+    /// The id of the topic, for a log whose file of it is damaged.
+    pub topic_id: [u8; 16],
 }
 
 impl Successor<'_> {
@@ -92,7 +94,8 @@ impl Successor<'_> {
         let kept = self.kept();
         let folder = kept.file_name().unwrap_or_default().display();
         let line = format!("{} {folder}\n", self.start.offset);
-        let topic_id = read_partition_metadata(&FileDisk, self.dir)?.unwrap_or_default();
+        let topic_id = read_partition_metadata(&FileDisk, self.dir).ok().flatten();
+        let topic_id = topic_id.unwrap_or(self.topic_id);
         for (name, content) in [
             (RECOVERED_NAME, line.into_bytes()),
             (PARTITION_METADATA_NAME, encode_partition_metadata(topic_id)),

@@ -216,8 +216,7 @@ impl Log {
                         Damage::ZeroedSector { .. } | Damage::CopiedBlock { .. }
                     )
             }
-            // Another digit, in a file without a checksum.
-            Outcome::Wrong => kind == "quorum-state" && matches!(damage, Damage::Bit { .. }),
+            Outcome::Wrong => false,
         }
     }
 }

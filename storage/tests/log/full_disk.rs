@@ -244,6 +244,20 @@ fn a_log_that_waits_for_room_can_be_closed_and_keeps_all_that_is_flushed() {
 }
 
 #[test]
+fn a_start_with_only_the_reserve_takes_a_small_segment() {
+    let (disk, mut driver) = nearly_full(16 * 1024);
+    roll_once(&mut driver);
+    let end = driver.writer.flushed_end();
+    drop(driver);
+    // Even what the cut of the active segment gives back is taken.
+    disk.limit_room(Some(disk.used_room() - SEGMENT));
+    let opened = open(&disk, config(SEGMENT)).unwrap().opened;
+    assert_eq!(opened.log_end, end);
+    let bytes = disk.content(&log_path(end.0)).unwrap().len() as u64;
+    assert!(bytes <= RESERVE / 2, "{bytes}");
+}
+
+#[test]
 fn a_start_without_room_names_the_bytes_and_leaves_the_log_as_it_is() {
     let (disk, mut driver) = nearly_full(16 * 1024);
     roll_once(&mut driver);

@@ -133,6 +133,17 @@ const DAMAGE: &[Damage] = &[
         "quorum-state",
         |b| *b = replaced(b, "\"leaderEpoch\":2", "\"leaderEpoch\":1"),
         0,
+        &["quorum-state is malformed", "checksum"],
+    ),
+    (
+        "quorum-state",
+        |b| {
+            // As Kafka writes it, without a checksum.
+            b.truncate(b.iter().rposition(|byte| *byte == b',').unwrap());
+            b.push(b'}');
+            *b = replaced(b, "\"leaderEpoch\":2", "\"leaderEpoch\":1");
+        },
+        0,
         &["records of epoch 2", "quorum-state file ends at epoch 1"],
     ),
     (

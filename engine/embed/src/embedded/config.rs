@@ -125,6 +125,14 @@ impl Config {
         self.set("quorum.founding", "all")
     }
 
+    /// Gives the quorum a name, such as `production`. An empty first voter then follows no quorum
+    /// with another name, whatever addresses it lists. Call it on all nodes.
+    ///
+    /// It sets `quorum.name`.
+    pub fn name(self, name: &str) -> Self {
+        self.set("quorum.name", name)
+    }
+
     /// As [`format_if_empty`](Self::format_if_empty), but the log begins with a file of
     /// `quorate snapshot save`. Each first voter of the new quorum needs the same file.
     pub fn restore_if_empty(self, backup: impl AsRef<Path>) -> Self {

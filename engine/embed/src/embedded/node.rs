@@ -7,7 +7,7 @@ use crate::machine::file_system::FileSystem;
 use quorate_client::{Client, ClientOptions, ListenerKind};
 use quorate_raft::Endpoint;
 use quorate_state::driver::{Applier, Call, Calls, Promise, Spec, may_wait, panic_text};
-use quorate_state::{Applied, Error, Pending, Proposal, StateMachine, Status};
+use quorate_state::{Applied, Error, Health, Pending, Proposal, StateMachine, Status};
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{Ordering, fence};
@@ -159,6 +159,12 @@ impl<S: StateMachine> Node<S> {
     #[must_use]
     pub fn status(&self) -> Status {
         self.handle.life.link.progress.status()
+    }
+
+    /// The health of [`status`](Self::status), for a caller that asks often.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        self.handle.life.link.progress.health()
     }
 
     /// The address at which other nodes reach this one, as `host:port`. After port 0 in

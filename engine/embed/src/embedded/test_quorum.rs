@@ -22,10 +22,11 @@ pub struct TestQuorum<S: StateMachine> {
 }
 
 impl<S: StateMachine> TestQuorum<S> {
-    /// Starts `voters` nodes, each with a result of `state`. Calls wait for the first leader.
+    /// Starts `voters` nodes, each with a result of `state`. Returns when the quorum has begun.
     ///
     /// # Errors
     /// [`Error::Setup`] unless there are 1 to 15 voters, or if a node cannot start.
+    /// [`Error::Unavailable`] if the quorum has not begun after 10 s.
     pub fn start(voters: usize, state: impl FnMut() -> S) -> Result<Self, Error> {
         Self::start_with(voters, state, |config| config)
     }
@@ -72,6 +73,11 @@ impl<S: StateMachine> TestQuorum<S> {
         let states: Vec<S> = (0..voters).map(|_| state()).collect();
         for (config, state) in quorum.configs.iter().zip(states).rev() {
             quorum.nodes.insert(0, Node::start(config.clone(), state)?);
+        }
+        // Until then it needs all voters, so a test could not stop one.
+        let reads = Vec::from_iter(quorum.nodes.iter().map(|node| node.read(|_| ())));
+        for read in reads {
+            read.wait()?;
         }
         Ok(quorum)
     }

@@ -34,7 +34,8 @@ impl Risk {
     fn text(self) -> &'static str {
         match self {
             Self::Container => {
-                "the data goes with the container. To keep acknowledged records, mount a volume there"
+                "the data goes with the container. To keep acknowledged records, mount a volume \
+                 there"
             }
             Self::Memory => {
                 "the data is in memory, so a reboot loses acknowledged records. To keep them, use \

@@ -10,8 +10,9 @@ use quorate_config::meta_properties::{FROM_QUORUM, write_durably};
 use quorate_config::{ServerConfig, uuid};
 use quorate_observe::clock::Clock;
 use quorate_security::demand_rules;
-use quorate_storage::{OFFSET_GAP, lock_dir, switch_copy_on_write_off};
+use quorate_storage::{OFFSET_GAP, is_log_folder, lock_dir, switch_copy_on_write_off};
 use std::fs::{self, DirBuilder};
+use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
@@ -31,6 +32,15 @@ pub(crate) fn format_if_empty(
     if config.knows_only_itself() {
         let config = config.path.clone();
         return Err(FormatError::OnlyItself { config }.into());
+    }
+    if is_log_folder(dir) {
+        let text = format!(
+            "{} is the folder of a log. Name the directory above it",
+            dir.display()
+        );
+        return Err(ServerError::os("use this directory")(io::Error::other(
+            text,
+        )));
     }
     FileSystem::check_parent(dir, takes_any)?;
     ports::check_free(config)?;

@@ -4,8 +4,8 @@ use crate::start::error::ServerError;
 use quorate_problems::rejected::history_name;
 use quorate_raft::{DirectoryId, ElectionState, HistoryWrite, Holder, NodeId, StoredHistory};
 use quorate_storage::{
-    FileDisk, LogConfig, OpenedLog, open_log, open_quorum_state, read_disk_id, read_history,
-    read_log_version, read_voter_holders, write_history,
+    FileDisk, LogConfig, OpenedLog, history_of_snapshots, open_log, open_quorum_state,
+    read_disk_id, read_history, read_log_version, read_voter_holders, write_history,
 };
 use std::path::Path;
 
@@ -30,7 +30,10 @@ impl Opened {
         voters: &[NodeId],
     ) -> Result<Self, ServerError> {
         let dir = config.dir.clone();
-        let history = read_history(&FileDisk, &dir)?;
+        let mut history = read_history(&FileDisk, &dir)?;
+        if history.history.id == 0 {
+            history.history = history_of_snapshots(&FileDisk, &dir).unwrap_or(history.history);
+        }
         let election = open_quorum_state(&FileDisk, &dir, id, voters)?;
         let log = open_log(FileDisk, config, election.epoch)?;
         tracing::info!(end_offset = %log.log_end, "log opened: {}", log.report);

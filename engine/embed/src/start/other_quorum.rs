@@ -1,7 +1,8 @@
 //! Refuses the directory of another quorum before the log is opened.
 //!
 //! A running node notices this too, but only from the voters in its own log. A directory with a
-//! quorum of one has none to ask, and would serve its records at this node's address.
+//! quorum of one has none to ask, and would serve its records at this node's address. A directory
+//! that is where its log has it belongs here, and the list is out of date.
 
 use super::error::ServerError;
 use crate::loops::raft_loop::LoopError;
@@ -10,7 +11,9 @@ use quorate_config::ServerConfig;
 use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_net::raft_wire::ENDPOINT_TYPE_CONTROLLER;
 use quorate_raft::{Endpoint, NodeId};
+use quorate_replica::replica::voters_record;
 use quorate_security::ClientSecurity;
+use quorate_storage::{FileDisk, voters_of_damaged_log};
 use quorate_wire::describe_cluster::DescribeClusterRequest;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::BTreeSet;
@@ -52,11 +55,25 @@ pub(super) fn refuse_other_quorum(
             None => {}
         }
     }
-    if voters.is_empty() || 2 * voters.len() < listed.len() {
+    if voters.is_empty() || 2 * voters.len() < listed.len() || is_in_its_place(config) {
         return Ok(());
     }
     let cluster_id = cluster_id.to_owned();
     Err(LoopError::WrongCluster { cluster_id, voters }.into())
+}
+
+/// Whether the log has this node at its present address. An only voter that lists others may still
+/// be left over from a trial on this machine.
+fn is_in_its_place(config: &ServerConfig) -> bool {
+    let listener = config.raft_listener();
+    let sets = voters_of_damaged_log(&FileDisk, &config.topic_dir());
+    let newest = sets.iter().max_by_key(|set| set.offset);
+    let Some(record) = newest.and_then(|set| voters_record(&listener.name, set)) else {
+        return false;
+    };
+    let own = record.voters.get(config.node_id);
+    own.is_some_and(|own| own.endpoint == listener.advertised)
+        && (record.voters.voters().len() > 1 || config.voters.is_empty())
 }
 
 fn cluster_at(endpoint: &Endpoint, security: &ClientSecurity) -> Option<String> {

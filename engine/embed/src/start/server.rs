@@ -17,7 +17,7 @@ use crate::start::other_quorum::refuse_other_quorum;
 use crate::start::placement::{Placement, spawn};
 use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::security::{open_guard, start_reloader};
-use crate::start::warnings::warn_of_setup;
+use crate::start::warnings::{warn_of_other_name, warn_of_setup};
 use quorate_raft::{
     DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Raft,
     ReplicaKey, StoredState, VotersRecord, start_id,
@@ -173,11 +173,20 @@ fn check_file_size_limit(needed: u64) -> Result<(), ServerError> {
     }
 }
 
+/// Segments are allocated ahead, so the default size must not fill a small volume.
+fn segment_bytes(config: &ServerConfig) -> u64 {
+    let volume = rustix::fs::statvfs(&config.log_dir).ok();
+    let volume = volume.filter(|_| !config.sets_segment_bytes());
+    let half = volume.map(|volume| volume.f_blocks.saturating_mul(volume.f_frsize) / 2);
+    let bytes = segment_bytes_within(half, config.segment_bytes);
+    segment_bytes_within(config.log_bytes_max, bytes)
+}
+
 fn log_config(config: &ServerConfig) -> LogConfig {
     LogConfig {
         dir: config.topic_dir(),
         topic_id: config.topic_id,
-        segment_bytes: segment_bytes_within(config.log_bytes_max, config.segment_bytes),
+        segment_bytes: segment_bytes(config),
         group_bytes_max: config.group_bytes_max,
         index_interval_bytes: 4096,
         producers: config.producers,
@@ -420,6 +429,7 @@ impl Node {
         let introduction = introduction.map_err(random_failed)?;
         let first = quorate_storage::read_first_batch(&FileDisk, &opened.log.index);
         let random = random_u64().map_err(random_failed)?;
+        warn_of_other_name(&self.config, opened.history.name);
         let state = StoredState {
             start_epoch: Some(opened.log.start_epoch),
             voters,
@@ -428,6 +438,7 @@ impl Node {
             process: Some((introduction.clone(), opened.holders)),
             may_lead: !self.guard.is_locked(),
             founding: self.founding(),
+            name: self.config.quorum_name().map(quorate_raft::hash_of_name),
             has_new_addresses: (self.state.as_ref()).is_some_and(|end| end.has_new_addresses),
             notices_silence: self.config.is_fetch_timeout_adaptive(),
             ..StoredState::plain(opened.election, log_state)

@@ -1,5 +1,6 @@
 //! Warnings at the start: the node can run, but hardly as the operator wants it.
 
+use crate::machine::file_modes::warn_of_readable_records;
 use crate::machine::mount::warn_of_barriers;
 use crate::machine::own_address::warn_of_own_address;
 use crate::start::security::warn_of_plain_listeners;
@@ -10,7 +11,11 @@ pub(super) fn warn_of_setup(config: &ServerConfig, is_embedded: bool) {
         warn_of_listeners(config);
     }
     warn_of_plain_listeners(config);
-    warn_of_own_address(config);
+    // Such a node says for whom it waits, and the name of a container resolves late.
+    if !config.founds_with_all() {
+        warn_of_own_address(config);
+    }
+    warn_of_readable_records(&config.log_dir, &config.topic_dir());
     warn_of_barriers(&[&config.log_dir, &config.topic_dir()]);
 }
 
@@ -19,6 +24,18 @@ fn warn_of_listeners(config: &ServerConfig) {
         tracing::warn!(
             "this voter has no client listener: while it leads, clients cannot append or read. Add \
              one to listeners"
+        );
+    }
+}
+
+/// `stored` is the hash of the name that the log's quorum has, or 0.
+pub(super) fn warn_of_other_name(config: &ServerConfig, stored: u64) {
+    let differs = |name: &&str| stored != 0 && quorate_raft::hash_of_name(name) != stored;
+    if let Some(name) = config.quorum_name().filter(differs) {
+        tracing::warn!(
+            "{} belongs to a quorum with another name than {name:?}, and the node stays in that \
+             quorum. Correct the name, or use an empty directory",
+            config.log_dir.display()
         );
     }
 }

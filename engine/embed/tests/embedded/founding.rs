@@ -91,3 +91,12 @@ fn voters_that_wait_for_all_begin_no_second_quorum() {
     assert_eq!(count(&emptied), 1);
     assert!(!emptied.status().is_voter);
 }
+
+#[test]
+fn a_test_quorum_can_lose_any_node_at_once() {
+    for lost in [1, 2, 3] {
+        let quorum = TestQuorum::start(3, || counter(None)).unwrap();
+        quorum.node(lost).stop().wait().unwrap();
+        assert_eq!(add(quorum.node(lost % 3 + 1)), 1);
+    }
+}

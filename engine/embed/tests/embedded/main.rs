@@ -4,6 +4,7 @@ mod bad_input;
 mod compacted;
 mod examples;
 mod founding;
+mod names;
 mod partitions;
 mod proposals;
 mod quorum;

@@ -1,7 +1,7 @@
 //! Voters that come, go, lose their disk or get a new version.
 
 use crate::quorum::{Counter, Quorum, add, count, counter, until};
-use quorate_engine::{Config, Node, Proposal};
+use quorate_engine::{Config, Fault, Node, Proposal};
 use std::time::Duration;
 
 #[tokio::test]
@@ -108,8 +108,26 @@ async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
     let emptied = quorum.start(0, None);
     assert_eq!(count(&emptied), total);
     assert!(!emptied.status().is_voter);
+    let uncounted = |node: &Node<Counter>| node.status().health.uncounted_voters;
+    until("the leader and the node to name it", || {
+        let leader = others.iter().find(|node| node.status().leads)?;
+        (uncounted(leader) == 1 && uncounted(&emptied) == 1).then_some(())
+    });
+    assert_eq!(
+        (emptied.health().fault, emptied.health().is_current),
+        (None, true)
+    );
     reassign().await;
     until("its vote", || emptied.status().is_voter.then_some(()));
+    until("a whole quorum", || {
+        (others
+            .iter()
+            .chain([&emptied])
+            .map(uncounted)
+            .sum::<usize>()
+            == 0)
+            .then_some(())
+    });
 }
 
 #[test]
@@ -182,4 +200,69 @@ fn a_rolling_restore_begins_one_quorum_and_a_repeated_one_begins_none() {
         nodes[0].status().leader.is_none().then_some(())
     });
     assert_no_quorum(&[1, 2].map(restore));
+}
+
+/// Nodes 1 and 2 have never run at the same time, so the voters are still fixed.
+#[test]
+fn an_emptied_voter_that_joins_elects_nobody() {
+    let quorum = Quorum::of(3);
+    let (first, second) = (quorum.start(0, None), quorum.start(1, None));
+    assert_eq!((add(&first), count(&second)), (1, 1));
+    drop(second);
+    // The leader must have missed node 1 before node 2 comes.
+    until("the loss of the majority", || first.health().fault);
+    until("the loss of the leader", || {
+        first.status().leader.is_none().then_some(())
+    });
+    let third = quorum.start(2, None);
+    assert_eq!(
+        until("a commit", || third.propose("+1").wait().ok()).output,
+        2
+    );
+    drop((first, third));
+    std::fs::remove_dir_all(quorum.dir(2)).unwrap();
+    let config = Config::join(quorum.dir(2), 2, &quorum.address(2), &quorum.voters());
+    let joined = Node::start(config.format_if_empty(), counter(None)).unwrap();
+    let nodes = [quorum.start(1, None), joined];
+    assert_no_quorum(&nodes);
+    assert_eq!(nodes[0].health().fault, Some(Fault::NoLeader));
+    let _whole = quorum.start(0, None);
+    assert_eq!(
+        until("a read", || nodes[0].read(|state| state.count).wait().ok()),
+        2
+    );
+}
+
+#[tokio::test]
+async fn a_first_voter_that_never_came_is_replaced() {
+    let quorum = Quorum::of(3);
+    let (first, second) = (quorum.start(0, None), quorum.start(1, None));
+    let config = Config::join(quorum.dir(3), 3, &quorum.address(3), &quorum.address(0));
+    let later = Node::start(config.format_if_empty(), counter(None)).unwrap();
+    assert_eq!(add(&later), 1);
+    let mut client = second.client().await.unwrap();
+    client.reassign_voters(Some(&[0, 1, 3])).await.unwrap();
+    until("the new voters", || {
+        (later.status().voters == [0, 1, 3]).then_some(())
+    });
+    drop(first);
+    assert_eq!(add(&later), 2);
+}
+
+#[test]
+fn voters_that_all_get_new_addresses_find_each_other() {
+    let (quorum, moved) = (Quorum::of(3), Quorum::of(3));
+    let start = |id: u16, at: &Quorum| {
+        let config = Config::new(quorum.dir(id), id.into(), &at.voters());
+        Node::start(config.format_if_empty().found_with_all(), counter(None)).unwrap()
+    };
+    for (round, at) in [(1, &quorum), (2, &moved)] {
+        let nodes = [0, 1, 2].map(|id| start(id, at));
+        assert_eq!(
+            until("a read", || nodes[0].read(|state| state.count).wait().ok()),
+            round - 1
+        );
+        assert_eq!(add(&nodes[0]), round);
+        nodes.iter().for_each(|node| assert_eq!(count(node), round));
+    }
 }

@@ -1,7 +1,7 @@
 //! One call, in gRPC or JSON: its requests come from a body of HTTP, and its replies go into one.
 
 use super::budget::{Account, Charge, FREE_BYTES, Pool, STALL};
-use super::member::Member;
+use super::member::{Member, unavailable};
 use crate::api::error::{Error, INTERNAL, Result};
 use crate::api::framing::{Format, Framer};
 use crate::api::reply::Reply;
@@ -145,7 +145,11 @@ impl Call {
     pub async fn interrupted(&self) -> Error {
         let [mut cut_off, mut stopping] =
             [&self.member.is_cut_off, &self.member.is_stopping].map(|flag| flag.subscribe());
+        let mut stuck = self.member.stuck.subscribe();
         tokio::select! {
+            Ok(Some(fault)) = async { stuck.wait_for(Option::is_some).await.map(|one| *one) } => {
+                unavailable(fault)
+            }
             _ = cut_off.wait_for(|is_set| *is_set), if self.needs_leader => Error::NO_LEADER,
             _ = stopping.wait_for(|is_set| *is_set) => Error::STOPPED,
         }

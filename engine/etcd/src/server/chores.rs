@@ -6,6 +6,7 @@ use crate::api::messages::{MemberInfo, Revision};
 use crate::state::machine::Question;
 use crate::state::store::{Announcement, Command};
 use prost::Message;
+use quorate_engine::{Fault, Health};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,6 +16,8 @@ use tokio::time::sleep;
 const TICK: Duration = Duration::from_millis(100);
 /// Streams that need a leader end after this time without one.
 const CUT_OFF_AFTER: Duration = Duration::from_secs(3);
+/// An election takes less.
+const STUCK_AFTER: Duration = Duration::from_secs(2);
 const EXPIRIES_PER_TICK: usize = 2000;
 
 /// The history that automatic compaction keeps.
@@ -77,7 +80,7 @@ async fn announce_once(member: &Member) -> Result<()> {
 }
 
 async fn follow_leader(member: Arc<Member>) {
-    let (mut led_at, mut epoch) = (Instant::now(), 0);
+    let (mut led_at, mut current_at, mut epoch) = (Instant::now(), Instant::now(), 0);
     loop {
         let status = member.node.status();
         if status.leader.is_some() {
@@ -90,6 +93,17 @@ async fn follow_leader(member: Arc<Member>) {
         member
             .is_cut_off
             .send_if_modified(|known| std::mem::replace(known, is_cut_off) != is_cut_off);
+        let of_disk = |fault: &Fault| matches!(fault, Fault::DiskFull | Fault::DiskStalled);
+        let Health {
+            fault, is_current, ..
+        } = status.health;
+        current_at = if is_current {
+            Instant::now()
+        } else {
+            current_at
+        };
+        let stuck = fault.filter(|fault| of_disk(fault) && current_at.elapsed() > STUCK_AFTER);
+        (member.stuck).send_if_modified(|known| std::mem::replace(known, stuck) != stuck);
         sleep(TICK).await;
     }
 }

@@ -2,16 +2,15 @@
 
 use super::budget::Charge;
 use super::call::{Answer, Call, Sink};
+use super::effects::reply;
+use super::rehearsal::rehearse;
 use crate::api::checks::check;
-use crate::api::error::{Error, Result, UNIMPLEMENTED};
-use crate::api::framing::Format;
+use crate::api::error::{Error, Result, UNIMPLEMENTED, UNKNOWN};
 use crate::api::messages::{
-    DeleteRequest, DeleteResponse, Done, Header, Op, PutRequest, RangeRequest, RangeResponse,
-    Revision, TxnRequest, TxnResponse, order, sort,
+    DeleteRequest, Op, PutRequest, RangeRequest, Revision, TxnRequest, order, sort,
 };
-use crate::api::reply::{Field, Reply};
-use crate::state::keys::Entry;
-use crate::state::range::{Found, Shown};
+use crate::state::keys::{Entry, Steps};
+use crate::state::range::Found;
 use crate::state::txn::{self, Effect, Outcome};
 use prost::Message;
 
@@ -19,11 +18,11 @@ use prost::Message;
 const STREAM_BYTES: i64 = 512 << 10;
 
 pub async fn range(call: &Call, request: RangeRequest) -> Result<Answer> {
-    answer(call, read(call, &request).await?).await
+    answer(call, read(call, &request).await?, None).await
 }
 
 pub async fn put(call: &Call, request: PutRequest) -> Result<Answer> {
-    answer(call, run_put(call, request).await?).await
+    answer_write(call, run_put(call, request).await?).await
 }
 
 pub async fn run_put(call: &Call, request: PutRequest) -> Result<Outcome> {
@@ -35,7 +34,8 @@ pub async fn run_put(call: &Call, request: PutRequest) -> Result<Outcome> {
 
 pub async fn delete(call: &Call, request: DeleteRequest) -> Result<Answer> {
     check_write(call, Op::Delete(&request), &request)?;
-    answer(
+    rehearse(call, Op::Delete(&request)).await?;
+    answer_write(
         call,
         call.member
             .propose(|command| command.delete = Some(request.into()))
@@ -45,7 +45,7 @@ pub async fn delete(call: &Call, request: DeleteRequest) -> Result<Answer> {
 }
 
 pub async fn compact(call: &Call, request: Revision) -> Result<Answer> {
-    answer(
+    answer_write(
         call,
         call.member
             .propose(|command| command.compact = Some(request))
@@ -55,18 +55,28 @@ pub async fn compact(call: &Call, request: Revision) -> Result<Answer> {
 }
 
 pub async fn txn(call: &Call, request: TxnRequest) -> Result<Answer> {
-    answer(call, run_txn(call, request).await?).await
+    let writes = reads_of(&request).is_none();
+    let outcome = run_txn(call, request).await?;
+    match writes {
+        true => answer_write(call, outcome).await,
+        false => answer(call, outcome, None).await,
+    }
+}
+
+/// Whether a Txn needs a linearizable read. `None`: it has more than Ranges.
+fn reads_of(request: &TxnRequest) -> Option<bool> {
+    let mut ops = request.success.iter().chain(&request.failure);
+    ops.try_fold(false, |is_linearizable, one| match one.op() {
+        Some(Op::Range(range)) => Some(is_linearizable || !range.serializable),
+        _ => None,
+    })
 }
 
 pub async fn run_txn(call: &Call, request: TxnRequest) -> Result<Outcome> {
     check_write(call, Op::Txn(&request), &request)?;
-    let mut ops = request.success.iter().chain(&request.failure);
-    let reads = ops.try_fold(false, |is_linearizable, one| match one.op() {
-        Some(Op::Range(range)) => Some(is_linearizable || !range.serializable),
-        _ => None,
-    });
-    match reads {
+    match reads_of(&request) {
         None => {
+            rehearse(call, Op::Txn(&request)).await?;
             return call
                 .member
                 .propose(|command| command.txn = Some(request.into()))
@@ -140,7 +150,8 @@ pub async fn range_stream(call: Call, request: RangeRequest, sink: Sink) -> Resu
 
 /// The revision of the store, and the result of a Range.
 pub async fn find(call: &Call, request: &RangeRequest) -> Result<(i64, Found, Charge)> {
-    let (outcome, charge) = complete(call, read(call, request).await?, |outcome| outcome).await?;
+    let (outcome, charge) =
+        complete(call, read(call, request).await?, None, |outcome| outcome).await?;
     let Effect::Range(found) = outcome.effect else {
         unreachable!("a Range finds keys")
     };
@@ -163,10 +174,12 @@ async fn read(call: &Call, request: &RangeRequest) -> Result<Outcome> {
     )
 }
 
-/// Carries out what is left of a long outcome, and `then`, on another thread.
+/// Carries out what is left of a long outcome, and `then`, on another thread. Without `steps`,
+/// its Ranges have the usual limit.
 async fn complete<T: Send + 'static>(
     call: &Call,
     mut outcome: Outcome,
+    mut steps: Option<Steps>,
     then: impl FnOnce(Outcome) -> T + Send + 'static,
 ) -> Result<(T, Charge)> {
     if !outcome.is_long() {
@@ -175,7 +188,7 @@ async fn complete<T: Send + 'static>(
     let bytes = |outcome: &Outcome| outcome.keys() * size_of::<Entry>();
     let work = (bytes(&outcome), move || {
         outcome
-            .complete(&mut None)
+            .complete(&mut steps)
             .map(|()| (bytes(&outcome), then(outcome)))
     });
     let ((needed, result), mut charge) = call.scan(work.0, work.1).await?;
@@ -183,71 +196,21 @@ async fn complete<T: Send + 'static>(
     Ok((result, charge))
 }
 
-pub async fn answer(call: &Call, outcome: Outcome) -> Result<Answer> {
+/// The write is committed, so no limit may refuse it. The store can have grown since the rehearsal.
+pub async fn answer_write(call: &Call, outcome: Outcome) -> Result<Answer> {
+    const STORED: &str = "the write is stored, but its response has more than 2 GiB";
+    let answer = answer(call, outcome, Some(Steps(usize::MAX))).await?;
+    match i32::try_from(answer.0.bytes()) {
+        Ok(_) => Ok(answer),
+        Err(_) => Err(Error::new(UNKNOWN, STORED)),
+    }
+}
+
+async fn answer(call: &Call, outcome: Outcome, steps: Option<Steps>) -> Result<Answer> {
     let (format, header) = (call.format, call.member.header(outcome.revision));
-    let (reply, charge) = complete(call, outcome, move |outcome| {
+    let (reply, charge) = complete(call, outcome, steps, move |outcome| {
         reply(format, header, outcome.effect)
     })
     .await?;
     Ok(Answer(reply, charge))
-}
-
-fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
-    let with_keys = |reply: Reply, field, entries, shown: Shown| {
-        reply.with_items(field, entries, move |entry| shown.of(entry))
-    };
-    match effect {
-        Effect::None | Effect::Put(None) => Reply::of(format, &Done { header }),
-        Effect::Put(Some(old)) => with_keys(
-            Reply::of(format, &Done { header }),
-            Field::One(2, "prev_kv"),
-            vec![old],
-            Shown::All,
-        ),
-        Effect::Range(found) => {
-            let head = Reply::of(
-                format,
-                &RangeResponse {
-                    header,
-                    kvs: Vec::new(),
-                    more: found.more,
-                    count: found.count,
-                },
-            );
-            with_keys(head, Field::Many(2, "kvs"), found.entries, found.shown)
-        }
-        Effect::Delete(deleted, old) => {
-            let head = Reply::of(
-                format,
-                &DeleteResponse {
-                    header,
-                    deleted,
-                    prev_kvs: Vec::new(),
-                },
-            );
-            with_keys(head, Field::Many(3, "prev_kvs"), old, Shown::All)
-        }
-        Effect::Txn(succeeded, all) => {
-            let inner = all.into_iter().map(|Outcome { revision, effect }| {
-                let (tag, name, revision) = match effect {
-                    Effect::Put(_) => (2, "response_put", revision),
-                    Effect::Delete(..) => (3, "response_delete_range", revision),
-                    Effect::Txn(..) => (4, "response_txn", 0),
-                    _ => (1, "response_range", revision),
-                };
-                let header = Header {
-                    revision,
-                    ..Header::default()
-                };
-                reply(format, Some(header), effect).inside(tag, name)
-            });
-            let head = TxnResponse {
-                header,
-                succeeded,
-                responses: Vec::new(),
-            };
-            Reply::of(format, &head).with_replies(Field::Many(3, "responses"), inner.collect())
-        }
-        Effect::Deferred(_) => unreachable!("the outcome is complete"),
-    }
 }

@@ -30,7 +30,7 @@ pub async fn grant(call: &Call, GrantRequest { ttl, id }: GrantRequest) -> Resul
 }
 
 pub async fn revoke(call: &Call, lease: LeaseId) -> Result<Answer> {
-    kv::answer(
+    kv::answer_write(
         call,
         call.member
             .propose(|command| command.revoke = Some(lease))

@@ -12,23 +12,23 @@ use crate::api::messages::{
 };
 use crate::state::backup;
 use prost::Message;
+use quorate_engine::{Fault, Status};
 use std::hash::Hasher;
 use std::io::{self, BufWriter, Write};
 
-/// The quota is an alarm of each member for as long as the store is full.
-pub fn alarms(member: &Member) -> Vec<Alarm> {
-    let store = &member.machine.lock().store;
-    let full = Alarm {
+/// It lasts for as long as the store or the disk is full.
+fn own_alarm(member: &Member) -> Option<Alarm> {
+    let is_full = member.machine.lock().store.bytes() >= member.limits.quota;
+    (is_full || member.health().is_disk_full).then_some(Alarm {
         member_id: member.info.id,
         alarm: alarm::NOSPACE,
-    };
-    store
-        .cluster
-        .alarms
-        .iter()
-        .cloned()
-        .chain((store.bytes() >= member.limits.quota).then_some(full))
-        .collect()
+    })
+}
+
+pub fn alarms(member: &Member) -> Vec<Alarm> {
+    let mut alarms = member.machine.lock().store.cluster.alarms.clone();
+    alarms.extend(own_alarm(member).filter(|own| !alarms.contains(own)));
+    alarms
 }
 
 pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer> {
@@ -44,10 +44,11 @@ pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer> {
     } else {
         Error::new(UNIMPLEMENTED, "only the alarm NOSPACE can be raised")
             .unless(action == action::DEACTIVATE || named.alarm == alarm::NOSPACE)?;
+        Error::NO_SPACE
+            .unless(action == action::ACTIVATE || own_alarm(member) != Some(named.clone()))?;
         member
             .propose(|command| command.alarm = Some(request))
             .await?;
-        Error::NO_SPACE.unless(action == action::ACTIVATE || !alarms(member).contains(&named))?;
         listed = Vec::from_iter(
             (action == action::ACTIVATE || listed.contains(&named)).then_some(named),
         );
@@ -75,17 +76,26 @@ pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
         raft_index: status.committed,
         raft_applied_index: status.applied,
         raft_term: header.as_ref().map_or(0, |header| header.raft_term),
-        errors: status
-            .leader
-            .is_none()
-            .then(|| Error::NO_LEADER.to_string())
-            .into_iter()
-            .chain(alarms)
-            .collect(),
+        errors: errors(&status).chain(alarms).collect(),
         is_learner: !status.is_voter,
         downgrade_info: Some(Empty {}),
         header,
     }))
+}
+
+/// Clients match etcd's words for a lost leader.
+fn errors(status: &Status) -> impl Iterator<Item = String> {
+    let no_leader = status
+        .leader
+        .is_none()
+        .then(|| Error::NO_LEADER.to_string());
+    let fault = status
+        .health
+        .fault
+        .filter(|fault| *fault != Fault::NoLeader);
+    no_leader
+        .into_iter()
+        .chain(fault.map(|fault| fault.to_string()))
 }
 
 /// Defragment has nothing to do, and AuthStatus nothing to say.
@@ -97,7 +107,12 @@ pub async fn nothing(call: &Call, _: Empty) -> Result<Answer> {
 
 pub async fn health(call: &Call, _: Empty) -> Result<Answer> {
     const SERVING: i32 = 1;
-    Ok(call.answer(&HealthResponse { status: SERVING }))
+    const NOT_SERVING: i32 = 2;
+    let status = match *call.member.stuck.borrow() {
+        None => SERVING,
+        Some(_) => NOT_SERVING,
+    };
+    Ok(call.answer(&HealthResponse { status }))
 }
 
 pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer> {

@@ -1,18 +1,21 @@
 //! One member as the calls see it: its node, its state, and its limits.
 
-use crate::api::error::{Error, Result};
+use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{Header, MemberInfo};
 use crate::state::machine::Machine;
 use crate::state::store::Command;
 use crate::state::txn::Outcome;
 use prost::Message;
-use quorate_engine::{Node, Pending, Proposal};
+use quorate_engine::{Fault, Health, Node, Pending, Proposal};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, SetOnce, watch};
 
 /// A call fails after this time without a quorum.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A member that cannot follow may still have all that a read needs. It finds out in this time.
+const STUCK_TIMEOUT: Duration = Duration::from_millis(300);
 
 #[derive(Clone)]
 pub struct Limits {
@@ -31,6 +34,8 @@ pub struct Member {
     pub cluster: SetOnce<(u64, u64)>,
     /// Whether it has had no leader for some seconds.
     pub is_cut_off: watch::Sender<bool>,
+    /// The fault of its disk, while that keeps it from following. Clients must use other members.
+    pub stuck: watch::Sender<Option<Fault>>,
     pub is_stopping: watch::Sender<bool>,
     pub leader_changes: AtomicU64,
     pub failed_proposals: AtomicU64,
@@ -55,9 +60,14 @@ pub async fn in_time<T>(call: Pending<T>) -> Result<T> {
         .map_err(|_| Error::TIMEOUT)??)
 }
 
+/// Clients try another member after this error.
+pub fn unavailable(fault: Fault) -> Error {
+    Error::new(UNAVAILABLE, format!("etcdserver: {fault}"))
+}
+
 impl Member {
     pub fn new(node: Node<Machine>, machine: Machine, limits: Limits, info: MemberInfo) -> Self {
-        let (cluster, is_cut_off, is_stopping, leader_changes, failed_proposals) =
+        let (cluster, is_cut_off, stuck, is_stopping, leader_changes, failed_proposals) =
             Default::default();
         let scans =
             Semaphore::new(1 + tokio::runtime::Handle::current().metrics().num_workers()).into();
@@ -68,6 +78,7 @@ impl Member {
             info,
             cluster,
             is_cut_off,
+            stuck,
             is_stopping,
             leader_changes,
             failed_proposals,
@@ -83,6 +94,10 @@ impl Member {
             revision,
             raft_term: earlier_terms + u64::from(self.node.status().epoch),
         })
+    }
+
+    pub fn health(&self) -> Health {
+        self.node.health()
     }
 
     pub fn header_of_now(&self) -> Option<Header> {
@@ -102,7 +117,14 @@ impl Member {
 
     /// Makes the next look at the state linearizable.
     pub async fn catch_up(&self) -> Result<()> {
-        in_time(self.node.read(|_| ())).await
+        let (read, stuck) = (self.node.read(|_| ()), *self.stuck.borrow());
+        match stuck {
+            None => in_time(read).await,
+            Some(fault) => {
+                let result = Box::pin(tokio::time::timeout(STUCK_TIMEOUT, read)).await;
+                Ok(result.map_err(|_| unavailable(fault))??)
+            }
+        }
     }
 
     pub fn propose(
@@ -123,7 +145,9 @@ impl Member {
     }
 
     async fn commit(&self, only_in_epoch: Option<u32>, bytes: Vec<u8>) -> Result<Outcome> {
-        let start = Instant::now();
+        let (start, stuck) = (Instant::now(), *self.stuck.borrow());
+        // The leader would commit it, and this member would never learn the result.
+        stuck.map(unavailable).map_or(Ok(()), Err)?;
         loop {
             let timeout = TIMEOUT.saturating_sub(start.elapsed());
             match self
@@ -141,6 +165,8 @@ impl Member {
                 }
                 Err(error) => {
                     self.failed_proposals.fetch_add(1, Ordering::Relaxed);
+                    let is_refused = matches!(error, quorate_engine::Error::NotCommitted(_));
+                    Error::NO_SPACE.unless(!is_refused || !self.health().is_disk_full)?;
                     return Err(error.into());
                 }
             }

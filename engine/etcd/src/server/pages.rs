@@ -20,6 +20,7 @@ pub async fn serve(member: &Member, uri: &Uri) -> Response<Body> {
     let has_quorum = async || {
         member.cluster.initialized()
             && member.node.status().leader.is_some()
+            && member.stuck.borrow().is_none()
             && member.catch_up().await.is_ok()
     };
     match uri.path() {
@@ -44,12 +45,15 @@ pub async fn serve(member: &Member, uri: &Uri) -> Response<Body> {
                 json!({ "health": reason.is_empty().to_string(), "reason": reason }).to_string(),
             )
         }
+        // The member ends by itself if its node fails. No restart frees a disk, finds a leader or
+        // loads a snapshot faster.
         "/livez" => check(
             "serializable_read",
-            super::member::in_time(member.node.read_stale(|_| ()))
-                .await
-                .is_ok()
-                || !member.cluster.initialized(),
+            !member.cluster.initialized()
+                || !member.health().is_current
+                || super::member::in_time(member.node.read_stale(|_| ()))
+                    .await
+                    .is_ok(),
         ),
         "/readyz" if !member.node.status().is_voter && !asks("exclude=non_learner") => {
             check("non_learner", false)
@@ -105,6 +109,12 @@ fn metrics(member: &Member) -> String {
         ("debugging_mvcc_slow_watcher_total", slow),
     ] {
         add("gauge", name, value);
+    }
+    for (name, value) in [
+        ("disk_full", usize::from(status.health.is_disk_full)),
+        ("uncounted_voters", status.health.uncounted_voters),
+    ] {
+        text += &format!("# TYPE quorate_{name} gauge\nquorate_{name} {value}\n");
     }
     text + &file_system_metric(member.node.file_system())
 }

@@ -21,7 +21,7 @@ const TUNING: &str = "snapshot-count heartbeat-interval election-timeout max-sna
     bootstrap-defrag-threshold-megabytes downgrade-check-time snapshot-catchup-entries \
     peer-skip-client-san-verification enable-lease-checkpoint enable-lease-checkpoint-persist \
     enable-distributed-tracing distributed-tracing-address distributed-tracing-service-name \
-    distributed-tracing-instance-id distributed-tracing-sampling-rate initial-cluster-token \
+    distributed-tracing-instance-id distributed-tracing-sampling-rate \
     client-cert-file client-key-file discovery-fallback discovery-proxy proxy-failure-wait \
     proxy-refresh-interval proxy-dial-timeout proxy-write-timeout proxy-read-timeout";
 

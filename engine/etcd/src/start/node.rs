@@ -45,6 +45,13 @@ pub fn start(
             .set("listeners", format!("CONTROLLER://{listener}"))
             .set("advertised.listeners", format!("CONTROLLER://{own}"));
     }
+    // Later starts often lack the flag, so etcd's default must mean the same as none.
+    match flags.text("initial-cluster-token") {
+        "" | "etcd-cluster" => {}
+        // As in etcd, a member that joins may have any token.
+        _ if joins && !dir.join("meta.properties").exists() => {}
+        token => config = config.name(token),
+    }
     let mut key_store = None;
     if let Some(files) = settings::tls_files(flags, "peer-", cluster.listener.is_tls)? {
         config = with_tls(

@@ -132,9 +132,14 @@ impl Keys {
         self.latest.len()
     }
 
+    /// One scan takes no more.
+    pub fn scan_steps(&self) -> usize {
+        self.latest.len() + self.history.len()
+    }
+
     /// Enough for a few scans of everything, so a short request cannot take minutes.
     pub fn steps_max(&self) -> Steps {
-        Steps(4 * (self.latest.len() + self.history.len()) + 1_000_000)
+        Steps(4 * self.scan_steps() + 1_000_000)
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&Entry> {

@@ -2,11 +2,10 @@
 
 use super::client::Client;
 use super::copy::ALL;
+use super::leases::Leases;
 use super::progress::Progress;
 use crate::api::error::Result;
-use crate::api::messages::{
-    Done, GrantRequest, Op, PutRequest, RangeRequest, RangeResponse, TxnRequest,
-};
+use crate::api::messages::{Done, Op, PutRequest, RangeRequest, RangeResponse, TxnRequest};
 use crate::state::keys::Entry;
 use crate::state::store::Store;
 use std::collections::BTreeSet;
@@ -39,32 +38,23 @@ pub async fn export(
         )
         .into());
     }
-    Ok(write(store, target).await.map_err(|error| {
+    let leases = Leases::at(target);
+    let written = leases.kept_alive(write(store, target, &leases));
+    Ok(written.await.map_err(|error| {
         format!("{error}. It has a part of the keys now, so begin again with an empty etcd")
     })?)
 }
 
 /// Locks rest on the order in which their keys were created, and they have leases. So keys with a
 /// lease keep that order, and two leases never share a revision.
-async fn write(store: &Store, target: &Client) -> Result<()> {
+async fn write(store: &Store, target: &Client, leases: &Leases<'_>) -> Result<()> {
     let mut entries: Vec<&Entry> = store.keys.all().collect();
     entries.sort_by_key(|entry| (entry.lease != 0, entry.create_revision));
     let (mut rest, mut progress) = (&entries[..], Progress::default());
     let mut ungranted: BTreeSet<i64> = store.leases.keys().copied().collect();
-    let grant = async |id| {
-        target
-            .call::<Done>(
-                "Lease/LeaseGrant",
-                &GrantRequest {
-                    id,
-                    ttl: store.leases[&id].ttl,
-                },
-            )
-            .await
-    };
     while let Some(first) = rest.first() {
         if ungranted.remove(&first.lease) {
-            grant(first.lease).await?;
+            leases.grant(&store.leases[&first.lease]).await?;
         }
         let mut bytes = 0;
         let fitting = rest.iter().take(TXN_OPS).take_while(|entry| {
@@ -99,7 +89,7 @@ async fn write(store: &Store, target: &Client) -> Result<()> {
         ));
     }
     for id in ungranted {
-        grant(id).await?;
+        leases.grant(&store.leases[&id]).await?;
     }
     Ok(())
 }

@@ -156,3 +156,25 @@ fn a_new_member_and_an_emptied_one_vote_only_after_a_reassignment() {
     members.kill(0);
     members.session(1).run("until puts b");
 }
+
+#[test]
+fn an_emptied_first_member_with_another_token_gets_no_keys() {
+    let mut members = Members::new(3, "--initial-cluster-token=production").started();
+    members.session(0).run("puts a");
+    let start_empty = |members: &mut Members, token| {
+        members.kill(2);
+        std::fs::remove_dir_all(members.path("m2.etcd")).unwrap();
+        members.flags = format!("--initial-cluster-token={token}");
+        members.start(2);
+    };
+    start_empty(&mut members, "staging");
+    until("the refusal", || {
+        members
+            .log("m2")
+            .contains("its quorum has another name")
+            .then_some(())
+    });
+    assert_has(&members.curl(2, "/v3/kv/range", r#"{"key":"YQ=="}"#), "503");
+    start_empty(&mut members, "production");
+    members.session(2).run("get {key: a} => {kvs: [a]}");
+}

@@ -185,3 +185,23 @@ fn r28_nested_lists_share_128_operations() {
         ));
     }
 }
+
+#[test]
+fn a_txn_that_reads_too_much_is_refused_before_it_writes() {
+    let members = Members::new(1, "").started();
+    let mut session = members.session(0);
+    for part in 0..120 {
+        let puts = Vec::from_iter((0..100).map(|key| format!("{{put: {{key: k{part}.{key}}}}}")));
+        session
+            .call(&format!("txn {{success: [{}]}}", puts.join(", ")))
+            .unwrap();
+    }
+    let txn = |reads| {
+        let reads = ", {get: {key: '!', end: '~~', limit: 1}}".repeat(reads);
+        format!("txn {{success: [{{put: {{key: written}}}}{reads}]}}")
+    };
+    assert_eq!(session.call(&txn(120)).unwrap_err().code, 8);
+    session.run("get {key: written} => {kvs: ~}");
+    session.call(&txn(60)).unwrap();
+    session.run("get {key: written} => {kvs: [written]}");
+}

@@ -16,10 +16,12 @@ macro_rules! scripts {
 }
 
 mod cluster;
+mod full_disk;
 mod keys;
 mod leases;
 mod moving;
 mod starts;
 mod state;
+mod upgrade;
 mod watches;
 mod wire;

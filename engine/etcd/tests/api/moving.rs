@@ -1,9 +1,12 @@
 //! Backups, import and export. `judges` does the same with a real etcd.
 
-use crate::common::assert_has;
 use crate::common::members::Members;
+use crate::common::{assert_has, block_on};
 use quorate_etcd::api::messages::*;
+use quorate_etcd::state::store::Lease;
+use quorate_etcd::transfer::leases::Leases;
 use std::fs;
+use std::time::Duration;
 
 fn filled() -> Members {
     let members = Members::new(1, "").started();
@@ -76,4 +79,27 @@ fn an_import_keeps_revisions_and_an_export_keeps_leases() {
     assert_has(&export("--allow-lower-revisions").unwrap_err(), "302 keys");
     last.session(0)
         .run("ttl {ID: 7, keys: true} => {grantedTTL: 600, keys: [b]}");
+}
+
+#[test]
+fn an_export_renews_its_leases_until_it_ends() {
+    let target = Members::new(1, "").started();
+    let mut session = target.session(0);
+    let client = session.client.clone();
+    let leases = Leases::at(&client);
+    let slow = async {
+        leases
+            .grant(&Lease {
+                id: 7,
+                ttl: 2,
+                serial: 0,
+            })
+            .await?;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        Ok(())
+    };
+    block_on(leases.kept_alive(slow)).unwrap();
+    session.run("put {key: a, lease: 7} \n revoke {ID: 7}");
+    let error = block_on(leases.kept_alive(async { Ok(()) })).unwrap_err();
+    assert_has(&error.text, "lease 7");
 }

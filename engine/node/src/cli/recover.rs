@@ -22,6 +22,9 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+/// The default of `quorum.topic.id`.
+const METADATA_TOPIC_ID: [u8; 16] = 1_u128.to_be_bytes();
+
 /// How long another voter may take to accept a connection.
 const CONNECT_WAIT: Duration = Duration::from_secs(1);
 
@@ -77,6 +80,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         start: new_start(&given, best, args.gap.offset_gap)?,
         voter: own_voter(best, config.as_ref()),
         cluster_id: Some(&*best.meta.cluster_id).filter(|id| *id != FROM_QUORUM),
+        topic_id: (config.as_ref()).map_or(METADATA_TOPIC_ID, |config| config.topic_id),
     };
     let (id, OffsetAndEpoch { offset, epoch }) = (best.meta.node_id, successor.start);
     say(format_args!(
@@ -97,11 +101,11 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         write(&successor)?;
     }
     let mut lines = vec![format!(
-        "node {id} is the only voter now (offset {offset}, epoch {epoch}). Start it with \
-         log.dirs={}, format the other nodes again, and add them with `quorate quorum add-voter`. \
-         Before they start, replace their controller.quorum.voters by \
-         controller.quorum.bootstrap.servers. A program uses Config::join for that, and \
-         quorate-etcd uses --initial-cluster-state=existing",
+        "node {id} is the only voter now (offset {offset}, epoch {epoch}). Start it on {}, empty \
+         the other nodes, let them join it, and add them with `quorate quorum add-voter`. They \
+         must list node {id}: use --join for `quorate start`, Config::join in a program, and \
+         --initial-cluster-state=existing for quorate-etcd. For `quorate server`, replace \
+         controller.quorum.voters by controller.quorum.bootstrap.servers, and format them again",
         best.dir.display()
     )];
     let others = given.iter().filter(|one| one.dir != best.dir);
@@ -190,9 +194,16 @@ fn read(dir: &Path, topic: &str, args: &RecoverArgs) -> Result<Given, Failure> {
             dir.display()
         ))?;
     }
+    let remains = remains?;
+    for file in &remains.damaged {
+        say(format_args!(
+            "{} is damaged. It has no records, so it is left out",
+            file.display()
+        ))?;
+    }
     Ok(Given {
         dir: dir.to_owned(),
-        remains: remains?,
+        remains,
         log_dir,
         meta,
         _locks: locks,

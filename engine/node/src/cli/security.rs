@@ -384,11 +384,14 @@ fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), Cli
 
 /// `quorate security copy`
 pub(super) fn copy(args: &CopyArgs) -> Result<(), CliError> {
-    let config = ServerConfig::from_file(&args.config)?;
+    let config = match args.node.only_file() {
+        Some(file) => ServerConfig::from_file(file)?,
+        None => super::start::configuration(&args.node).map_err(SecurityError::new)?,
+    };
     let settings = &config.security;
     let own = match args.access.command_config {
         Some(_) => security(),
-        None => security_of_node(settings).map_err(|error| error.at(args.config.display()))?,
+        None => security_of_node(settings).map_err(|error| error.at(config.path.display()))?,
     };
     let own = own.only_encrypted().ok_or_else(|| {
         SecurityError::new(
@@ -404,7 +407,7 @@ pub(super) fn copy(args: &CopyArgs) -> Result<(), CliError> {
     let texts = fetch_files(&address, &own).map_err(|error| error.at(&node))?;
     check_cluster(&config, &address, &own).map_err(|error| error.at(&node))?;
     if !config.log_dir.is_dir() {
-        let text = "the data directory is not there. Run `quorate format` first";
+        let text = "the data directory is not there. Start or format the node first";
         return Err(SecurityError::new(text).at(config.log_dir.display()).into());
     }
     let users = Some(&settings.users_file).filter(|_| settings.has_login());

@@ -61,7 +61,7 @@ pub(super) fn run(args: &StartArgs) -> Result<(), Failure> {
     })
 }
 
-fn configuration(args: &StartArgs) -> Result<ServerConfig, String> {
+pub(super) fn configuration(args: &StartArgs) -> Result<ServerConfig, String> {
     let mut sources = Sources::new(COMMAND, args.config.clone());
     let ignored = sources.set_variables(std::env::vars_os(), StartArgs::VARIABLES)?;
     for (at, (key, value)) in args.set.iter().enumerate() {

@@ -48,8 +48,11 @@ pub fn client_config(bootstrap: &str) -> ClientConfig {
     let mut config = ClientConfig::new();
     config
         .set("bootstrap.servers", bootstrap)
-        .set("reconnect.backoff.max.ms", "500")
-        .set("broker.address.family", "v4");
+        .set("reconnect.backoff.max.ms", "500");
+    // With this setting, glibc resolves no address on a machine that has only loopback.
+    if !bootstrap.starts_with("127.") {
+        config.set("broker.address.family", "v4");
+    }
     config
 }
 

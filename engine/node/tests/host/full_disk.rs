@@ -3,8 +3,8 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Kind, LoopDisk, RawClient, TestResult, batch, get, quorate, read_all, s, scrape, scratch_dir,
-    server, skip, voters, wait_for, wait_for_log,
+    Kind, LoopDisk, RawClient, TestResult, batch, get, quorate, read_all, run, s, scrape,
+    scratch_dir, skip, voters, wait_for, wait_for_log,
 };
 use quorate_testbed::Voters;
 use std::time::Instant;
@@ -111,19 +111,32 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     }
     assert_eq!(read_all(&bootstrap).len(), taken);
 
-    // Full again, and killed: it starts if it finds room for a segment, or says how much it needs.
+    // Full again, and killed: it starts with a small segment, and serves reads and backups.
     disk.fill(0);
     taken += fill_log(&mut client).0;
     voter.kill(1)?;
     disk.make_room();
     disk.fill(0);
-    let refused = server(voter.config(1));
-    let line = refused.stderr.lines().last().unwrap_or_default();
-    assert_eq!(refused.status.code(), Some(1), "{refused:?}");
-    assert!(line.contains("no room for the log in"), "{line}");
-    assert!(line.contains("bytes free"), "{line}");
+    if let Err(error) = voter.start_all() {
+        // It frees the blocks of the reserve only with a later transaction.
+        assert_eq!(kind, Kind::Btrfs, "{error}");
+        assert!(error.to_string().contains("bytes free"), "{error}");
+        disk.make_room();
+        voter.start_all()?;
+        assert_eq!(read_all(&bootstrap).len(), taken);
+        return Ok(voter.stop(1)?);
+    }
+    assert_eq!(read_all(&bootstrap).len(), taken);
+    let (elsewhere, save) = (scratch_dir(), ["snapshot", "save"]);
+    let mut save = voter.client(&save);
+    save.arg(elsewhere.path().join("backup"));
+    run(save, "", s(60)).expect_success();
+    wait_for("a full disk", s(20), || {
+        (scrape(&admin)["quorate_disk_full"] == 1.0).then_some(())
+    });
     disk.make_room();
-    voter.start_all()?;
+    voter.append("again\n")?;
+    taken += 1;
     assert_eq!(read_all(&bootstrap).len(), taken);
     Ok(voter.stop(1)?)
 }

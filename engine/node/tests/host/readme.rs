@@ -20,7 +20,7 @@ printf '127.0.0.13 three.example\\n' >> hosts
 mount --bind hosts /etc/hosts
 ";
 
-/// The line of the README as the script has it. A reader waits for a server before the next command.
+/// A line of the README as the script has it. A reader waits for a server before the next command.
 fn in_script(line: &str) -> String {
     let command = line.split(" #").next().unwrap_or_default().trim();
     let until = |ready: &str| format!("until {ready}; do kill -0 $!; sleep 0.1; done");
@@ -31,6 +31,8 @@ fn in_script(line: &str) -> String {
             let is_up = "curl -fs --noproxy '*' http://127.0.0.1:9242/readyz";
             format!("{command} > /dev/null &\n{}", until(is_up))
         }
+        // A pipe gets the value without a line end.
+        ["quorate", "get"] => format!("{command}\necho"),
         ["quorate", "watch"] => {
             format!(
                 "{command} > seen &\n{}\nkill $!",

@@ -160,6 +160,10 @@ async fn condition_is_never_ignored_with_or_without_compression() -> TestResult 
             "unknown",
         );
     }
+    let misspelt = ("quorate.if-absent", "");
+    client
+        .append(with_header(None, b"plain Kafka", misspelt))
+        .await?;
     assert_fails(
         client.get("a").await,
         ErrorCode::POLICY_VIOLATION,
@@ -181,6 +185,11 @@ async fn condition_is_never_ignored_with_or_without_compression() -> TestResult 
             append(form, true, ("quorate.if.offset", "x")).await?,
             ErrorCode::INVALID_RECORD,
             "decimal",
+        );
+        assert_fails(
+            append(form, true, misspelt).await?,
+            ErrorCode::INVALID_RECORD,
+            "resembles a condition",
         );
         let offset = append(form, true, absent).await??;
         assert_eq!(
@@ -255,5 +264,33 @@ fn conditions_on_keys_and_retention_exclude_each_other_in_both_orders() -> TestR
         shown.contains("conditions=on\n") && shown.contains("policy=compact\n"),
         "{shown}"
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn failed_conditions_fill_no_quota_and_a_full_log_releases_a_lock() -> TestResult {
+    let voter = with_conditions(voter().setting("log.max.bytes=100000").start()?);
+    let client = client_of(&voter).await?;
+    let token = client.write(&[put_if("lock", Condition::Absent)]).await?;
+    // More than the room for refusals, so the last ones leave no record.
+    for _ in 0..70 {
+        let mut rivals = tokio::task::JoinSet::new();
+        for client in std::iter::repeat_n(client.clone(), 100) {
+            rivals.spawn(async move { client.write(&[put_if("lock", Condition::Absent)]).await });
+        }
+        for result in rivals.join_all().await {
+            assert_eq!(failure_of(result), (0, Some(token)));
+        }
+    }
+    let next = client.put("large", vec![0; 100_000]).await?;
+    assert!((1_000..7_000).contains(&(next.0 - token.0)), "{next}");
+    assert_fails(
+        client.put("more", "1").await,
+        ErrorCode::POLICY_VIOLATION,
+        "log.max.bytes",
+    );
+    let release = Write::delete("lock").only_if(Condition::Offset(token));
+    client.write(&[release]).await?;
+    assert_eq!(offset_of(&client, "lock").await?, None);
     Ok(())
 }

@@ -104,8 +104,11 @@ fn start_with_a_missing_or_damaged_quorum_state_is_refused() -> TestResult {
             fs::write(&file, bad)?;
             assert_start_refused(&voter, &[&path]);
         }
-        // As it was, with a key that a later release may add.
         let text = String::from_utf8(good)?;
+        fs::write(&file, text.replacen("Epoch\":1", "Epoch\":3", 1))?;
+        assert_start_refused(&voter, &[&path, "checksum"]);
+        // As it was, with a key that a later release may add.
+        let text = without_checksum(&text);
         let extended = text.replacen('{', "{\"aLaterKey\":[1,{}],", 1);
         fs::write(&file, extended)?;
         voter.start_all()?;
@@ -126,12 +129,18 @@ fn start_with_an_older_copy_of_quorum_state_is_refused() -> TestResult {
     Ok(())
 }
 
+/// The vote file as Kafka and release 0.3.0 write it.
+fn without_checksum(text: &str) -> String {
+    let (before, _) = text.rsplit_once(',').expect("a last key");
+    format!("{before}}}")
+}
+
 /// A flipped bit in the vote file would make this voter's epoch one that no other voter accepts.
 #[test]
 fn a_vote_file_with_an_epoch_far_ahead_of_the_log_is_refused() -> TestResult {
     let voter = used(1)?;
     let file = voter.log_dir(1).join("quorum-state");
-    let text = fs::read_to_string(&file)?;
+    let text = without_checksum(&fs::read_to_string(&file)?);
     let leapt = text.replacen("\"leaderEpoch\":1", "\"leaderEpoch\":134217729", 1);
     assert_ne!(leapt, text);
     fs::write(&file, leapt)?;

@@ -16,6 +16,7 @@ mod dashboards;
 mod dev_output;
 mod documentation;
 mod failing_disk;
+mod file_modes;
 mod flush_method;
 mod harness;
 mod identity;

@@ -1,9 +1,12 @@
 //! `quorate start`: one command for the first start and for all later ones.
 
-use crate::common::{Deadline, Started, TestResult, assert_refused, contents, pause, s, voters};
+use crate::common::{
+    Deadline, Started, TestResult, assert_refused, contents, pause, run, s, voters,
+};
 use rustix::process::Signal;
 use std::fs;
 use std::net::TcpListener;
+use std::process::Command;
 use std::time::Duration;
 
 /// Longer than an empty node listens, and than the election that would follow.
@@ -99,7 +102,7 @@ fn an_emptied_majority_begins_no_second_quorum_and_the_survivor_recovers() -> Te
     nodes.ask(&recover).expect_success();
     (1..=3).for_each(|id| nodes.start(id));
     assert_eq!(nodes.get("color"), "blue");
-    nodes.wait_for_log(3, "Correct the list before the next start");
+    nodes.wait_for_log(3, "Keep the list if the others are to vote again");
     nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
     nodes.wait_for_voters();
     nodes.kill(3);
@@ -229,6 +232,31 @@ fn the_directory_of_another_quorum_stops_its_node() -> TestResult {
 }
 
 #[test]
+fn a_voter_goes_by_its_log_when_its_list_leads_to_another_quorum() -> TestResult {
+    let mut nodes = founded()?;
+    let stray = nodes.list(&[8]);
+    nodes.start_with(8, &["--voters", &stray]);
+    nodes.wait_for_log(8, "this node belongs to cluster");
+    nodes.kill(3);
+    let (other, own) = (nodes.peer(8), nodes.peer(3));
+    nodes.start_with(3, &["--join", &other, "--listen-peers", &own]);
+    nodes.wait_for_voters();
+    nodes.kill(2);
+    assert_eq!(nodes.get("color"), "blue");
+    Ok(())
+}
+
+#[test]
+fn a_name_that_leads_to_another_node_gets_no_request() -> TestResult {
+    let mut nodes = Started::new(3)?;
+    let name = nodes.peer(1).replace("127.0.0.1", "localhost");
+    let list = nodes.voters.replace(&nodes.peer(2), &name);
+    nodes.start_with(1, &["--voters", &list]);
+    nodes.wait_for_log(1, "its host name leads to node 1");
+    Ok(())
+}
+
+#[test]
 fn set_comes_before_a_variable_and_that_before_the_file() -> TestResult {
     let mut nodes = Started::new(1)?;
     let file = nodes.dir(9);
@@ -259,7 +287,7 @@ fn fixed_voters_stay_fixed_and_an_emptied_majority_of_them_waits() -> TestResult
     old.stop_all()?;
     let mut nodes = Started::beside_others()?;
     let start = |nodes: &mut Started, id: u16| {
-        let mut command = std::process::Command::new(crate::common::QUORATE);
+        let mut command = Command::new(crate::common::QUORATE);
         command
             .args(["start", "--config"])
             .arg(old.config(id.into()));
@@ -285,5 +313,46 @@ fn fixed_voters_stay_fixed_and_an_emptied_majority_of_them_waits() -> TestResult
     start(&mut nodes, 3);
     nodes.wait_for_log(1, "its quorum exists already");
     assert_no_leader(&nodes, &[1, 2, 3]);
+    Ok(())
+}
+
+/// An image of a machine that was made while its node waited for the others.
+#[test]
+fn a_copy_from_before_the_founding_does_not_vote() -> TestResult {
+    let mut nodes = Started::new(3)?;
+    nodes.start(2);
+    nodes.wait_for_log(2, "waiting for");
+    nodes.kill(2);
+    let image = nodes.dir(2).with_extension("image");
+    let mut copy = Command::new("cp");
+    copy.arg("-a").args([&nodes.dir(2), &image]);
+    run(copy, "", s(30)).expect_success();
+    (1..=3).for_each(|id| nodes.start(id));
+    nodes.put("color", "blue");
+    nodes.wait_for_voters();
+    nodes.kill(3);
+    nodes.put("color", "green");
+    [1, 2].into_iter().for_each(|id| nodes.kill(id));
+    fs::remove_dir_all(nodes.dir(2))?;
+    fs::rename(image, nodes.dir(2))?;
+    [2, 3].into_iter().for_each(|id| nodes.start(id));
+    assert_no_leader(&nodes, &[2, 3]);
+    nodes.start(1);
+    assert_eq!(nodes.get("color"), "green");
+    Ok(())
+}
+
+#[test]
+fn a_node_with_another_name_does_not_join_and_a_member_gets_a_warning() -> TestResult {
+    let mut nodes = Started::new(1)?;
+    nodes.start_with(1, &["--set", "quorum.name=production"]);
+    nodes.put("color", "blue");
+    let (first, own) = (nodes.peer(1), nodes.peer(2));
+    let join = ["--join", &first, "--listen-peers", &own];
+    nodes.start_with(2, &[&join[..], &["--set", "quorum.name=staging"]].concat());
+    nodes.wait_for_log(2, "another name");
+    nodes.kill(1);
+    nodes.start_with(1, &["--set", "quorum.name=staging"]);
+    nodes.wait_for_log(1, "belongs to a quorum with another name than");
     Ok(())
 }

@@ -332,7 +332,7 @@ fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
         &format!("pkill -9 -f {pattern}"),
         &format!("kill -9 {}", voter.pid()),
     ));
-    assert!(printed.ends_with("red\n"), "{printed}");
+    assert!(printed.ends_with("red"), "{printed}");
     wait_for("the voter is gone", s(30), || {
         (!voter.is_running()).then_some(())
     });

@@ -129,3 +129,29 @@ fn new_leader_repairs_the_batch_behind_which_its_only_follower_continues() -> Te
     });
     Ok(())
 }
+
+#[test]
+fn record_in_the_last_block_is_repaired_while_nobody_writes() -> TestResult {
+    let mut voters = voters(3).start()?;
+    let follower = voters.others(voters.leader()?.leader_id)[0];
+    // The start checks only the batches after the last entry of the index.
+    voters.append(&format!("{}\n", "x".repeat(3_000)))?;
+    voters.append(&format!("{}damaged\n", "y".repeat(1_100)))?;
+    voters.append("last\n")?;
+    voters.wait_until_caught_up(follower)?;
+    voters.stop(follower)?;
+    let segment = voters.log_dir(follower).join("00000000000000000000.log");
+    let sound = fs::read(&segment)?;
+    let mut bytes = sound.clone();
+    let at = bytes.windows(7).position(|part| part == b"damaged");
+    bytes[at.expect("the record")] ^= 1;
+    fs::write(&segment, bytes)?;
+    voters.restart(follower)?;
+    wait_for_log(
+        &voters,
+        follower,
+        &["its damaged records came from another voter"],
+    );
+    assert!(fs::read(&segment)? == sound);
+    Ok(())
+}

@@ -1,10 +1,12 @@
 //! Somebody empties a voter's disk and runs its first command again. No acknowledged record is
 //! lost, and the logs say what has happened.
 
+use crate::common::keys::set_policy;
 use crate::common::{
-    TestResult, assert_refused, format, get, read_all, run, s, server, voters, wait_for,
+    TestResult, assert_refused, format, get, read_all, run, s, server, voter, voters, wait_for,
     wait_for_log,
 };
+use crate::restoring::upgrade;
 use quorate_storage::{FileDisk, read_history};
 use quorate_testbed::{CLUSTER_ID, Voters};
 use std::error::Error;
@@ -155,5 +157,44 @@ fn damaged_history_file_stops_the_start_and_can_be_removed() -> TestResult {
     fs::remove_file(file)?;
     voters.restart(2)?;
     assert_eq!(stored_history(&voters, 2), history);
+    Ok(())
+}
+
+#[test]
+fn snapshot_of_another_history_stops_the_start_and_an_own_one_names_the_history() -> TestResult {
+    let [mut own, mut other] = [voter().start()?, voter().start()?];
+    let snapshots = [&own, &other].map(|one| {
+        upgrade(one);
+        set_policy(one, &["cleanup.policy=compact", "delete.retention.ms=0"]).expect_success();
+        wait_for("a snapshot", s(60), || {
+            run(one.client(&["append", "--key", "k"]), "v\n", s(30)).expect_success();
+            let names = one.log_dir(1).read_dir().ok()?.flatten();
+            names
+                .map(|entry| entry.path())
+                .find(|path| path.extension() == Some("checkpoint".as_ref()))
+        })
+    });
+    let history = stored_history(&own, 1);
+    own.stop(1)?;
+    fs::remove_file(own.log_dir(1).join("quorate-history"))?;
+    own.restart(1)?;
+    assert_eq!(stored_history(&own, 1), history);
+    own.stop(1)?;
+    other.stop(1)?;
+    let mut files = other
+        .log_dir(1)
+        .read_dir()?
+        .flatten()
+        .map(|entry| entry.path());
+    let stray = files.find(|path| path.extension() == snapshots[1].extension());
+    let stray = stray.expect("a snapshot");
+    fs::copy(
+        &stray,
+        own.log_dir(1).join(stray.file_name().expect("a name")),
+    )?;
+    assert_refused(
+        &server(own.config(1)),
+        &["another history", "Move the file"],
+    );
     Ok(())
 }

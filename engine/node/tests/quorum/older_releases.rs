@@ -18,6 +18,8 @@ use std::process::Command;
 const FIRST: &str = "ed5a09c";
 /// Log version 1: voters in the log. It has no histories and no gate.
 const SECOND: &str = "ab2ce7c";
+/// Log version 2: conditions and state machines.
+const THIRD: &str = "a60afe8";
 
 fn release(commit: &str) -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/quorum/build-releases");
@@ -80,6 +82,12 @@ fn first_release_is_upgraded_under_load_and_gets_a_history() -> TestResult {
 #[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn second_release_is_upgraded_under_load_and_gets_a_history() -> TestResult {
     rolling_upgrade_under_load(SECOND)
+}
+
+#[test]
+#[ignore = "takes long; CONTRIBUTING.md has the command"]
+fn third_release_is_upgraded_under_load() -> TestResult {
+    rolling_upgrade_under_load(THIRD)
 }
 
 #[test]

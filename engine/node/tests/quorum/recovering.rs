@@ -362,3 +362,28 @@ fn voter_without_its_list_of_disks_is_not_elected_by_an_emptied_voter() -> TestR
     assert_eq!(read_all(&voters.bootstrap()).len(), 61);
     Ok(())
 }
+
+#[test]
+fn no_empty_small_file_locks_the_records_of_an_only_voter_away() -> TestResult {
+    let names = "quorum-state leader-epoch-checkpoint quorate-log partition.metadata \
+                 quorate-history .quorate_cleanshutdown quorate-producers";
+    for (name, is_killed) in names
+        .split(' ')
+        .flat_map(|name| [(name, false), (name, true)])
+    {
+        let mut voter = voter().start()?;
+        voter.append(&lines("kept", 3))?;
+        match is_killed {
+            true => voter.kill(1)?,
+            false => voter.stop(1)?,
+        }
+        let file = voter.log_dir(1).join(name);
+        assert!(file.exists() || is_killed, "{name}");
+        fs::write(file, "")?;
+        let config = voter.config(1).display().to_string();
+        recover(&voter, &[1], &["--config", &config]).expect_success();
+        voter.restart(1)?;
+        assert_eq!(read_all(&voter.bootstrap()).len(), 3, "{name} {is_killed}");
+    }
+    Ok(())
+}

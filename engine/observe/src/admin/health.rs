@@ -5,18 +5,14 @@
 
 use super::inquiry::{NodeStatus, Silence};
 use quorate_raft::{Instant, Role};
-use quorate_replica::replica::{LogSize, QuotaLevel, RepairState, SnapshotFailures};
+use quorate_replica::replica::{
+    CAUGHT_UP_WITHIN_MS, DISK_STALLED_MS, LogSize, QuotaLevel, RepairState, SnapshotFailures,
+};
 use quorate_security::Guard;
 use serde::Serialize;
 
 /// A raft loop that has not turned for longer than this is stuck.
 const STUCK_AFTER_MS: u64 = 5_000;
-
-/// A follower is caught up if it had all that its leader had committed this long ago at most.
-const CAUGHT_UP_WITHIN_MS: u64 = 10_000;
-
-/// A disk that makes no progress for longer than this stands still.
-const DISK_STALLED_MS: u64 = 2_000;
 
 /// One question and its response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

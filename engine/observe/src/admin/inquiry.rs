@@ -94,6 +94,7 @@ pub(crate) struct Details {
     pub(crate) groups: GroupReport,
     pub(crate) keys: Option<KeyReport>,
     pub(crate) machine: Option<MachineReport>,
+    pub(crate) uncounted_voters: usize,
     pub(crate) leader_view: Option<LeaderView>,
 }
 
@@ -245,6 +246,10 @@ impl Inquirer {
 
     pub(super) fn machine(&self) -> Option<MachineReport> {
         self.details.machine
+    }
+
+    pub(super) fn uncounted_voters(&self) -> usize {
+        self.details.uncounted_voters
     }
 
     fn take_responses(&mut self) {

@@ -38,6 +38,7 @@ pub(super) struct Scrape<'a> {
     pub groups: &'a GroupReport,
     pub keys: Option<KeyReport>,
     pub machine: Option<quorate_replica::replica::MachineReport>,
+    pub uncounted_voters: usize,
     pub snapshot_failures: &'a SnapshotFailures,
     /// What the log takes on disk, if that is known.
     pub files: Option<LogFiles>,
@@ -62,6 +63,7 @@ impl Scrape<'_> {
             write_state(&mut page, status);
             write_snapshot_failures(&mut page, self.snapshot_failures);
             write_replicas(&mut page, status);
+            write_uncounted(&mut page, self.uncounted_voters);
             write_groups(&mut page, self.groups);
             write_keys(&mut page, self.keys.unwrap_or_default());
             super::machine::write(&mut page, self.machine.unwrap_or_default());
@@ -428,6 +430,11 @@ fn vote_of(status: &NodeStatus) -> i32 {
         .leader_id
         .filter(|_| status.role == Role::Leader);
     own.or(status.voted).unwrap_or(-1)
+}
+
+fn write_uncounted(page: &mut Exposition, count: usize) {
+    let help = "Voters that run with a new data directory, so that their votes do not count.";
+    page.one("quorate_uncounted_voters", Kind::Gauge, help, count as u64);
 }
 
 fn write_replicas(page: &mut Exposition, status: &NodeStatus) {

@@ -90,6 +90,17 @@ impl Replica {
         let now = Instant::default();
         let mut out = Outputs::new();
         let raft = Raft::new(config, election, log, now, &mut out);
+        Self::settled(raft, now, out)
+    }
+
+    pub fn open(config: Config, stored: StoredState) -> Self {
+        let now = Instant::default();
+        let mut out = Outputs::new();
+        let raft = Raft::open(config, stored, |_| true, now, &mut out);
+        Self::settled(raft, now, out)
+    }
+
+    fn settled(raft: Raft, now: Instant, out: Outputs) -> Self {
         let mut replica = Self {
             raft,
             now,
@@ -133,6 +144,7 @@ impl Replica {
                     }
                     Output::AppendFetched { .. }
                     | Output::AppendLeaderChange { .. }
+                    | Output::AppendVoters { .. }
                     | Output::Truncate { .. } => {
                         let (generation, end) =
                             (self.raft.generation(), self.raft.log_end_offset());

@@ -41,6 +41,11 @@ impl Refusal {
         }
     }
 
+    /// Whether a condition has failed, and the log has no room for the refusal.
+    pub(super) fn is_unlogged_condition(&self) -> bool {
+        self.error_code == ErrorCode::OFFSET_OUT_OF_RANGE && self.logged_at.is_none()
+    }
+
     fn new(error_code: ErrorCode, message: impl ToString) -> Self {
         Self {
             message: Some(message.to_string()),

@@ -22,7 +22,7 @@ pub(super) struct Appends {
 
 impl Waits for Appends {
     fn needs_each_turn(&self) -> bool {
-        self.held.len() > 0 || self.checks.has_ready()
+        self.held.len() > 0 || self.checks.has_ready() || self.commits.needs_each_turn()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
@@ -118,8 +118,9 @@ impl Appends {
         }
     }
 
-    pub(super) fn on_commit(&mut self, high_watermark: Offset, responses: &mut Vec<Answer>) {
-        self.commits.on_commit(high_watermark, responses);
+    pub(super) fn on_commit(&mut self, cx: &mut Context, high_watermark: Offset) {
+        self.commits
+            .on_commit(cx.replica.raft(), high_watermark, cx.responses);
     }
 
     pub(super) fn on_tick(&mut self, cx: &mut Context) {

@@ -398,6 +398,11 @@ fn carry_out(now: Now, replica: &mut Replica, wish: &Wish) -> Result<Offset, Vot
         Wish::Policy { changes, .. } => store_changes(now, replica, changes),
         Wish::Reassign { target, .. } => {
             let raft = replica.raft();
+            // A mistyped target must cost no voter its vote.
+            if (target.iter()).all(|id| raft.replica_with_id(now.instant, *id).is_some()) {
+                replica.upgrade_for_change(now, |id| target.contains(&id))?;
+            }
+            let raft = replica.raft();
             if target
                 .iter()
                 .any(|id| raft.has_two_directories(now.instant, *id))
@@ -576,9 +581,13 @@ fn unclear_target(now: Now, replica: &Replica, wish: &Wish) -> String {
 
 fn unsupported(replica: &Replica, wish: &Wish, ids: &[NodeId]) -> (Refusal, bool) {
     let named = named(ids);
+    let is_upgrade = match wish {
+        Wish::Reassign { .. } => !replica.raft().has_voters_in_log(),
+        _ => matches!(wish, Wish::Upgrade { .. }),
+    };
     let (code, message) = match wish {
         // They may only have to introduce themselves to a new leader.
-        Wish::Upgrade { .. } => (
+        _ if is_upgrade => (
             ErrorCode::INVALID_UPDATE_VERSION,
             format!(
                 "these voters have not confirmed that they support kraft.version 1: {named}. Start \
@@ -614,7 +623,7 @@ fn unsupported(replica: &Replica, wish: &Wish, ids: &[NodeId]) -> (Refusal, bool
     };
     let mut refusal = Refusal::new(code, message);
     refusal.targets = target_errors(ids, ErrorCode::UNSUPPORTED_VERSION);
-    let may_wait = matches!(wish, Wish::Upgrade { .. } | Wish::Policy { .. });
+    let may_wait = is_upgrade || matches!(wish, Wish::Policy { .. });
     (refusal, may_wait)
 }
 

@@ -9,7 +9,7 @@ use super::known_errors::tell_kafka_python;
 use crate::replica::{Produced, Replica};
 use crate::work::batch_check::Verdicts;
 use crate::work::response::{Answer, Reply};
-use quorate_raft::{ErrorCode, Instant, Offset};
+use quorate_raft::{ErrorCode, Instant, Offset, Raft, Round};
 use quorate_wire::produce::{
     ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
 };
@@ -27,6 +27,8 @@ struct Append {
     batches: Few<Option<Numbered>>,
     /// Committed once the high watermark is here.
     end: Offset,
+    /// A condition has failed, and no record proves that this node led then.
+    round: Option<Round>,
     arrived: Instant,
     deadline: Instant,
 }
@@ -52,6 +54,10 @@ pub(super) struct Commits {
 }
 
 impl Waits for Commits {
+    fn needs_each_turn(&self) -> bool {
+        (self.appends.front()).is_some_and(|first| first.round.is_some())
+    }
+
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.appends.retain(|append| !is_gone(append.requester));
     }
@@ -88,7 +94,7 @@ impl Commits {
     ) {
         let mut response = ProduceResponse::default();
         let mut batches = Few::new();
-        let mut end = None;
+        let (mut end, mut round) = (None, None);
         let mut refused = None;
         let mut is_behind_append = false;
         for topic in &mut request.topic_data {
@@ -118,6 +124,10 @@ impl Commits {
                     Err(refusal) => {
                         refused = Some(refusal.error_code);
                         end = end.max(refusal.logged_at.map(|offset| Offset(offset.0 + 1)));
+                        if refusal.is_unlogged_condition() {
+                            end = Some(cx.replica.raft().log_end_offset());
+                            round = cx.replica.begin_round(cx.now);
+                        }
                         if numbered.is_some() && !is_retriable(refusal.error_code) {
                             // An append before it may still get a retriable error.
                             let awaited = self.end_awaited_by(requester);
@@ -147,11 +157,12 @@ impl Commits {
             response,
             batches,
             end: end.unwrap_or_default(),
+            round,
             arrived: cx.now.instant,
             deadline: cx.now.instant.plus_ms(positive_ms(request.timeout_ms)),
         };
         // A commit in this turn may not have reached the earlier appends yet.
-        if cx.replica.raft().high_watermark() < end || is_behind_append {
+        if cx.replica.raft().high_watermark() < end || is_behind_append || round.is_some() {
             return self.park(append);
         }
         name_leader(cx.broker, cx.replica, &mut append);
@@ -202,14 +213,19 @@ impl Commits {
         requester.answer(ApiResponse::Produce(append.response))
     }
 
-    /// Responds to the appends below `high_watermark`.
-    pub(super) fn on_commit(&mut self, high_watermark: Offset, responses: &mut Vec<Answer>) {
-        while self
-            .appends
-            .front()
-            .is_some_and(|append| append.end <= high_watermark)
-        {
-            let append = self.appends.pop_front().expect("there is one");
+    /// Responds to the appends below `high_watermark`. The commit of a later one confirms a round
+    /// too, so no round delays it.
+    pub(super) fn on_commit(
+        &mut self,
+        raft: &Raft,
+        high_watermark: Offset,
+        responses: &mut Vec<Answer>,
+    ) {
+        let is_done = |append: &mut Append| {
+            append.end <= high_watermark
+                && append.round.is_none_or(|round| raft.is_confirmed(round))
+        };
+        while let Some(append) = self.appends.pop_front_if(is_done) {
             responses.push(self.finish_append(append));
         }
     }

@@ -2,7 +2,8 @@
 //!
 //! A batch that passes is committed after all that it has seen. A batch that fails leaves a refusal
 //! in the log, and its producer hears of that after the commit. So neither result can rest on
-//! records that are truncated later.
+//! records that are truncated later. Without room for the refusal, its producer waits for the
+//! commit of the whole log, and for a round.
 
 use super::derived::KeyIndex;
 use super::{ProduceError, Produced, Replica};
@@ -15,6 +16,9 @@ use quorate_format::{
 use quorate_raft::{CONDITIONS_IN_LOG, Offset, VoterChangeError};
 use quorate_storage::tail::NewBatch;
 use std::ops::RangeInclusive;
+
+const MISSPELT: &str = "a header resembles a condition, but is none. Use quorate.if.offset, \
+                        .absent, .other, .end or .part, or a name that is less alike";
 
 /// The reason why a checked batch is not appended.
 #[derive(Debug, thiserror::Error)]
@@ -52,7 +56,8 @@ impl Replica {
 
     /// The text for a client if the log is known to serve less than `needed`.
     pub(crate) fn lacks_conditions(&self, needed: Conditions) -> Option<&'static str> {
-        self.derived_state()?;
+        self.derived_state()
+            .filter(|_| !self.awaits_first_conditions())?;
         match self.served_conditions() {
             served if served >= needed => None,
             Conditions::Off => Some(
@@ -109,6 +114,7 @@ impl Replica {
     ) -> Result<Produced, AppendError> {
         let batch = new.bytes();
         self.check_room(batch)?;
+        self.finish_founding(now);
         let base = self.raft.log_end_offset();
         if let Some(keys) = hashed {
             self.check_conditions(keys, info.count)?;
@@ -132,6 +138,13 @@ impl Replica {
 
     /// Checks the next batch, which has `count` records. If it passes, the index has it.
     fn check_conditions(&mut self, keys: &BatchKeys, count: i32) -> Result<(), AppendError> {
+        if let Some(record) = keys.misspelt {
+            self.derived_state().ok_or(AppendError::NotReady)?;
+            if self.served_conditions() != Conditions::Off {
+                let (index, fault) = (record.cast_signed(), MISSPELT);
+                return Err(BatchError::Record { index, fault }.into());
+            }
+        }
         let is_indexed = self.current_keys().is_some();
         let needs = keys
             .conditions
@@ -171,7 +184,7 @@ impl Replica {
     }
 
     /// Appends a refusal. `None` if only the memory of this leader keeps it. The refusal of a
-    /// condition is always stored: it takes the room that its batch had.
+    /// condition is stored on a full disk too: it takes the room that its batch had.
     pub(crate) fn log_refusal(
         &mut self,
         now: Now,
@@ -183,7 +196,7 @@ impl Replica {
                 && !self.is_disk_full()
                 && self.used_up_quota().is_none()
         };
-        if refusal.failed.is_none() && !is_kept() {
+        if refusal.failed.is_none() && !is_kept() || !self.has_room_for_refusals() {
             return Ok(None);
         }
         let placed = self.append_as_leader(now, &refusal.batch(now.wall_ms), 1);

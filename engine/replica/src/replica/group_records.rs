@@ -1,6 +1,7 @@
 //! Appends the records of consumer groups: their offsets and their members.
 //!
 //! They count toward no limit for data. They may take as many bytes again as `log.max.bytes`.
+//! Refusals share the first half of that room.
 
 use super::Replica;
 use crate::now::Now;
@@ -102,6 +103,11 @@ impl Replica {
     fn are_group_records_full(&self) -> bool {
         let max = self.group_log_bytes_max();
         max.is_some_and(|max| self.group_bytes_from(self.counted_from()) >= max)
+    }
+
+    pub(super) fn has_room_for_refusals(&self) -> bool {
+        let max = self.group_log_bytes_max();
+        max.is_none_or(|max| self.group_bytes_from(self.counted_from()) < max / 2)
     }
 
     /// What consumer groups have stored.

@@ -1,12 +1,12 @@
 //! How much log there may be (`log.max.bytes`): the batches and the newest snapshot count.
-//! Space that is only allocated does not, and neither do the records of consumer groups.
+//! Space that is only allocated does not, and neither do refusals and the records of groups.
 //!
 //! Only what clients append is refused, and only by the leader. Records that a leader itself must
 //! write, and all that it sends to others, pass: a quota never stands between replicas.
-//! Tombstones pass too, because only they can make a compacted log smaller.
+//! Tombstones pass too, because only they can make a compacted log smaller, or release a lock.
 
 use super::Replica;
-use quorate_format::{Cleanup, Decompressor};
+use quorate_format::{Cleanup, Conditions, Decompressor};
 use quorate_raft::Offset;
 use quorate_storage::SnapshotInfo;
 
@@ -136,7 +136,8 @@ impl Replica {
         let since = self.data_bytes_from(self.snapshot_start());
         let limit = |max: u64| max.saturating_add(max / 10 + TOMBSTONES_EXTRA_BYTES);
         let needed = self.snapshot_bytes() + since;
-        self.cleanup_policy().cleanup == Cleanup::Compact
+        (self.cleanup_policy().cleanup == Cleanup::Compact
+            || self.served_conditions() == Conditions::On)
             && self.log_bytes_max.is_none_or(|max| needed < limit(max))
             && !is_stuck
             && has_only_tombstones(batch)

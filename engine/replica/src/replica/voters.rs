@@ -115,6 +115,23 @@ impl Replica {
         written
     }
 
+    /// A log of a state machine names its voters as soon as all have run together. This does not
+    /// wait for the silent ones that `stays` refuses. Does nothing for any other log.
+    pub(crate) fn upgrade_for_change(
+        &mut self,
+        now: Now,
+        stays: impl Fn(NodeId) -> bool,
+    ) -> Result<(), VoterChangeError> {
+        if self.raft.has_voters_in_log() || self.logged_machine().is_none() {
+            return Ok(());
+        }
+        let ids = self.raft.voters().voters().iter().map(|voter| voter.key.id);
+        let unwanted: Vec<NodeId> = ids.filter(|id| !stays(*id)).collect();
+        let written = (self.raft).upgrade_voters_without(now.instant, &unwanted, &mut self.outputs);
+        self.carry_out(now);
+        written.map(drop)
+    }
+
     /// A replica says what it is, and that it follows changes of the voters. If the log has another
     /// address of it, that changes as soon as it can.
     pub fn on_voter_candidate(&mut self, now: Now, logged: LoggedVoter) {
@@ -193,13 +210,18 @@ impl Replica {
         }
     }
 
-    /// A crash may have ended the first leader between its voters and its settings.
-    pub(super) fn finish_founding(&mut self, now: Now) {
+    /// Whether the first settings may still be missing. A crash can end the first leader between
+    /// its voters and its settings.
+    pub(super) fn awaits_first_conditions(&self) -> bool {
         let is_blank = |log: &DerivedState| log.conditions.is_none() && log.data_end <= Offset(0);
-        if self.raft.is_founder()
-            && self.raft.has_voters_in_log()
-            && self.derived_state().is_some_and(is_blank)
-        {
+        self.first_conditions.is_some()
+            && self.raft.is_founder()
+            && self.derived_state().is_none_or(is_blank)
+    }
+
+    pub(super) fn finish_founding(&mut self, now: Now) {
+        let is_due = self.awaits_first_conditions() && self.raft.has_voters_in_log();
+        if is_due && self.derived_state().is_some() {
             self.append_first_conditions(now);
         }
     }

@@ -1,6 +1,6 @@
 //! The keys and the conditions of one batch, in the form that the index of the keys takes.
 
-use quorate_format::{BatchError, BatchHeader, Condition, keyed_records};
+use quorate_format::{BatchError, BatchHeader, Condition, is_misspelt_condition, keyed_records};
 use siphasher::sip128::SipHasher13;
 use std::hash::{BuildHasher, RandomState};
 
@@ -44,6 +44,8 @@ pub(crate) struct BatchKeys {
     pub changes: Vec<KeyChange>,
     /// Each with the offset of its record in the batch.
     pub conditions: Vec<(u32, Condition<KeyHash>)>,
+    /// The first record with a header that only resembles a condition.
+    pub misspelt: Option<u32>,
 }
 
 impl BatchKeys {
@@ -62,6 +64,7 @@ impl BatchKeys {
     ) -> Result<(), BatchError> {
         self.changes.clear();
         self.conditions.clear();
+        self.misspelt = None;
         for found in keyed_records(header, plain) {
             let found = found?;
             let record = (found.offset.0 - header.base_offset.0) as u32;
@@ -75,7 +78,12 @@ impl BatchKeys {
                 index: record.cast_signed(),
                 fault,
             };
-            let parse = |(name, value)| Condition::parse(name, value, |key| hasher.hash(key));
+            let parse = |(name, value)| {
+                if is_misspelt_condition(name) {
+                    self.misspelt.get_or_insert(record);
+                }
+                Condition::parse(name, value, |key| hasher.hash(key))
+            };
             for condition in found.headers().filter_map(parse).take(limit + 1) {
                 let condition = condition.map_err(invalid)?;
                 if found.key.is_none()

@@ -10,8 +10,9 @@
 
 pub use libtest_mimic::Trial;
 use libtest_mimic::{Arguments, Completion};
-use std::panic::{UnwindSafe, catch_unwind};
+use std::panic::{UnwindSafe, catch_unwind, resume_unwind};
 use std::process::ExitCode;
+use std::thread;
 
 /// Says why a test cannot run here.
 pub type Need = fn() -> Result<(), String>;
@@ -36,7 +37,10 @@ pub fn trial(module: &str, name: &str, need: Need, test: impl FnOnce() + Send + 
     let path = module.split("::").skip(1).chain([name]);
     Trial::ignorable_test(Vec::from_iter(path).join("::"), move || match need() {
         Ok(()) => {
-            test();
+            // The end of an io_uring interrupts a later wait of its thread, so no test shares one.
+            thread::spawn(test)
+                .join()
+                .unwrap_or_else(|panic| resume_unwind(panic));
             Ok(Completion::Completed)
         }
         Err(lack) if std::env::var_os("WHOLE_MACHINE").is_some() => Err(lack.into()),

@@ -20,22 +20,30 @@ pub(super) struct Backups {
     reading: Vec<(ReadId, Requester)>,
     /// Responses from memory in this turn. No budget knows them yet.
     served: usize,
-    /// The lowest offset that was needed lately, and until when that counts.
-    needed: Option<(Offset, Instant)>,
+    holds: Holds,
+}
+
+/// The offsets that were needed lately, and until when each counts. Both ascend.
+#[derive(Default)]
+struct Holds(VecDeque<(Offset, Instant)>);
+
+impl Holds {
+    fn lowest(&self, now: Instant) -> Option<Offset> {
+        let first = self.0.partition_point(|(_, until)| *until <= now);
+        self.0.get(first).map(|(from, _)| *from)
+    }
+
+    fn add(&mut self, now: Instant, from: Offset) {
+        while self.0.pop_front_if(|(_, until)| *until <= now).is_some() {}
+        while self.0.pop_back_if(|(other, _)| *other >= from).is_some() {}
+        self.0.push_back((from, now.plus_ms(KEEP_MS)));
+    }
 }
 
 impl Backups {
     /// The log must stay from here on.
     pub(super) fn needed_from(&self, now: Instant) -> Offset {
-        self.needed
-            .filter(|(_, until)| now < *until)
-            .map_or(Offset(i64::MAX), |(from, _)| from)
-    }
-
-    fn need(&mut self, now: Instant, from: Offset) {
-        if from <= self.needed_from(now) {
-            self.needed = Some((from, now.plus_ms(KEEP_MS)));
-        }
+        self.holds.lowest(now).unwrap_or(Offset(i64::MAX))
     }
 
     /// `has_room`: the memory for responses is not used up.
@@ -87,7 +95,7 @@ impl Backups {
                 );
             }
         }
-        self.need(now.instant, from);
+        self.holds.add(now.instant, from);
     }
 
     pub(super) fn on_read(&mut self, out: &mut Outbox, id: ReadId, read: Result<Bytes, ErrorCode>) {
@@ -106,7 +114,7 @@ impl Backups {
         while let Some(&(to, round, deadline)) = self.beginning.front() {
             match cx.raft().is_confirmed(round).then(|| plan(cx)).flatten() {
                 Some(plan) => {
-                    self.need(cx.now.instant, plan.snapshot_end);
+                    self.holds.add(cx.now.instant, plan.snapshot_end);
                     cx.out.respond(to, plan);
                 }
                 None if deadline > cx.now.instant => return,
@@ -143,4 +151,23 @@ fn plan(cx: &Context) -> Option<FetchStateResponse> {
     plan.total_bytes =
         plan.snapshot_bytes + cx.replica.bytes_after(plan.snapshot_end).cast_signed();
     Some(plan)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_that_goes_on_holds_the_log_at_each_moment() {
+        let (mut holds, at) = (Holds::default(), |ms| Instant(0).plus_ms(ms));
+        for step in 0..20_u64 {
+            let (ms, next) = (step * 3_000, Offset(step.cast_signed() * 100));
+            holds.add(at(ms), next);
+            // A faster backup is further.
+            holds.add(at(ms + 1), Offset(next.0 + 5_000));
+            let lowest = holds.lowest(at(ms + 2_999));
+            assert!(lowest.is_some_and(|lowest| lowest <= next), "{step}");
+        }
+        assert_eq!(holds.lowest(at(57_001 + KEEP_MS)), None);
+    }
 }

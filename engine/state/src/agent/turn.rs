@@ -15,7 +15,7 @@ use crate::machine::Status;
 use crate::order::Step;
 use crate::spec::Spec;
 use quorate_raft::{Instant, Offset, OffsetAndEpoch};
-use quorate_replica::replica::{MachineReport, Replica};
+use quorate_replica::replica::{Fault, Health, MachineReport, Replica, Vitals};
 use quorate_wire::propose::ProposeResponse;
 use std::sync::atomic::Ordering;
 
@@ -49,6 +49,8 @@ pub(super) struct Parts {
     view: View,
     /// The high watermark at the last turn.
     seen: Option<Offset>,
+    vitals: Vitals,
+    health: Health,
     /// As the applier was told.
     status: Status,
     /// The lowest version in the log, and an end before which its record stands.
@@ -126,6 +128,11 @@ impl Parts {
         let now = cx.now.instant;
         (self.seen, self.append_at) = (cx.raft().high_watermark(), None);
         self.running.forget_finished();
+        self.vitals.watch(now, cx.replica);
+        // A node that has just come to serve must not look ill.
+        if self.tick_at <= now || !self.health.is_current {
+            self.health = self.vitals.health(now, cx.replica);
+        }
         while let Some((id, read)) = cx.replica.next_lent() {
             match self.feed.awaits(id) {
                 true => self.feed.on_read(now, read.ok()),
@@ -270,11 +277,12 @@ impl Parts {
         );
         let voters = raft.voters().voters().iter().map(|voter| voter.key.id);
         if new != (told.leader, told.leads, told.epoch, told.lowest_version)
-            || told.is_voter != raft.is_voter()
+            || (told.is_voter, told.health) != (raft.is_voter(), self.health)
             || !voters.clone().eq(told.voters.iter().copied())
         {
             (told.leader, told.leads, told.epoch, told.lowest_version) = new;
             (told.voters, told.is_voter) = (voters.collect(), raft.is_voter());
+            told.health = self.health;
             cx.progress.published().clone_from(told);
             cx.out.order(Step::Status(Box::new(told.clone())));
         }
@@ -335,7 +343,14 @@ impl Parts {
     /// Ends the calls whose time is over, with the likeliest cause.
     fn expire(&mut self, cx: &Context) {
         let now = cx.now.instant;
-        let cause = match &self.uplink.trouble {
+        let of_disk = |fault: &Fault| matches!(fault, Fault::DiskFull | Fault::DiskStalled);
+        let own = self
+            .health
+            .fault
+            .filter(of_disk)
+            .map(|fault| fault.to_string());
+        let cause = match own.as_ref().or(self.uplink.trouble.as_ref()) {
+            Some(cause) if own.is_some() => cause,
             _ if self.status.leader.is_none() && cx.raft().awaits_existing_quorum() => {
                 "this node is new, and waits for a quorum that exists. Start the voters with its \
                  log, or recover one. For a new quorum, stop all nodes before you empty them"

@@ -59,6 +59,12 @@ message! {
         names_voters: bool [0 +] [tag 1] [ignorable];
         /// The checksum of the voters with which it waits to begin a quorum; else 0.
         founding_list: i32 [0 +] [tag 2] [ignorable];
+        /// The hash of the name that its quorum has stored; else 0.
+        stored_name: i64 [0 +] [tag 3] [ignorable];
+        /// The hash of the name in its configuration, or 1.
+        configured_name: i64 [0 +] [tag 4] [ignorable];
+        /// No quorum has taken it in, and it has a name or is listed as a first voter.
+        is_new: bool [0 +] [tag 5] [ignorable];
     }
 
     /// Where a node serves clients, in responses to Fetch and Produce.

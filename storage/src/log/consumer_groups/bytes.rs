@@ -1,4 +1,5 @@
-//! How many bytes of the log are records of consumer groups. Limits for data leave them out.
+//! How many bytes of the log are records of consumer groups, or refusals. Limits for data leave
+//! them out.
 
 use bytes::{Buf, BufMut};
 use quorate_raft::Offset;

@@ -28,6 +28,8 @@ pub(super) struct Reports {
     difference: Option<String>,
     /// The nodes that were reported as problems.
     refused: Vec<NodeId>,
+    /// The nodes that were awaited at the last look.
+    awaited: Vec<(NodeId, Awaited)>,
 }
 
 impl RaftLoop {
@@ -40,6 +42,7 @@ impl RaftLoop {
             role: None,
             difference: None,
             refused: Vec::new(),
+            awaited: Vec::new(),
         });
         self
     }
@@ -54,10 +57,13 @@ impl RaftLoop {
         reports.looked_at = Some(now);
         let (raft, problems) = (self.member.replica.raft(), &self.processes.problems);
         let awaited = raft.awaited_voters(now);
+        let before = std::mem::replace(&mut reports.awaited, awaited.clone());
         let causes = awaited.iter().filter_map(|(id, why)| match why {
             // Its ids differ, and that problem shows both lists.
             _ if raft.refused_peers().any(|one| one.replica.id == *id) => None,
             Awaited::Silent => None,
+            // It may have begun this very quorum a moment ago.
+            Awaited::NotFounding if !before.contains(&(*id, *why)) => None,
             Awaited::OtherList => Some((*id, OTHER_LIST)),
             Awaited::NotFounding => Some((*id, NOT_FOUNDING)),
         });
@@ -121,8 +127,9 @@ fn wait(raft: &Raft, now: Instant, awaited: &[(NodeId, Awaited)]) -> Option<Stri
         return Some(match raft.voters().is_empty() {
             true => "waiting for the leader of the quorum that this node joins".to_owned(),
             false => "this directory is new, but its quorum exists already. The node waits for a \
-                      leader, and does not vote. If a majority has lost its disks, see \"If the \
-                      majority is lost for good\" in docs/operations.md"
+                      leader, and does not vote. If the others have restored a backup, restore it \
+                      here too. If a majority has lost its disks, see \"If the majority is lost \
+                      for good\" in docs/operations.md"
                 .to_owned(),
         });
     }
@@ -132,35 +139,32 @@ fn wait(raft: &Raft, now: Instant, awaited: &[(NodeId, Awaited)]) -> Option<Stri
         .then(|| format!("waiting for {voters}: a new quorum begins when all its voters run"))
 }
 
-/// Why this node only observes, and the command that changes that.
+/// The command that makes a later node a voter.
 fn role(raft: &Raft) -> Option<String> {
     let id = raft.node_id();
-    let ids = raft
-        .voters()
-        .voters()
-        .iter()
-        .map(|one| one.key.id.to_string());
-    match raft.voters().get(id) {
-        _ if raft.is_voter() => None,
-        Some(_) => Some(format!(
-            "voter {id} had another data directory, so this node only observes, and the quorum \
-             tolerates one failure less. If that directory is lost, run: quorate quorum reassign \
-             --voters {}",
-            Vec::from_iter(ids).join(",")
-        )),
-        None => Some(format!(
-            "this node observes. To make it a voter, run: quorate quorum add-voter --id {id}"
-        )),
-    }
+    raft.voters().get(id).is_none().then(|| {
+        format!("this node observes. To make it a voter, run: quorate quorum add-voter --id {id}")
+    })
 }
 
 /// The listed voters could begin a second quorum if all of them lost their disks.
 fn difference(raft: &Raft, listed: &VoterSet) -> Option<String> {
+    let is_listed = |voter: &Voter| listed.get(voter.key.id).is_some();
+    // As after `quorate recover`. A shorter list would be less safe.
+    let advice = match raft.voters().voters() {
+        logged if logged.len() < listed.voters().len() && logged.iter().all(is_listed) => {
+            "Keep the list if the others are to vote again, and correct it otherwise"
+        }
+        _ => {
+            "Correct the list before the next start. If that is another quorum, stop this node, \
+              empty its directory, and set quorum.name"
+        }
+    };
     let (listed, logged) = (list(listed.voters()), list(raft.voters().voters()));
     (!listed.is_empty() && !listed.eq_ignore_ascii_case(&logged)).then(|| {
         format!(
             "this node lists the voters {listed}, but the log names {logged}. The log counts. \
-             Correct the list before the next start"
+             {advice}"
         )
     })
 }

@@ -97,6 +97,10 @@ impl RaftLoop {
                 let is_unknown = self.member.replica.raft().is_unknown_to_leader();
                 self.peers.announce_voter(is_unknown.then_some(epoch));
             }
+            // The founding names the cause once, and a conflict would repeat it without end.
+            Work::Conflict(..) if self.member.replica.raft().is_founder() => {
+                self.observer.metrics().raft.conflicts.add(1);
+            }
             Work::Conflict(what, from) => self.observer.on_conflict(at, what, from),
             Work::ReadFault(error) => self.observer.on_read_fault(at, &error),
             Work::PersistElection(seq, election) => {

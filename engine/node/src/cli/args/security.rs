@@ -1,6 +1,6 @@
 //! The arguments of the commands for users, rules and certificates.
 
-use super::{Access, Addresses, Bootstrap, addresses};
+use super::{Access, Addresses, Bootstrap, StartArgs, addresses};
 use clap::{Args, Subcommand};
 use quorate_security::{Rule, parse_rules, user_name};
 use std::path::PathBuf;
@@ -54,21 +54,22 @@ impl AclCommand {
 #[derive(Debug, Subcommand)]
 pub(in super::super) enum SecurityCommand {
     /// Copy the users and access rules of another node to this one, over TLS
-    Copy(CopyArgs),
+    Copy(Box<CopyArgs>),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Run it on the node that lacks the files, for example after a new disk. The command connects as that
 node does. A running node loads the files by itself. Choose a node that has all changes: an older
-copy brings removed users back.
+copy brings removed users back. Give it the file of `quorate server`, or the flags of
+`quorate start`.
 
-Example:
-  quorate security copy --config server.properties --from two.example:9093")]
+Examples:
+  quorate security copy --config server.properties --from two.example:9093
+  quorate security copy --id 1 --dir /data --join b:9093 --listen a:9092 -c FILE --from b:9093")]
 pub(in super::super) struct CopyArgs {
-    /// The configuration of the node that gets the files
-    #[arg(long, value_name = "FILE")]
-    pub config: PathBuf,
+    #[command(flatten)]
+    pub node: StartArgs,
     /// The controller listener of the node that has the files
     #[arg(long, value_name = "HOST:PORT", value_parser = addresses)]
     pub from: Addresses,

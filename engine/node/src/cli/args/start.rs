@@ -10,7 +10,8 @@ use std::path::PathBuf;
 #[command(after_help = "\
 The command formats an empty directory. A new quorum begins only when all listed voters run and are
 empty. A later empty directory only observes, until `quorate quorum reassign` makes it a voter. So
-the command is safe in a unit file or a container, also after a majority has lost its disks.
+the command is safe in a unit file or a container, as long as one listed voter keeps its disk. Keep
+--voters up to date for that.
 
 Other keys of docs/configuration.md come from --set, else from variables, else from --config. For
 example, QUORATE_LOG_MAX_BYTES sets log.max.bytes.
@@ -61,6 +62,18 @@ pub(in crate::cli) struct StartArgs {
 }
 
 impl StartArgs {
+    /// The file, if no other flag is given.
+    pub(in crate::cli) fn only_file(&self) -> Option<&PathBuf> {
+        let has_others = self.id.is_some()
+            || self.dir.is_some()
+            || self.voters.is_some()
+            || self.join.is_some()
+            || self.listen.is_some()
+            || self.listen_peers.is_some()
+            || !self.set.is_empty();
+        self.config.as_ref().filter(|_| !has_others)
+    }
+
     /// The variables that stand for flags, of this command and of clients.
     pub(in crate::cli) const VARIABLES: &[&str] = &[
         "QUORATE_ID",

@@ -8,6 +8,7 @@ use super::Given;
 use quorate_raft::{DirectoryId, NodeId, ReplicaKey};
 use quorate_storage::{LoggedSet, Survivor};
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 /// Why committed records may be missing from the log of `best`. `None`: none is.
 pub(super) fn doubt(given: &[Given], best: &Given) -> Option<String> {
@@ -76,6 +77,10 @@ fn objection(one: &Given, given: &[Given], voters: &[ReplicaKey]) -> Option<&'st
             0 => "does not count, because its log is empty",
             _ => "does not count, because it has only a snapshot, as an emptied voter may",
         });
+    }
+    let is_identity = |file: &PathBuf| file.ends_with("quorate-log");
+    if one.remains.damaged.iter().any(is_identity) {
+        return Some("does not count, because nothing proves where its log ends");
     }
     if one.remains.history.committed > one.remains.survivor.log_end {
         return Some("does not count, because its log is an older copy");

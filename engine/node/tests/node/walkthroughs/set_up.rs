@@ -7,8 +7,8 @@ pub(super) fn first_config() -> Block {
     blocks(PAGE, "Set up a quorum from files").remove(0)
 }
 
-/// Runs the commands of "Set up a quorum from files" on three configured machines. `options` go to each
-/// command that asks the quorum. The command that describes it.
+/// Runs the commands of "Set up a quorum from files" on three configured machines. `options` go to
+/// each command that asks the quorum. The command that describes it.
 pub(super) fn set_up(machines: &mut [Machine], options: &str) -> String {
     let [_, begin, join, describe, reassign] = &blocks(PAGE, "Set up a quorum from files")[..]
     else {

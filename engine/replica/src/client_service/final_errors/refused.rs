@@ -60,6 +60,14 @@ impl RefusedBatches {
         state: &DerivedState,
     ) {
         let logged = state.refusals.get(id);
+        // Such a refusal may rest on records that another leader has truncated.
+        let is_outdated = |known: &mut Refused| {
+            let is_unlogged = known.record.failed.is_some() && known.offset().is_none();
+            is_unlogged && known.last_in.is_some_and(|epoch| epoch != leader_epoch)
+        };
+        if self.0.get_mut(&id).is_some_and(is_outdated) {
+            self.0.remove(&id);
+        }
         if self.0.get_mut(&id).and_then(|known| known.logged) != logged {
             let Some((_, record)) = logged else {
                 return self.0.remove(&id);

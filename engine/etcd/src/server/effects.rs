@@ -1,0 +1,67 @@
+//! The response that tells a client what its request has done.
+
+use crate::api::framing::Format;
+use crate::api::messages::{DeleteResponse, Done, Header, RangeResponse, TxnResponse};
+use crate::api::reply::{Field, Reply};
+use crate::state::range::Shown;
+use crate::state::txn::{Effect, Outcome};
+
+pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
+    let with_keys = |reply: Reply, field, entries, shown: Shown| {
+        reply.with_items(field, entries, move |entry| shown.of(entry))
+    };
+    match effect {
+        Effect::None | Effect::Put(None) => Reply::of(format, &Done { header }),
+        Effect::Put(Some(old)) => with_keys(
+            Reply::of(format, &Done { header }),
+            Field::One(2, "prev_kv"),
+            vec![old],
+            Shown::All,
+        ),
+        Effect::Range(found) => {
+            let head = Reply::of(
+                format,
+                &RangeResponse {
+                    header,
+                    kvs: Vec::new(),
+                    more: found.more,
+                    count: found.count,
+                },
+            );
+            with_keys(head, Field::Many(2, "kvs"), found.entries, found.shown)
+        }
+        Effect::Delete(deleted, old) => {
+            let head = Reply::of(
+                format,
+                &DeleteResponse {
+                    header,
+                    deleted,
+                    prev_kvs: Vec::new(),
+                },
+            );
+            with_keys(head, Field::Many(3, "prev_kvs"), old, Shown::All)
+        }
+        Effect::Txn(succeeded, all) => {
+            let inner = all.into_iter().map(|Outcome { revision, effect }| {
+                let (tag, name, revision) = match effect {
+                    Effect::Put(_) => (2, "response_put", revision),
+                    Effect::Delete(..) => (3, "response_delete_range", revision),
+                    Effect::Txn(..) => (4, "response_txn", 0),
+                    _ => (1, "response_range", revision),
+                };
+                let header = Header {
+                    revision,
+                    ..Header::default()
+                };
+                reply(format, Some(header), effect).inside(tag, name)
+            });
+            let head = TxnResponse {
+                header,
+                succeeded,
+                responses: Vec::new(),
+            };
+            Reply::of(format, &head).with_replies(Field::Many(3, "responses"), inner.collect())
+        }
+        Effect::Deferred(_) => unreachable!("the outcome is complete"),
+    }
+}

@@ -1,0 +1,88 @@
+//! Keeps the leases of an export alive. Their owners do not know the target yet.
+
+use super::client::Client;
+use crate::api::error::{Error, Result, UNAVAILABLE};
+use crate::api::messages::{Done, GrantRequest, LeaseId, LeaseResponse};
+use crate::state::store::Lease;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const TICK: Duration = Duration::from_millis(100);
+/// Renewals that are sent before their responses are read.
+const IN_FLIGHT_MAX: usize = 1024;
+
+pub struct Leases<'a> {
+    target: &'a Client,
+    /// The time of the next renewal, and the id.
+    due: Mutex<BTreeSet<(Instant, i64)>>,
+}
+
+impl<'a> Leases<'a> {
+    pub fn at(target: &'a Client) -> Self {
+        let due = Mutex::default();
+        Self { target, due }
+    }
+
+    pub async fn grant(&self, &Lease { id, ttl, .. }: &Lease) -> Result<()> {
+        let (sent, request) = (Instant::now(), GrantRequest { id, ttl });
+        let _: Done = self.target.call("Lease/LeaseGrant", &request).await?;
+        self.plan(sent, id, ttl);
+        Ok(())
+    }
+
+    /// Renews the leases during `work`, and once more after it. So each has its whole TTL then,
+    /// and none has ended unnoticed.
+    pub async fn kept_alive(&self, work: impl Future<Output = Result<()>>) -> Result<()> {
+        let renew = async {
+            loop {
+                sleep(TICK).await;
+                let now = Instant::now();
+                if let Err(error) = self.renew(|at| at <= now).await {
+                    return error;
+                }
+            }
+        };
+        tokio::select! {
+            done = work => done?,
+            error = renew => return Err(error),
+        }
+        self.renew(|_| true).await
+    }
+
+    fn plan(&self, renewed: Instant, id: i64, ttl: i64) {
+        let pause = Duration::from_secs(ttl.unsigned_abs()) / 3;
+        self.due.lock().insert((renewed + pause, id));
+    }
+
+    async fn renew(&self, is_due: impl Fn(Instant) -> bool) -> Result<()> {
+        let due = Vec::from_iter(
+            self.due
+                .lock()
+                .iter()
+                .copied()
+                .take_while(|one| is_due(one.0)),
+        );
+        if due.is_empty() {
+            return Ok(());
+        }
+        let mut stream = self.target.open("Lease/LeaseKeepAlive").await?;
+        for part in due.chunks(IN_FLIGHT_MAX) {
+            let sent = Instant::now();
+            for &(_, id) in part {
+                stream.send(&LeaseId { id, keys: false }, false);
+            }
+            for &(at, id) in part {
+                let response = stream.next::<LeaseResponse>().await?;
+                let ttl = response.map(|one| one.ttl).filter(|ttl| *ttl > 0);
+                let ended =
+                    || Error::new(UNAVAILABLE, format!("lease {id:x} could not be renewed"));
+                let ttl = ttl.ok_or_else(ended)?;
+                self.due.lock().remove(&(at, id));
+                self.plan(sent, id, ttl);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,111 @@
+//! A member without room for its next segment says so, and sends its clients elsewhere.
+
+use crate::common::members::Members;
+use crate::common::{assert_has, output, until};
+use std::process::Command;
+use std::{fs, io};
+
+/// The data directory of a member, on a small file system in memory.
+struct Disk(String);
+
+impl Disk {
+    fn of(members: &Members, member: u16) -> Self {
+        let dir = members.path(&format!("m{member}.etcd"));
+        fs::create_dir(&dir).unwrap();
+        output(Command::new("mount").args(["-t", "tmpfs", "-o", "size=32m", "none", &dir]))
+            .unwrap();
+        Self(dir)
+    }
+
+    fn fill(&self) {
+        let mut file = fs::File::options();
+        let file = file
+            .create(true)
+            .append(true)
+            .open(format!("{}/filler", self.0));
+        io::copy(&mut io::repeat(1), &mut file.unwrap()).unwrap_err();
+    }
+
+    fn make_room(&self) {
+        fs::remove_file(format!("{}/filler", self.0)).unwrap();
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        let _ = output(Command::new("umount").args(["--lazy", &self.0]));
+    }
+}
+
+#[test]
+#[ignore = "needs root, to mount a file system"]
+fn an_only_member_refuses_writes_and_serves_reads_also_after_a_restart() {
+    let members = Members::new(1, "");
+    let disk = Disk::of(&members, 0);
+    let mut members = members.started();
+    let mut session = members.session(0);
+    session.run("puts a");
+    let large = format!("put {{key: large, value: {}}}", "v".repeat(100_000));
+    let refusal = until("a refusal", || {
+        disk.fill();
+        session.call(&large).err().filter(|error| error.code == 8)
+    });
+    assert_has(&refusal.text, "database space exceeded");
+    members.stop(0);
+    disk.fill();
+    members.start(0);
+    members.session(0).run("get {key: a} => {kvs: [a]}");
+    until("the alarm", || {
+        members
+            .curl(0, "/health", "")
+            .contains("NOSPACE")
+            .then_some(())
+    });
+    assert_has(&members.curl(0, "/readyz", ""), "200");
+    disk.make_room();
+    members.session(0).run("until puts b");
+}
+
+#[test]
+#[ignore = "needs root, to mount a file system"]
+fn a_member_that_cannot_follow_ends_its_watches_and_fails_no_liveness_probe() {
+    let members = Members::new(3, "");
+    let disks = [0, 1, 2].map(|member| Disk::of(&members, member));
+    let members = members.started();
+    let [leader, full, _] = members.roles();
+    let disk = &disks[usize::from(full)];
+    let [mut writer, mut watcher] = [leader, full].map(|member| members.session(member));
+    watcher.run("watch {key: a}");
+    for _ in 0..50 {
+        disk.fill();
+        writer.fill(1, 100_000);
+    }
+    writer.run("puts a");
+    assert_has(
+        &watcher.response().unwrap_err().text,
+        "disk of this node is full",
+    );
+    for (path, status) in [
+        ("/health", "NOSPACE"),
+        ("/readyz", "503"),
+        ("/livez", "200"),
+    ] {
+        assert_has(&members.curl(full, path, ""), status);
+    }
+    assert_has(&members.curl(full, "/metrics", ""), "quorate_disk_full 1");
+    for call in ["get {key: a}", "put {key: b}"] {
+        assert_has(
+            &watcher.call(call).unwrap_err().text,
+            "disk of this node is full",
+        );
+    }
+    writer.run("get {key: b} => {kvs: ~}");
+    disk.make_room();
+    until("its health", || {
+        members
+            .curl(full, "/health", "")
+            .ends_with("200")
+            .then_some(())
+    });
+    watcher.run("get {key: a} => {kvs: [a]}");
+}

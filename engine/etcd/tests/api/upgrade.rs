@@ -1,0 +1,72 @@
+//! This release beside 0.3.0, which `build-releases` builds from the repository.
+
+use crate::common::members::Members;
+use crate::common::{PROGRAM, output, until};
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+fn older_release() -> String {
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../node/tests/quorum/build-releases"
+    );
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("releases");
+    output(Command::new(script).arg(&dir)).unwrap();
+    dir.join("a60afe8-etcd").display().to_string()
+}
+
+/// Restarts a member with `program` while another one takes puts. Returns their keys.
+fn switch(members: &mut Members, member: u16, program: &str, round: usize) -> Vec<String> {
+    let (writer, is_done) = (members.session((member + 1) % 3), AtomicBool::new(false));
+    thread::scope(|scope| {
+        let is_done = &is_done;
+        let load = scope.spawn(move || {
+            let goes_on = |number: &u32| *number < 20 || !is_done.load(Ordering::Relaxed);
+            let keys = (0..20_000).take_while(goes_on);
+            let keys = keys.map(|number| format!("k{round}.{number}"));
+            let value = "v".repeat(2_000);
+            let put = |key: &String| writer.call(&format!("put {{key: {key}, value: {value}}}"));
+            Vec::from_iter(keys.filter(|key| put(key).is_ok()))
+        });
+        members.stop(member);
+        program.clone_into(&mut members.program);
+        members.start(member);
+        members.session(member);
+        is_done.store(true, Ordering::Relaxed);
+        load.join().unwrap()
+    })
+}
+
+#[test]
+#[ignore = "takes long; CONTRIBUTING.md has the command"]
+fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
+    let flags = "--initial-cluster-token=ours \
+                 --quorate metadata.log.max.record.bytes.between.snapshots=65536";
+    let (old, mut members) = (older_release(), Members::new(3, flags));
+    members.program.clone_from(&old);
+    let (mut members, mut keys) = (members.started(), Vec::new());
+    for (round, program) in [PROGRAM, &old]
+        .into_iter()
+        .flat_map(|one| [one; 3])
+        .enumerate()
+    {
+        keys.extend(switch(&mut members, round as u16 % 3, program, round));
+        if round == 2 {
+            let name = members.path("m0.etcd/__cluster_metadata-0/quorate-name");
+            until("the stored token", || {
+                Path::new(&name).exists().then_some(())
+            });
+        }
+    }
+    assert!(keys.len() >= 100, "{}", keys.len());
+    for member in 0..3 {
+        let mut session = members.session(member);
+        for key in &keys {
+            session.run(&format!(
+                "get {{key: {key}, keys_only: true}} => {{count: 1}}"
+            ));
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Reports voters that have returned with a new data directory. They serve, so the quorum looks
+//! whole, but the next failure may stop it.
+
+use quorate_problems::{Problem, ProblemKind, Problems};
+use quorate_raft::{Instant, NodeId, Raft};
+
+const LOOK_EVERY_MS: u64 = 500;
+
+#[derive(Default)]
+pub(super) struct Uncounted {
+    problems: Problems,
+    reported: Vec<NodeId>,
+    next_look: Instant,
+}
+
+impl Uncounted {
+    pub(super) fn new(problems: Problems) -> Self {
+        Self {
+            problems,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn watch(&mut self, now: Instant, raft: &Raft) {
+        if now < self.next_look {
+            return;
+        }
+        self.next_look = now.plus_ms(LOOK_EVERY_MS);
+        let before = std::mem::replace(&mut self.reported, raft.uncounted_voters(now).collect());
+        for id in before.into_iter().filter(|id| !self.reported.contains(id)) {
+            self.problems.resolve(ProblemKind::Refused, id);
+        }
+        for &id in &self.reported {
+            let voters = raft.voters().voters().iter();
+            let ids = Vec::from_iter(voters.map(|voter| voter.key.id.to_string())).join(",");
+            let text = format!(
+                "it has a new data directory, so it only observes, and the quorum tolerates one \
+                 failure less. If its old directory is lost, run: quorate quorum reassign --voters \
+                 {ids}"
+            );
+            let address = raft.address_of(id).map(ToString::to_string);
+            let problem = Problem::new(ProblemKind::Refused, id, address.unwrap_or_default(), text);
+            self.problems.report(now, problem);
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Moves the voters from the configuration into the log, after which they can change.
+
+use crate::formats::VOTERS_IN_LOG;
+use crate::membership::VoterChangeError;
+use crate::mutant::Mutant;
+use crate::output::Outputs;
+use crate::progress::Progress;
+use crate::raft::{Raft, State};
+use crate::types::{DirectoryId, Instant, NodeId, Offset, ReplicaKey, Voter, VoterSet};
+use alloc::vec::Vec;
+
+/// Random ids never begin with so many equal bytes.
+fn directory_of_absent(id: NodeId) -> DirectoryId {
+    let mut bytes = [0x7f; 16];
+    bytes[12..].copy_from_slice(&id.to_be_bytes());
+    DirectoryId(bytes)
+}
+
+impl Raft {
+    /// Moves the voters from the configuration into the log (kraft.version 1), if each has said
+    /// that it supports it. There is no way back.
+    ///
+    /// # Errors
+    /// Nothing was written.
+    pub fn upgrade_voters(
+        &mut self,
+        now: Instant,
+        out: &mut Outputs,
+    ) -> Result<Offset, VoterChangeError> {
+        self.upgrade_voters_without(now, &[], out)
+    }
+
+    /// The same for a quorum that is about to drop the voters `unwanted`. Those of them that are
+    /// silent get a directory id that no node has, so the switch does not wait for them.
+    ///
+    /// Each majority of the new voters is then a majority of the old ones too.
+    ///
+    /// # Errors
+    /// Nothing was written.
+    #[doc(hidden)]
+    pub fn upgrade_voters_without(
+        &mut self,
+        now: Instant,
+        unwanted: &[NodeId],
+        out: &mut Outputs,
+    ) -> Result<Offset, VoterChangeError> {
+        self.check_may_change()?;
+        if self.has_voters_in_log() {
+            return Err(VoterChangeError::LoggedVoters);
+        }
+        let absent = self.silent_among(now, unwanted);
+        if self.voters().len() - absent.len() < self.voters().majority() {
+            return Err(VoterChangeError::NoMajority);
+        }
+        let gate = self.pass_format_gate(now, VOTERS_IN_LOG, &absent, out);
+        gate.map_err(VoterChangeError::Unsupported)?;
+        let State::Leader(leader) = &self.state else {
+            return Err(VoterChangeError::NotLeader(self.leader_info()));
+        };
+        let own = Voter {
+            key: self.config.local,
+            endpoint: self.config.local_endpoint.clone(),
+        };
+        let (mut voters, mut unsupported) = (Vec::new(), Vec::new());
+        for Voter { key, endpoint } in self.voters().voters() {
+            let id = key.id;
+            match leader.voters.get(&id).map(Progress::as_voter) {
+                Some(_) if absent.contains(&id) => voters.push(Voter {
+                    key: ReplicaKey::new(id, directory_of_absent(id)),
+                    endpoint: endpoint.clone(),
+                }),
+                None => voters.push(own.clone()),
+                Some(Some(voter)) => voters.push(voter),
+                Some(None) => unsupported.push(id),
+            }
+        }
+        if !unsupported.is_empty() && !self.is_mutant(Mutant::UpgradeWithoutDirectory) {
+            return Err(VoterChangeError::Unsupported(unsupported));
+        }
+        self.move_voters_to_log(now, self.located(voters), out)
+    }
+
+    /// The same for `voters`, which name the data directory of each.
+    ///
+    /// # Errors
+    /// Nothing was written.
+    pub fn move_voters_to_log(
+        &mut self,
+        now: Instant,
+        voters: VoterSet,
+        out: &mut Outputs,
+    ) -> Result<Offset, VoterChangeError> {
+        self.check_may_change()?;
+        let ids = |set: &VoterSet| -> Vec<NodeId> {
+            set.voters().iter().map(|voter| voter.key.id).collect()
+        };
+        let has_directories = voters
+            .voters()
+            .iter()
+            .all(|voter| voter.key.directory_id.is_defined());
+        if self.has_voters_in_log() {
+            return Err(VoterChangeError::LoggedVoters);
+        }
+        if !has_directories || ids(&voters) != ids(self.voters()) {
+            return Err(VoterChangeError::InvalidVoters);
+        }
+        let offset = self.append_voters(now, voters, None, &[], out);
+        self.settle(now, out);
+        Ok(offset)
+    }
+
+    /// Those of these voters that have not fetched for a fetch timeout of this leadership.
+    fn silent_among(&self, now: Instant, ids: &[NodeId]) -> Vec<NodeId> {
+        let State::Leader(leader) = &self.state else {
+            return Vec::new();
+        };
+        let timeout_ms = self.config.fetch_timeout_ms;
+        let is_silent = |id: &NodeId| {
+            let voter = leader.voters.get(id);
+            voter.is_some_and(|voter| !voter.has_fetched_within(now, timeout_ms))
+                && now.ms_since(leader.since) >= timeout_ms
+        };
+        ids.iter().copied().filter(is_silent).collect()
+    }
+}

@@ -1,0 +1,106 @@
+//! The first leader of a quorum that all voters begin.
+
+mod replica;
+
+use quorate_raft::*;
+use replica::*;
+
+fn process(replica: ReplicaKey) -> Introduction {
+    Introduction {
+        replica,
+        start: 1,
+        voters: vec![1, 2, 3],
+        endpoint: endpoint(replica.id),
+        client_endpoint: None,
+        kraft_version: 1,
+        loads_snapshots: true,
+    }
+}
+
+/// Node 1, for which 2 and 3 have voted. Only its own log names the voters.
+fn first_leader() -> Replica {
+    let mut stored = StoredState::plain(ElectionState::default(), log_state(&[], 0));
+    stored.founding = Founding::All;
+    stored.history = Some((StoredHistory::default(), 0, 77));
+    stored.process = Some((process(key(1)), Vec::new()));
+    let mut leader = Replica::open(config(1, &[1, 2, 3]), stored);
+    let empty = leader.raft.stamp();
+    for id in [2, 3] {
+        leader.raft.on_introduced(leader.now, id, &process(key(id)));
+    }
+    leader.elapse(5_000);
+    for _ in ["pre-vote", "vote"] {
+        for (to, id, request) in leader.take_sent() {
+            let Request::Vote(vote) = request else {
+                continue;
+            };
+            let response = granted(vote.epoch.0);
+            leader.act(|raft, now, out| {
+                raft.on_stamped_response(now, (to, id), empty, &response, &[], Vec::new(), out);
+            });
+        }
+    }
+    assert!(leader.raft.role() == Role::Leader && leader.raft.has_voters_in_log());
+    leader
+}
+
+fn fetch(leader: &mut Replica, replica: ReplicaKey, position: OffsetAndEpoch) {
+    let request = FetchRequest {
+        replica,
+        max_wait_ms: 0,
+        ..fetch_request(replica.id, leader.raft.epoch().0, position)
+    };
+    assert_eq!(leader.fetch_error(request), ErrorCode::NONE);
+}
+
+/// Otherwise the voter without records could begin a second quorum with two emptied ones.
+#[test]
+fn nothing_is_committed_until_each_voter_has_the_first_records() {
+    let mut leader = first_leader();
+    let end = leader.raft.log_end_offset();
+    fetch(&mut leader, key(3), at(0, 0));
+    fetch(&mut leader, key(2), at(end.0, 1));
+    assert_eq!(leader.raft.high_watermark(), None);
+    let awaited = leader.raft.awaited_voters(leader.now);
+    assert_eq!(awaited, [(3, Awaited::Silent)]);
+    fetch(&mut leader, key(3), at(end.0, 1));
+    assert_eq!(leader.raft.high_watermark(), Some(end));
+    assert_eq!(leader.raft.awaited_voters(leader.now), []);
+}
+
+#[test]
+fn a_voter_that_was_emptied_after_its_vote_is_not_awaited() {
+    let mut leader = first_leader();
+    let end = leader.raft.log_end_offset();
+    fetch(
+        &mut leader,
+        ReplicaKey::new(3, DirectoryId([99; 16])),
+        at(0, 0),
+    );
+    fetch(&mut leader, key(2), at(end.0, 1));
+    assert_eq!(leader.raft.high_watermark(), Some(end));
+}
+
+#[test]
+fn a_later_leader_waits_for_each_voter_too() {
+    let mut leader = first_leader();
+    // It resigns for want of a majority, and voter 2 elects it again.
+    let stamp = leader.raft.stamp();
+    while (leader.raft.role(), leader.raft.epoch() > Epoch(1)) != (Role::Leader, true) {
+        assert!(leader.now < Instant::default().plus_ms(60_000));
+        leader.elapse(200);
+        for (to, id, request) in leader.take_sent() {
+            if let (2, Request::Vote(vote)) = (to, request) {
+                let response = granted(vote.epoch.0);
+                leader.act(|raft, now, out| {
+                    raft.on_stamped_response(now, (2, id), stamp, &response, &[], Vec::new(), out);
+                });
+            }
+        }
+    }
+    let end = at(leader.raft.log_end_offset().0, leader.raft.epoch().0);
+    fetch(&mut leader, key(2), end);
+    assert_eq!(leader.raft.high_watermark(), None);
+    fetch(&mut leader, key(3), end);
+    assert_eq!(leader.raft.high_watermark(), Some(end.offset));
+}

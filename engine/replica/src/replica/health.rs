@@ -1,0 +1,132 @@
+//! The health of a replica. Probes, statuses and errors of each kind of node go by it.
+
+use super::{RepairState, Replica};
+use quorate_raft::{Instant, Offset, Role};
+use std::fmt;
+
+/// A follower is caught up if it had all that its leader had committed this long ago at most.
+#[doc(hidden)]
+pub const CAUGHT_UP_WITHIN_MS: u64 = 10_000;
+
+/// A disk that makes no progress for longer than this stands still.
+#[doc(hidden)]
+pub const DISK_STALLED_MS: u64 = 2_000;
+
+/// How well a node and its quorum work.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Health {
+    /// The worst that is wrong with this node.
+    pub fault: Option<Fault>,
+    /// The node leads a majority, or keeps up with a leader. Its state is out of date otherwise.
+    pub is_current: bool,
+    /// Its disk has no room for new records. Another leader may still take its writes.
+    pub is_disk_full: bool,
+    /// Voters that run with a new data directory, so that their votes do not count. The quorum
+    /// tolerates so many failures fewer. The leader knows all of them, and each knows of itself.
+    pub uncounted_voters: usize,
+}
+
+/// Why a node is not healthy. Its text says what to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Fault {
+    /// The disk has no room for new records.
+    DiskFull,
+    /// No write of the log has completed for seconds.
+    DiskStalled,
+    /// The node reaches no leader.
+    NoLeader,
+    /// The node leads, but no majority follows it.
+    NoMajority,
+    /// Records are damaged, and no other voter that responds has them.
+    Damaged,
+    /// The node lacks committed records, and has not caught up for seconds.
+    Behind,
+    /// The node cannot make a snapshot, so its log only grows.
+    SnapshotsFail,
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::DiskFull => "the disk of this node is full. Free disk space",
+            Self::DiskStalled => "the disk of this node completes no write. Check it",
+            Self::NoLeader => "this node knows no leader. A majority must run and accept it",
+            Self::NoMajority => "this node leads, but reaches no majority. Start the other voters",
+            Self::Damaged => "records of this node are damaged. Start the other voters",
+            Self::Behind => "this node is behind its leader. Wait, or check its disk and network",
+            Self::SnapshotsFail => "this node cannot make a snapshot. Its log names the cause",
+        })
+    }
+}
+
+/// Notes when a replica last kept up with its leader, and its disk with its log.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Vitals {
+    /// When it last had all that its leader had committed.
+    pub caught_up_at: Option<Instant>,
+    /// Since when records wait for the disk, which has flushed none.
+    pub unflushed_since: Option<Instant>,
+    flushed: Offset,
+}
+
+impl Vitals {
+    /// Call it in each turn.
+    #[inline]
+    pub fn watch(&mut self, now: Instant, replica: &Replica) {
+        let raft = replica.raft();
+        let end = raft.log_end_offset();
+        let has_caught_up = raft.following().is_some_and(|leader| {
+            leader.has_fetched && leader.leader_high_watermark.is_some_and(|its| its <= end)
+        });
+        if has_caught_up {
+            self.caught_up_at = Some(now);
+        }
+        let flushed = raft.flushed_offset();
+        if flushed >= end {
+            self.unflushed_since = None;
+        } else if self.unflushed_since.is_none() || flushed != self.flushed {
+            self.unflushed_since = Some(now);
+        }
+        self.flushed = flushed;
+    }
+
+    /// The health of the replica that it watches.
+    #[must_use]
+    pub fn health(&self, now: Instant, replica: &Replica) -> Health {
+        let raft = replica.raft();
+        let leads = raft.role() == Role::Leader;
+        let is_stalled =
+            (self.unflushed_since).is_some_and(|at| now.ms_since(at) > DISK_STALLED_MS);
+        let keeps_up =
+            (self.caught_up_at).is_some_and(|at| now.ms_since(at) <= CAUGHT_UP_WITHIN_MS);
+        let hears_leader = raft.following().is_some_and(|leader| leader.has_fetched);
+        let has_majority = raft.leads_for_sure(now) && raft.high_watermark().is_some();
+        let faults = [
+            (replica.is_disk_full(), Fault::DiskFull),
+            (is_stalled, Fault::DiskStalled),
+            (!leads && !hears_leader, Fault::NoLeader),
+            (leads && !has_majority, Fault::NoMajority),
+            (
+                replica.repair_state() == RepairState::Lacking,
+                Fault::Damaged,
+            ),
+            (!leads && !keeps_up, Fault::Behind),
+            (
+                replica.snapshot_failures().reason.is_some(),
+                Fault::SnapshotsFail,
+            ),
+        ];
+        Health {
+            fault: faults
+                .into_iter()
+                .find_map(|(has, fault)| has.then_some(fault)),
+            // A follower fetches only what comes after its flushed records.
+            is_current: has_majority || hears_leader && keeps_up && !is_stalled,
+            is_disk_full: replica.is_disk_full(),
+            uncounted_voters: raft.uncounted_voters(now).count(),
+        }
+    }
+}

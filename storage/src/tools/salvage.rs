@@ -1,0 +1,72 @@
+//! Reads a log without its damaged small files. The segments and snapshots have all records, and a
+//! recovery writes the small files anew.
+
+use crate::disk::file_disk::{FileDisk, LogFile};
+use crate::disk::{Disk, OpenMode};
+use crate::error::{RecoveryError, StateFileError};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The real disk, as if these files were missing.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Without(pub Vec<PathBuf>);
+
+impl Without {
+    /// Repeats `read` until it finds no further damaged small file.
+    pub(crate) fn read<T>(
+        &mut self,
+        read: impl Fn(&Self) -> Result<T, RecoveryError>,
+    ) -> Result<T, RecoveryError> {
+        loop {
+            match read(self) {
+                Err(RecoveryError::StateFile(StateFileError::Malformed { path, .. }))
+                    if !self.0.contains(&path) =>
+                {
+                    self.0.push(path);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    fn hides(&self, path: &Path) -> bool {
+        self.0.iter().any(|damaged| damaged == path)
+    }
+}
+
+impl Disk for Without {
+    type File = LogFile;
+
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        FileDisk.create_dir_all(dir)
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        let mut names = FileDisk.list(dir)?;
+        names.retain(|name| !self.hides(&dir.join(name)));
+        Ok(names)
+    }
+
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<LogFile> {
+        match self.hides(path) {
+            true => Err(io::ErrorKind::NotFound.into()),
+            false => FileDisk.open(path, mode),
+        }
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        FileDisk.rename(from, to)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        FileDisk.remove(path)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        FileDisk.sync_dir(dir)
+    }
+
+    fn unique_id(&self) -> io::Result<[u8; 16]> {
+        FileDisk.unique_id()
+    }
+}
