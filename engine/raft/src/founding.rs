@@ -51,7 +51,7 @@ pub enum Awaited {
     NotFounding,
 }
 
-/// What a replica knows of the beginning of its quorum.
+/// A replica's knowledge of the beginning of its quorum.
 #[derive(Debug, Default)]
 pub(crate) struct Founders {
     pub(crate) rule: Founding,
@@ -119,6 +119,13 @@ impl Raft {
     #[must_use]
     pub fn is_founder(&self) -> bool {
         self.founders.rule == Founding::All && self.founders.was_newcomer && !self.knows_of_quorum()
+    }
+
+    /// Whether it is a founder that has not stored the end of the founding yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_in_founding(&self) -> bool {
+        self.is_founder() && self.history.current.is_newcomer
     }
 
     /// Takes the first steps of a start, after the history is known.

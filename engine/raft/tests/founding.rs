@@ -104,3 +104,18 @@ fn a_later_leader_waits_for_each_voter_too() {
     fetch(&mut leader, key(3), end);
     assert_eq!(leader.raft.high_watermark(), Some(end.offset));
 }
+
+/// A node logs no conflicts during the founding, so that must end.
+#[test]
+fn the_founding_ends_when_the_first_commit_is_stored() {
+    let mut leader = first_leader();
+    let end = at(leader.raft.log_end_offset().0, 1);
+    assert!(leader.raft.is_in_founding());
+    for id in [2, 3] {
+        fetch(&mut leader, key(id), end);
+    }
+    while leader.raft.next_history_write(leader.now).is_some() {
+        leader.raft.on_history_written(leader.now, true);
+    }
+    assert!(leader.raft.is_founder() && !leader.raft.is_in_founding());
+}

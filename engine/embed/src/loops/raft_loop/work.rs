@@ -98,7 +98,7 @@ impl RaftLoop {
                 self.peers.announce_voter(is_unknown.then_some(epoch));
             }
             // The founding names the cause once, and a conflict would repeat it without end.
-            Work::Conflict(..) if self.member.replica.raft().is_founder() => {
+            Work::Conflict(..) if self.member.replica.raft().is_in_founding() => {
                 self.observer.metrics().raft.conflicts.add(1);
             }
             Work::Conflict(what, from) => self.observer.on_conflict(at, what, from),
