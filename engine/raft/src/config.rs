@@ -170,6 +170,16 @@ pub struct Following {
     pub is_pipelining: bool,
 }
 
+impl Following {
+    /// Whether a log that ends at `log_end` has all that the leader says is committed.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn has_committed(&self, log_end: Offset) -> bool {
+        self.leader_high_watermark.is_some_and(|end| end <= log_end)
+    }
+}
+
 /// The quorum as its leader sees it (DescribeQuorum).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumDescription {

@@ -48,8 +48,8 @@ impl Raft {
             }
             // A log that is behind may lack the record that has made this directory a voter.
             State::Follower(_) => {
-                let committed = self.following().and_then(|own| own.leader_high_watermark);
-                let is_current = committed.is_some_and(|end| end <= self.log.end());
+                let is_current =
+                    (self.following()).is_some_and(|own| own.has_committed(self.log.end()));
                 *id == self.local_id() && !self.is_voter() && is_current
             }
             _ => false,

@@ -1,4 +1,4 @@
-//! The name that an operator gives a quorum. It keeps the empty first voters of one quorum out of
+//! The name that an operator gives a quorum. It keeps the empty nodes of one quorum out of
 //! another one, whose address is left in their list.
 //!
 //! The first leader stores its configured name, and each follower takes that of its leader. A

@@ -282,14 +282,19 @@ impl World {
         while self.phase != Phase::Over && self.step()? {
             self.stats.events += 1;
             assert!(self.stats.events < events_max, "the run does not end");
-            while let Some(node) = self.ready.pop() {
-                self.turn(node)?;
-            }
+            self.turn_ready_nodes()?;
             self.disturb_founding()?;
         }
         self.stats.simulated = self.now;
         self.check_final_logs()?;
         self.empty_all_but_one()
+    }
+
+    fn turn_ready_nodes(&mut self) -> Result<(), Violation> {
+        while let Some(node) = self.ready.pop() {
+            self.turn(node)?;
+        }
+        Ok(())
     }
 
     /// Lets everything happen for a while, and calls `check` after each event.
@@ -300,9 +305,7 @@ impl World {
     ) -> Result<(), Violation> {
         let end = self.now + time;
         while self.now < end && self.step()? {
-            while let Some(node) = self.ready.pop() {
-                self.turn(node)?;
-            }
+            self.turn_ready_nodes()?;
             check(self)?;
         }
         Ok(())

@@ -228,7 +228,7 @@ impl Mark {
     /// holds something else.
     #[must_use]
     pub fn decode(block: &[u8], identity: LogIdentity, segment_base: Offset) -> Option<Self> {
-        if !is_mark(block) || block[16..32] != identity.0 {
+        if identity_of_mark(block) != Some(identity) {
             return None;
         }
         let is_old = block[8..12] == OLD_VERSION;

@@ -5,8 +5,7 @@
 //! count from 0, and every batch is of the epoch of the last.
 
 use crate::disk::Disk;
-use crate::disk::file_disk::FILE_MODE;
-use crate::disk::file_disk::FileDisk;
+use crate::disk::file_disk::{FILE_MODE, FileDisk};
 use crate::segment::{TEMPORARY_SUFFIX, snapshot_name};
 use quorate_format::{
     BATCH_HEADER_BYTES, BatchHeader, LoggedVoters, snapshot_footer_batch, snapshot_header_batch,
@@ -15,8 +14,7 @@ use quorate_format::{
 use quorate_raft::{Epoch, Offset};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::FileExt;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// A snapshot file that is being written. Unless it is finished, nothing of it stays.

@@ -1,4 +1,4 @@
-//! Who may use a real directory. `engine/node/tests/machine` tests the file systems.
+//! The check and the lock of a real directory. `engine/node/tests/machine` tests the file systems.
 
 use quorate_storage::{LockError, check_data_dir, lock_dir};
 use std::path::Path;

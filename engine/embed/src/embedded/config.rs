@@ -125,7 +125,7 @@ impl Config {
         self.set("quorum.founding", "all")
     }
 
-    /// Gives the quorum a name, such as `production`. An empty first voter then follows no quorum
+    /// Gives the quorum a name, such as `production`. An empty node then follows no quorum
     /// with another name, whatever addresses it lists. Call it on all nodes.
     ///
     /// It sets `quorum.name`.

@@ -6,7 +6,6 @@ use crate::api::messages::{MemberInfo, Revision};
 use crate::state::machine::Question;
 use crate::state::store::{Announcement, Command};
 use prost::Message;
-use quorate_engine::{Fault, Health};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -93,16 +92,11 @@ async fn follow_leader(member: Arc<Member>) {
         member
             .is_cut_off
             .send_if_modified(|known| std::mem::replace(known, is_cut_off) != is_cut_off);
-        let of_disk = |fault: &Fault| matches!(fault, Fault::DiskFull | Fault::DiskStalled);
-        let Health {
-            fault, is_current, ..
-        } = status.health;
-        current_at = if is_current {
-            Instant::now()
-        } else {
-            current_at
-        };
-        let stuck = fault.filter(|fault| of_disk(fault) && current_at.elapsed() > STUCK_AFTER);
+        if status.health.is_current {
+            current_at = Instant::now();
+        }
+        let of_disk = status.health.fault.filter(|fault| fault.is_of_disk());
+        let stuck = of_disk.filter(|_| current_at.elapsed() > STUCK_AFTER);
         (member.stuck).send_if_modified(|known| std::mem::replace(known, stuck) != stuck);
         sleep(TICK).await;
     }

@@ -24,7 +24,7 @@ pub struct Started {
 }
 
 impl Started {
-    /// So many first voters. None runs yet.
+    /// Prepares this number of first voters, and starts none.
     pub fn new(voters: u16) -> TestResult<Self> {
         Self::in_dir(voters, scratch_dir())
     }

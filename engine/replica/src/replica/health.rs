@@ -47,6 +47,15 @@ pub enum Fault {
     SnapshotsFail,
 }
 
+impl Fault {
+    /// Whether the disk takes no new records.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_of_disk(self) -> bool {
+        matches!(self, Self::DiskFull | Self::DiskStalled)
+    }
+}
+
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -78,9 +87,9 @@ impl Vitals {
     pub fn watch(&mut self, now: Instant, replica: &Replica) {
         let raft = replica.raft();
         let end = raft.log_end_offset();
-        let has_caught_up = raft.following().is_some_and(|leader| {
-            leader.has_fetched && leader.leader_high_watermark.is_some_and(|its| its <= end)
-        });
+        let has_caught_up = raft
+            .following()
+            .is_some_and(|leader| leader.has_fetched && leader.has_committed(end));
         if has_caught_up {
             self.caught_up_at = Some(now);
         }

@@ -15,7 +15,7 @@ use crate::machine::Status;
 use crate::order::Step;
 use crate::spec::Spec;
 use quorate_raft::{Instant, Offset, OffsetAndEpoch};
-use quorate_replica::replica::{Fault, Health, MachineReport, Replica, Vitals};
+use quorate_replica::replica::{Health, MachineReport, Replica, Vitals};
 use quorate_wire::propose::ProposeResponse;
 use std::sync::atomic::Ordering;
 
@@ -343,14 +343,10 @@ impl Parts {
     /// Ends the calls whose time is over, with the likeliest cause.
     fn expire(&mut self, cx: &Context) {
         let now = cx.now.instant;
-        let of_disk = |fault: &Fault| matches!(fault, Fault::DiskFull | Fault::DiskStalled);
-        let own = self
-            .health
-            .fault
-            .filter(of_disk)
-            .map(|fault| fault.to_string());
-        let cause = match own.as_ref().or(self.uplink.trouble.as_ref()) {
-            Some(cause) if own.is_some() => cause,
+        let of_disk = self.health.fault.filter(|fault| fault.is_of_disk());
+        let of_disk = of_disk.map(|fault| fault.to_string());
+        let cause = match &self.uplink.trouble {
+            _ if let Some(fault) = &of_disk => fault,
             _ if self.status.leader.is_none() && cx.raft().awaits_existing_quorum() => {
                 "this node is new, and waits for a quorum that exists. Start the voters with its \
                  log, or recover one. For a new quorum, stop all nodes before you empty them"

@@ -18,7 +18,7 @@ const OTHER_LIST: &str = "its list of first voters differs from this node's, so 
 const NOT_FOUNDING: &str = "it does not wait to begin a quorum with all voters. It has records, \
                             has heard of a quorum, or runs without quorum.founding=all";
 
-/// What this loop has logged.
+/// The reports that this loop has logged.
 pub(super) struct Reports {
     /// The voters of the configuration.
     listed: VoterSet,
@@ -110,8 +110,7 @@ fn warn_of_news(known: &mut Option<String>, text: Option<String>) {
 
 /// Whether the log names the voters, and no later record is known to follow.
 fn is_current(raft: &Raft) -> bool {
-    let committed = raft.following().map(|own| own.leader_high_watermark);
-    let lags = committed.is_some_and(|end| end.is_none_or(|end| end > raft.log_end_offset()));
+    let lags = (raft.following()).is_some_and(|own| !own.has_committed(raft.log_end_offset()));
     !lags && (raft.voters_record()).is_some_and(|record| record.reassignment.is_none())
 }
 
@@ -120,7 +119,7 @@ fn list<'a>(voters: impl IntoIterator<Item = &'a Voter>) -> String {
     Vec::from_iter(voters.into_iter().map(entry)).join(",")
 }
 
-/// What keeps an empty node from having a quorum.
+/// The reason that an empty node has no quorum yet.
 fn wait(raft: &Raft, now: Instant, awaited: &[(NodeId, Awaited)]) -> Option<String> {
     let has_leader = (raft.following()).is_some_and(|own| own.fetch_deadline > now);
     if raft.awaits_existing_quorum() && !has_leader {
