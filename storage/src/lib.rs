@@ -77,14 +77,14 @@ pub use snapshot::state::{StateReader, StateSave, read_state};
 pub use snapshot::times::{TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 pub use snapshot::write::{remove_older_snapshots, remove_snapshot};
 pub use tools::backup::{
-    Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, is_left_by_restore,
-    restore_backup_with_gap, state_in_snapshot,
+    Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, state_in_snapshot,
 };
 pub use tools::checkpoint::CheckpointWriter;
 pub use tools::dump::{BatchDump, Dump, DumpError, Listed, RecordDump, dump};
-pub use tools::fresh_start::{OFFSET_GAP, after_gap};
+pub use tools::fresh_start::{GapRule, OFFSET_GAP};
 pub use tools::recover::Survivor;
 pub use tools::remains::Remains;
+pub use tools::restore::{Restore, copy_over_gap, is_left_by_restore};
 pub use tools::successor::Successor;
 pub use tools::swap::{finish_swap, is_swap_interrupted};
 pub use tools::verify::{VerifyFault, VerifyReport, verify_dir};

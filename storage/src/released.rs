@@ -5,9 +5,9 @@ use crate::error::{Context, Operation};
 use crate::log::state_file::{QUORUM_STATE_NAME, read_partition_metadata};
 use crate::tools::recover::read_survivor;
 use crate::{
-    BackupError, Disk, FileDisk, GroupOffsets, Io, LogConfig, LogWriter, NewVoters, OFFSET_GAP,
-    ProducerBatch, RecoveryError, SequenceCheck, SequenceError, SnapshotInfo, StampedBatch,
-    StorageError, Survivor, open_log, restore_backup_with_gap, write_quorum_state_without_voters,
+    BackupError, Disk, FileDisk, GapRule, GroupOffsets, Io, LogConfig, LogWriter, NewVoters,
+    OFFSET_GAP, ProducerBatch, RecoveryError, Restore, SequenceCheck, SequenceError, SnapshotInfo,
+    StampedBatch, StorageError, Survivor, open_log, write_quorum_state_without_voters,
 };
 pub use quorate_format as format;
 use quorate_format::{BatchHeader, LoggedVoter, LoggedVoters, voters_batch};
@@ -115,7 +115,14 @@ pub fn restore_backup(
     voters: NewVoters<'_>,
     progress: &mut dyn FnMut(u64),
 ) -> Result<SnapshotInfo, BackupError> {
-    restore_backup_with_gap(path, dir, cluster_id, voters, OFFSET_GAP, progress)
+    let restore = Restore {
+        path,
+        dir,
+        cluster_id,
+        voters,
+        gap: GapRule::Offsets(OFFSET_GAP),
+    };
+    restore.run(&FileDisk, progress)
 }
 /// Carries out everything that the writer wants.
 fn settle<D: Disk>(writer: &mut LogWriter<D>) -> Result<(), StorageError> {

@@ -6,6 +6,7 @@ pub(crate) mod dump;
 pub(crate) mod fresh_start;
 pub(crate) mod recover;
 pub(crate) mod remains;
+pub(crate) mod restore;
 pub(crate) mod salvage;
 pub(crate) mod successor;
 pub(crate) mod swap;

@@ -21,8 +21,8 @@ QUORUM = {
 }
 # Compaction hides a record 2 s after it was replaced, at the earliest. A faster read misses none.
 QUICK_SECONDS = 1
-# A restore or a recovery raises the leader's epoch by at least so much.
-RESTORE_EPOCHS = 100_000
+# A restore or a recovery begins a new epoch, and leaves out so many epochs or so many offsets.
+RESTORE_EPOCHS, RESTORE_OFFSETS = 100_000, 1_000_000
 # The log does not reach the position of the consumer any more.
 LOST_POSITION = (
     KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET, KafkaError._LOG_TRUNCATION,
@@ -177,8 +177,10 @@ class Reader:
             return None
         before, self.epoch = self.epoch, message.leader_epoch()
         is_new = message.offset() >= self.listed_end
-        if is_new and before is not None and self.epoch - before >= RESTORE_EPOCHS:
-            raise ListAgain("the log was restored")
+        if is_new and before not in (None, self.epoch):
+            skipped = message.offset() - self.position
+            if self.epoch - before >= RESTORE_EPOCHS or skipped >= RESTORE_OFFSETS:
+                raise ListAgain("the log was restored")
         self.position = message.offset() + 1
         if message.key() is None or not message.key().startswith(self.prefix):
             return None

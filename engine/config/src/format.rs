@@ -20,8 +20,8 @@ use quorate_format::{
 };
 use quorate_raft::{DirectoryId, Epoch, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 use quorate_storage::{
-    BackupError, CheckpointWriter, NewVoters, is_left_by_restore, is_swap_interrupted,
-    restore_backup_with_gap,
+    BackupError, CheckpointWriter, FileDisk, GapRule, NewVoters, Restore, is_left_by_restore,
+    is_swap_interrupted,
 };
 use quorate_wire::KRAFT_VERSIONS;
 use std::path::{Path, PathBuf};
@@ -264,6 +264,21 @@ pub fn format_directory(
     first: &FirstVoters,
     from: Option<(BackupSource<'_>, i64)>,
 ) -> Result<Formatted, FormatError> {
+    let from = from.map(|(source, offsets)| (source, GapRule::Offsets(offsets)));
+    format_with_gap(config, request, first, from)
+}
+
+/// The same as [`format_directory`], with any rule for the gap.
+///
+/// # Errors
+/// As there.
+#[doc(hidden)]
+pub fn format_with_gap(
+    config: &ServerConfig,
+    request: FormatRequest<'_>,
+    first: &FirstVoters,
+    from: Option<(BackupSource<'_>, GapRule)>,
+) -> Result<Formatted, FormatError> {
     let own = check_first_voters(config, first)?;
     if from.is_some() && *first == FirstVoters::Configured && config.voters.is_empty() {
         return Err(FormatError::BackupWithoutVoters);
@@ -495,7 +510,7 @@ fn write_directory(
     config: &ServerConfig,
     meta: &Meta,
     first: &FirstVoters,
-    from: Option<(BackupSource<'_>, i64)>,
+    from: Option<(BackupSource<'_>, GapRule)>,
     now_s: u64,
 ) -> Result<(), FormatError> {
     let log = config.topic_dir();
@@ -519,7 +534,7 @@ fn restore(
     config: &ServerConfig,
     meta: &Meta,
     voters: Option<LoggedVoters>,
-    (from, offset_gap): (BackupSource<'_>, i64),
+    (from, gap): (BackupSource<'_>, GapRule),
 ) -> Result<(), FormatError> {
     let ids: Vec<NodeId> = config
         .voters
@@ -527,17 +542,14 @@ fn restore(
         .iter()
         .map(|voter| voter.key.id)
         .collect();
-    let voters = voters.map_or(NewVoters::Configured(&ids), NewVoters::Logged);
-    let cluster_id = Some(&*meta.cluster_id).filter(|id| *id != FROM_QUORUM);
-    let log = config.topic_dir();
-    restore_backup_with_gap(
-        from.path,
-        &log,
-        cluster_id,
-        voters,
-        offset_gap,
-        from.progress,
-    )?;
+    let restore = Restore {
+        path: from.path,
+        dir: &config.topic_dir(),
+        cluster_id: Some(&*meta.cluster_id).filter(|id| *id != FROM_QUORUM),
+        voters: voters.map_or(NewVoters::Configured(&ids), NewVoters::Logged),
+        gap,
+    };
+    gap.wait_until_after(restore.run(&FileDisk, from.progress)?.id);
     Ok(())
 }
 

@@ -45,7 +45,7 @@ enum Command {
         /// A new or empty directory
         #[arg(long)]
         data_dir: PathBuf,
-        /// Raise the revision by this much. Default: a billion, and 0 for a finished import
+        /// Raise the revision by this much. Default: by the clock, and 0 for a finished import
         #[arg(long, value_parser = clap::value_parser!(i64).range(1..1 << 60))]
         bump_revision: Option<i64>,
     },
@@ -213,11 +213,14 @@ fn restore(file: &Path, dir: &Path, bump: Option<i64>) -> Result<(), Box<dyn Err
     machine.replace(store.clone());
     directory::create(dir)?;
     quorate_engine::write_backup(&machine, dir.join(directory::BACKUP))?;
+    let begin = match store.cluster.bump {
+        Some(bump) => format!("revision {}", store.keys.revision + bump),
+        None => "a revision that follows the clock at its first start".to_owned(),
+    };
     println!(
-        "{} has {}. The new cluster begins at revision {}",
+        "{} has {}. The new cluster begins at {begin}",
         dir.display(),
-        describe(&store),
-        store.restored_revision()
+        describe(&store)
     );
     Ok(())
 }

@@ -34,7 +34,7 @@ impl Raft {
         reason: &'static str,
         out: &mut Outputs,
     ) {
-        let Some(epoch) = self.next_epoch() else {
+        let Some(epoch) = self.epoch_to_stand_in(now, out) else {
             self.leave_prospective(now, "there is no epoch left", out);
             return;
         };

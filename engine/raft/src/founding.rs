@@ -197,6 +197,7 @@ impl Raft {
     pub fn awaits_existing_quorum(&self) -> bool {
         let is_alone = self.is_only_voter() && !self.has_voters_in_log();
         self.knows_of_quorum() && (self.listens_first() || self.is_newcomer() || is_alone)
+            || self.is_behind_restored_quorum()
     }
 
     /// The nodes that keep this replica from beginning a quorum with all voters, by id.
@@ -247,7 +248,8 @@ impl Raft {
             return candidate.founding_list == self.founding_list() && !self.hears_other_list(now);
         }
         let has_records = request.last.epoch > candidate.landmarks.origin_epoch.unwrap_or(Epoch(0));
-        let is_careful = self.founders.rule == Founding::All || !self.is_voter();
+        let joins = !self.is_voter() && !self.is_mutant(Mutant::JoinerVotes);
+        let is_careful = self.founders.rule == Founding::All || joins;
         if self.is_newcomer() && is_careful {
             // Only a log proves that this directory is the voter's. But each of two fixed voters
             // has all committed records, so it cannot lose any by a forgetful vote.

@@ -24,6 +24,7 @@
 //! its old directory id again, and fetch a past in which it was the only voter. It must not lead.
 
 use crate::founding::Founding;
+use crate::gap::Gap;
 use crate::message::FetchResponse;
 use crate::mutant::Mutant;
 use crate::progress::Progress;
@@ -75,12 +76,15 @@ pub struct StoredHistory {
     pub knows_of_quorum: bool,
     /// The hash of the quorum's name; 0 for none.
     pub name: u64,
+    /// How far a restored log has come with the gap after its backup.
+    pub gap: Gap,
 }
 
 impl StoredHistory {
     /// The part that must be durable before the log takes records.
-    fn standing(&self) -> (Epoch, bool, bool) {
-        (self.joined_epoch, self.is_newcomer, self.knows_of_quorum)
+    fn standing(&self) -> (Epoch, bool, bool, Gap) {
+        let marks = (self.is_newcomer, self.knows_of_quorum);
+        (self.joined_epoch, marks.0, marks.1, self.gap)
     }
 }
 
@@ -119,6 +123,8 @@ pub(crate) struct History {
     first_batch: Option<(Epoch, u32)>,
     /// The stamp of the message that is handled.
     pub(crate) incoming: Option<Stamp>,
+    /// The time of day in ms since 1970, and when it was read.
+    pub(crate) wall_clock: Option<(Instant, i64)>,
 }
 
 impl History {
@@ -142,13 +148,17 @@ impl History {
         self.current.origin_epoch
     }
 
+    pub(crate) fn stored_gap(&self) -> Gap {
+        self.written.gap
+    }
+
     /// Whether a restart would take this newcomer for a voter that an operator has formatted.
     pub(crate) fn is_unmarked(&self) -> bool {
         self.is_active() && self.current.is_newcomer && !self.written.is_newcomer
     }
 
     fn lacks_id(&self) -> bool {
-        self.is_active() && self.current.history.id == 0
+        self.is_active() && self.current.history.id == 0 && self.current.gap == Gap::Settled
     }
 }
 

@@ -8,6 +8,7 @@ use crate::change_check::Check;
 use crate::config::{Appended, NotLeader};
 use crate::confirm::Rounds;
 use crate::error_code::ErrorCode;
+use crate::gap::Gap;
 use crate::handover::Transfer;
 use crate::log_view::FetchPosition;
 use crate::message::{FetchRequest, FetchResponse, Lag};
@@ -275,8 +276,10 @@ impl Raft {
             voters,
             granting,
         });
-        self.maybe_write_first_voters(now, out);
-        self.maybe_write_founders(now, out);
+        if self.gap() == Gap::Settled {
+            self.maybe_write_first_voters(now, out);
+            self.maybe_write_founders(now, out);
+        }
     }
 
     /// See [`Raft::append`].
@@ -285,7 +288,10 @@ impl Raft {
         let epoch = self.epoch();
         match &self.state {
             State::Leader(leader)
-                if leader.has_begun && !leader.is_handing_over() && !self.has_storage_failed =>
+                if leader.has_begun
+                    && !leader.is_handing_over()
+                    && !self.has_storage_failed
+                    && self.gap() == Gap::Settled =>
             {
                 let end = Offset(self.log.end().0 + i64::from(record_count));
                 let base_offset = self.log.append_to(end, epoch);
@@ -520,7 +526,7 @@ impl Raft {
         } else {
             self.log.flushed()
         };
-        if self.founders_without_record(now).next().is_some() {
+        if self.founders_without_record(now).next().is_some() && self.gap() == Gap::Settled {
             return;
         }
         let majority = self.voters().majority();
@@ -540,6 +546,11 @@ impl Raft {
         let is_of_this_epoch =
             offset > leader.epoch_start || commits_old_epoch && offset > Offset(0);
         if is_of_this_epoch && Some(offset) > leader.high_watermark {
+            match self.history.current.gap {
+                Gap::Settled => {}
+                Gap::Open => return self.on_first_record_safe(),
+                Gap::Agreed => return,
+            }
             leader.high_watermark = Some(offset);
             leader.race.on_commit(now, offset, flushed);
             self.commit_to(offset, out);

@@ -3,6 +3,8 @@
 //! Epochs are 31 bits, and a replica never goes back to an older one. One flipped bit in a message
 //! could therefore use up all epochs, and no election would be possible after it.
 
+use crate::gap::Gap;
+use crate::gap_clock::start_of_epoch;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{EPOCH_LIMIT, Raft, State};
@@ -24,7 +26,8 @@ impl Raft {
     pub(crate) fn is_in_reach(&self, epoch: Epoch) -> bool {
         let leap = i64::from(epoch.0) - i64::from(self.epoch().0);
         let is_log_empty = self.log.end() == Offset(0) || self.is_mutant(Mutant::EpochLeapTaken);
-        epoch < EPOCH_LIMIT && (is_log_empty || leap <= i64::from(EPOCH_LEAP_MAX))
+        let is_of_clock = self.gap() == Gap::Open && start_of_epoch(epoch).is_some();
+        epoch < EPOCH_LIMIT && (is_log_empty || is_of_clock || leap <= i64::from(EPOCH_LEAP_MAX))
     }
 
     /// A replica that is no voter is in a newer epoch than this leader. That happens to a removed
@@ -66,7 +69,9 @@ impl Raft {
     /// Reports a peer whose epoch is as far behind: its quorum refuses what this replica sends.
     pub(crate) fn review_lag(&self, from: NodeId, epoch: Epoch, out: &mut Outputs) {
         let lead = i64::from(self.epoch().0) - i64::from(epoch.0);
-        if epoch >= Epoch(0) && lead > i64::from(EPOCH_LEAP_MAX) {
+        let stamp = self.history.incoming;
+        let may_leap = stamp.is_some_and(|stamp| stamp.is_empty() || stamp.gap == Gap::Open);
+        if epoch >= Epoch(0) && !may_leap && lead > i64::from(EPOCH_LEAP_MAX) {
             self.conflict(ALONE, Some(from), out);
         }
     }

@@ -17,6 +17,7 @@
 //! - `identity` tells the processes apart that use a voter's id, `admission` decides who is heard.
 //! - `stamp` keeps out other histories and releases that are too old. `history` gives a log its id,
 //!   and `formats` is the gate for a new log version.
+//! - `gap` is how the voters of a restore agree on their first offset, which `gap_clock` computes.
 //! - `voters` has the voter sets of the log, `membership` is how a leader changes them.
 //! - `confirm` is how a leader learns who still follows it, before a read or a change.
 //! - `held` keeps back what the disk must know first; `log_view` is the log without its records.
@@ -43,6 +44,8 @@ mod follower;
 mod formats;
 mod founding;
 mod full_disk;
+mod gap;
+mod gap_clock;
 mod handover;
 mod held;
 mod history;
@@ -91,6 +94,8 @@ pub use discovery::is_probe;
 pub use error_code::*;
 pub use formats::{CONDITIONS_IN_LOG, LOG_VERSION_MAX};
 pub use founding::{Awaited, Founding};
+pub use gap::Gap;
+pub use gap_clock::{ms_until_after, start_by_clock, start_of_epoch};
 pub use handover::HandOver;
 pub use history::{FIRST_LEADER_END, HistoryId, HistoryWrite, StoredHistory};
 pub use identity::*;

@@ -118,6 +118,16 @@ pub enum Mutant {
     GateSkipped,
     /// A majority of empty voters begins a quorum that should wait for all of them.
     MajorityFounds,
+    /// The names of quorums are not compared.
+    NameIgnored,
+    /// A node that joins votes before a leader has admitted it.
+    JoinerVotes,
+    /// The gap after a backup does not follow the clock.
+    GapIgnoresClock,
+    /// A leader takes its own epoch for the gap, and not that of the first record.
+    GapOfLastLeader,
+    /// A voter drops its log before it has stored the agreed gap.
+    GapNotStored,
 }
 
 impl Mutant {

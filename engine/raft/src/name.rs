@@ -5,6 +5,7 @@
 //! quorum without a stored name takes one when all its voters have it in their configurations. The
 //! stored name counts from then on. Older releases say no name, and nobody checks them.
 
+use crate::mutant::Mutant;
 use crate::progress::Progress;
 use crate::raft::{Raft, State};
 use crate::stamp::Stamp;
@@ -48,6 +49,9 @@ pub fn hash_of_name(name: &str) -> u64 {
 
 impl Raft {
     pub(crate) fn names(&self) -> Names {
+        if self.is_mutant(Mutant::NameIgnored) {
+            return Names::default();
+        }
         let is_listed = self.config.voters.get(self.local_id()).is_some();
         Names {
             stored: self.history.current.name,

@@ -6,6 +6,7 @@
 //! switch to a new format. Nothing here is active before [`Raft::know_history`].
 
 use crate::config::RequestFailure;
+use crate::gap::Gap;
 use crate::history::HistoryId;
 use crate::identity::{Introduction, RefusalReason};
 use crate::message::{BatchMeta, Request, Response};
@@ -51,6 +52,8 @@ pub struct Stamp {
     pub founding_list: u32,
     /// The name of its quorum.
     pub names: Names,
+    /// How far it has come with the gap after its backup.
+    pub gap: Gap,
 }
 
 /// The first batch of a log. It holds the time of the first election, so it tells histories apart
@@ -133,8 +136,12 @@ impl Stamp {
             (own, its) => own != its,
         };
         let firsts = self.first_batch.zip(other.first_batch);
+        let agreed =
+            |stamp: &Self| (stamp.landmarks.origin_epoch).filter(|_| stamp.gap != Gap::Open);
+        let starts = agreed(self).zip(agreed(other));
         other_origin
             || other_id
+            || starts.is_some_and(|(own, its)| own != its)
             || self.names.contradict(other.names)
             || firsts.is_some_and(|(own, its)| own.contradicts(its))
             || self.landmarks.exclude(other.landmarks)
@@ -202,6 +209,7 @@ impl Raft {
             names_voters: self.has_voters_in_log(),
             founding_list: self.founding_list(),
             names: self.names(),
+            gap: self.gap(),
         })
     }
 
@@ -246,6 +254,10 @@ impl Raft {
             return self.settle(now, out);
         }
         self.accept(id, endpoint);
+        if !self.is_as_far_as(stamp) {
+            self.refuse_request(token, request, RefusalReason::OtherVoters, out);
+            return self.settle(now, out);
+        }
         self.history.incoming = stamp;
         self.admit_request(now, token, sender, request, out);
         self.history.incoming = None;
@@ -275,6 +287,9 @@ impl Raft {
             self.reject_peer(now, from, mismatch, out);
             // For this quorum, nobody listens at that address.
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
+        }
+        if !self.is_as_far_as(stamp) {
+            return self.on_request_failed(now, from, id, RequestFailure::Disconnected, out);
         }
         if let Response::Vote(vote) = response
             && vote.leader.leader_id.is_none()

@@ -3,6 +3,7 @@
 //! Kafka `QuorumState`, transitions; the rows are in the order of its state diagram. Adding a vote
 //! in the same epoch is not a change of state here.
 
+use crate::gap_clock::start_of_epoch;
 use crate::output::Role;
 use crate::types::Epoch;
 
@@ -11,7 +12,7 @@ use crate::types::Epoch;
 enum EpochRule {
     /// Stays.
     Same,
-    /// Rises by one.
+    /// Rises by one, or to an epoch of the clock after a restore.
     Next,
     /// Rises.
     Higher,
@@ -58,7 +59,10 @@ pub(crate) fn is_legal(from: (Role, Epoch), to: (Role, Epoch)) -> bool {
     let rule = TABLE.iter().find(|row| row.0 == from.0 && row.1 == to.0);
     rule.is_some_and(|(_, _, rule)| match rule {
         Same => to.1 == from.1,
-        Next => from.1.0.checked_add(1) == Some(to.1.0),
+        Next => {
+            let is_of_clock = to.1 > from.1 && start_of_epoch(to.1).is_some();
+            from.1.0.checked_add(1) == Some(to.1.0) || is_of_clock
+        }
         Higher => to.1 > from.1,
         SameOrHigher => to.1 >= from.1,
     })

@@ -4,6 +4,7 @@
 //! durable, the requests that may leave. Whoever changes the state goes through `enter`.
 
 use crate::error_code::ErrorCode;
+use crate::gap::Gap;
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs, Role};
 use crate::progress::Progress;
@@ -18,6 +19,9 @@ impl Raft {
     /// Responses that waited for the disk leave before a timer can give others.
     pub(crate) fn settle(&mut self, now: Instant, out: &mut Outputs) {
         self.election.release(out);
+        if self.gap() != Gap::Settled {
+            self.follow_gap(now, out);
+        }
         self.requests.expire(now, &mut self.rng);
         self.expire_session(now);
         if self.silence_deadline().is_some_and(|due| due <= now) {
@@ -69,6 +73,9 @@ impl Raft {
     #[inline(never)]
     fn on_timer(&mut self, now: Instant, out: &mut Outputs) {
         if self.puts_off_election(now) {
+            return;
+        }
+        if matches!(self.state, State::Unattached(_)) && self.waits_for_clock(now) {
             return;
         }
         match &self.state {
@@ -254,6 +261,7 @@ impl Raft {
             && !self.is_only_voter_of_the_past()
             && !self.awaits_existing_quorum()
             && !self.history.is_unmarked()
+            && self.may_stand_by_gap()
     }
 
     pub(crate) fn is_only_voter(&self) -> bool {

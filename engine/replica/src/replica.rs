@@ -13,6 +13,7 @@ mod conditions;
 mod derived;
 mod fetches;
 mod full_disk;
+mod gap;
 mod group_records;
 mod health;
 mod history;
@@ -61,7 +62,7 @@ pub use options::{ReplicaOptions, StoredLog};
 pub use producers::{ProduceError, Produced};
 use quorate_format::{BatchHeader, ConditionSettings, batches};
 use quorate_raft::{
-    BatchMeta, ElectionSeq, ErrorCode, FetchResponse, Instant, Introduction, NodeId, Offset,
+    BatchMeta, ElectionSeq, ErrorCode, FetchResponse, Gap, Instant, Introduction, NodeId, Offset,
     OffsetRange, Outputs, Raft, RequestFailure, RequestId, RequestToken, Response, Role, Round,
     Stamp,
 };
@@ -183,6 +184,7 @@ impl Replica {
             is_routine: false,
             control_end: Offset(0),
         };
+        replica.raft.know_wall_clock(now.instant, now.wall_ms);
         replica.carry_out(now);
         let derived = &mut replica.derived;
         derived.voters.listener = options.listener;
@@ -437,6 +439,7 @@ impl Replica {
     pub fn on_tick(&mut self, now: Now) {
         self.save_election_again(now);
         self.begin_held_reads(now.instant);
+        self.raft.know_wall_clock(now.instant, now.wall_ms);
         self.raft.on_tick(now.instant, &mut self.outputs);
         self.carry_out(now);
     }
@@ -454,7 +457,10 @@ impl Replica {
         self.follow_log(now);
         self.follow_keys(now);
         self.tick_cleanup(now);
-        self.care_for_snapshots(now);
+        match self.raft.gap() {
+            Gap::Settled => self.care_for_snapshots(now),
+            Gap::Open | Gap::Agreed => self.care_for_gap(now),
+        }
         self.care_for_damage(now);
         self.remove_abandoned_download();
         let has_joined = self.raft.role() == Role::Leader

@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 mod addresses;
+mod beginnings;
 mod calls;
 mod change;
 pub mod checkers;

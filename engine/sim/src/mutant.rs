@@ -107,11 +107,21 @@ pub enum Mutant {
     ConditionsIgnored,
     /// A majority of empty voters begins a quorum that should wait for all of them.
     MajorityFounds,
+    /// The names of quorums are not compared.
+    NameIgnored,
+    /// A node that joins votes before a leader has admitted it.
+    JoinerVotes,
+    /// The gap after a backup does not follow the clock.
+    GapIgnoresClock,
+    /// A leader takes its own epoch for the gap, and not that of the first record.
+    GapOfLastLeader,
+    /// A voter drops its log before it has stored the agreed gap.
+    GapNotStored,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 49] = [
+    pub const ALL: [Self; 54] = [
         Self::VoteNotPersisted,
         Self::VoteBeforeFlush,
         Self::CommitsOldEpoch,
@@ -161,6 +171,11 @@ impl Mutant {
         Self::SnapshotNeverRepaired,
         Self::ConditionsIgnored,
         Self::MajorityFounds,
+        Self::NameIgnored,
+        Self::JoinerVotes,
+        Self::GapIgnoresClock,
+        Self::GapOfLastLeader,
+        Self::GapNotStored,
     ];
 
     /// Whether it can only be made where Fetches are pipelined.
@@ -235,6 +250,11 @@ impl Mutant {
             Self::HistoryIgnored => Some(CoreMutant::HistoryIgnored),
             Self::EmptiedVoterHeard => Some(CoreMutant::EmptiedVoterHeard),
             Self::MajorityFounds => Some(CoreMutant::MajorityFounds),
+            Self::NameIgnored => Some(CoreMutant::NameIgnored),
+            Self::JoinerVotes => Some(CoreMutant::JoinerVotes),
+            Self::GapIgnoresClock => Some(CoreMutant::GapIgnoresClock),
+            Self::GapOfLastLeader => Some(CoreMutant::GapOfLastLeader),
+            Self::GapNotStored => Some(CoreMutant::GapNotStored),
             Self::GateSkipped => Some(CoreMutant::GateSkipped),
             Self::ChangeNotConfirmed => Some(CoreMutant::ChangeNotConfirmed),
             Self::ObserverWaitsForEver => Some(CoreMutant::ObserverWaitsForEver),

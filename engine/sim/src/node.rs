@@ -161,6 +161,16 @@ pub(crate) struct GroupInFlight {
     pub(crate) is_written: bool,
 }
 
+impl From<GroupIo<SimDisk>> for GroupInFlight {
+    fn from(io: GroupIo<SimDisk>) -> Self {
+        Self {
+            io,
+            mark_first: false,
+            is_written: false,
+        }
+    }
+}
+
 /// The job that gives a segment its name.
 pub(crate) const ROLL: &str = "roll";
 
@@ -390,10 +400,30 @@ impl Node {
         known: LogCopy,
         committed: &LogCopy,
     ) -> Result<Found, StartError> {
-        assert!(self.running.is_none(), "node {} runs already", self.id);
-        self.life += 1;
         let opened = self.open(scenario)?;
-        let log = self.read_log(&opened.0, known, committed)?;
+        let (log, election) = (self.read_log(&opened.0, known, committed)?, opened.1);
+        self.run(now, scenario, seed, opened)?;
+        Ok(Found { election, log })
+    }
+
+    /// The same, but nobody looks at its log.
+    pub(crate) fn start_unread(
+        &mut self,
+        now: Nanos,
+        scenario: &Scenario,
+        seed: u64,
+    ) -> Result<(), StartError> {
+        let opened = self.open(scenario)?;
+        self.run(now, scenario, seed, opened)
+    }
+
+    fn run(
+        &mut self,
+        now: Nanos,
+        scenario: &Scenario,
+        seed: u64,
+        opened: (OpenedLog<SimDisk>, ElectionState),
+    ) -> Result<(), StartError> {
         let (
             OpenedLog {
                 writer,
@@ -470,6 +500,7 @@ impl Node {
             None => {
                 state.history = Some((history, log_version, seed));
                 state.founding = scenario.founding();
+                state.name = self.claim.name;
                 state.notices_silence = scenario.notices_silence();
                 let first = quorate_storage::read_first_batch(&self.disk, &index);
                 state.first_batch = first.map(|first| (first.epoch, first.crc));
@@ -510,10 +541,15 @@ impl Node {
         }
         let member = Member::new(replica, client_service(scenario, self.id, seed));
         self.running = Some(Box::new(Running::new(member, writer)));
-        Ok(Found { election, log })
+        Ok(())
     }
 
-    fn open(&self, scenario: &Scenario) -> Result<(OpenedLog<SimDisk>, ElectionState), StartError> {
+    fn open(
+        &mut self,
+        scenario: &Scenario,
+    ) -> Result<(OpenedLog<SimDisk>, ElectionState), StartError> {
+        assert!(self.running.is_none(), "node {} runs already", self.id);
+        self.life += 1;
         let dir = log_dir();
         let voters = &self.claim.voters;
         let election = open_quorum_state(&self.disk, &dir, self.id, voters);

@@ -64,18 +64,7 @@ pub(crate) fn formatted_disk(scenario: &Scenario, claim: &Claim) -> SimDisk {
         FirstCommand::Standalone => vec![claim.replica],
         FirstCommand::InitialControllers => first,
     };
-    let logged = |key: ReplicaKey| LoggedVoter {
-        key,
-        listeners: vec![VoterListener {
-            name: LISTENER.to_owned(),
-            endpoint: endpoint(key.id),
-        }],
-        versions: (0, 1),
-    };
-    let voters = LoggedVoters {
-        voters: keys.into_iter().map(logged).collect(),
-        ..Default::default()
-    };
+    let voters = logged_voters(keys);
     let (mut content, mut next) = (Vec::new(), Offset(0));
     let named = voters_batch(next, Epoch(0), 0, true, &voters);
     for mut batch in [snapshot_header_batch(0), named, snapshot_footer_batch(0)] {
@@ -85,6 +74,22 @@ pub(crate) fn formatted_disk(scenario: &Scenario, claim: &Claim) -> SimDisk {
     }
     disk.put(&log_dir().join(FIRST_SNAPSHOT), &content);
     disk
+}
+
+/// These voters at their first addresses, as a log names them.
+pub(crate) fn logged_voters(keys: Vec<ReplicaKey>) -> LoggedVoters {
+    let logged = |key: ReplicaKey| LoggedVoter {
+        key,
+        listeners: vec![VoterListener {
+            name: LISTENER.to_owned(),
+            endpoint: endpoint(key.id),
+        }],
+        versions: (0, 1),
+    };
+    LoggedVoters {
+        voters: keys.into_iter().map(logged).collect(),
+        ..Default::default()
+    }
 }
 
 /// Opens a log on a disk that nobody uses, and says where it ends.
@@ -171,6 +176,8 @@ pub(crate) struct Claim {
     pub(crate) addresses: Vec<Endpoint>,
     /// Its bootstrap servers are the names of all nodes.
     pub(crate) has_names: bool,
+    /// The hash of the name of its quorum.
+    pub(crate) name: Option<u64>,
 }
 
 impl Claim {
@@ -190,6 +197,7 @@ impl Claim {
             endpoint: endpoint(id),
             addresses: Vec::new(),
             has_names: false,
+            name: None,
         }
     }
 

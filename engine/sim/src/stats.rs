@@ -77,6 +77,12 @@ counts! {
     founding_faults: "faults during a founding",
     /// All its listed voters but one lost their disks.
     majorities_emptied: "emptied majorities",
+    /// New quorums that list a voter of another one.
+    misdirected_quorums: "quorums with an address of another",
+    /// Voters that started again as empty nodes that join.
+    emptied_joiners: "emptied voters that join",
+    /// Quorums that began with a backup.
+    restores: "restored quorums",
     /// Starts of an older release.
     older_releases: "starts of an older release",
     /// Nodes that were down when a policy was to be replaced.

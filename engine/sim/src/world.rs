@@ -5,6 +5,7 @@
 //! each other `messages.rs`, what their disks do `disk_io.rs`, what clients do `clients.rs`, what
 //! goes wrong `faults.rs`, and what has to become of it in the end `phases.rs`.
 
+use crate::beginnings;
 use crate::change::Change;
 use crate::checkers::{
     Acknowledged, Committed, Contents, DurableLog, History, Kept, Keys, Leaders, Leaderships, OpId,
@@ -12,6 +13,7 @@ use crate::checkers::{
 };
 use crate::clocks::Clocks;
 use crate::key_clients::KeyClients;
+use crate::mutant::Mutant;
 use crate::network::{ExchangeId, Network};
 use crate::node::{GroupStep, Input, Node};
 use crate::plan::{Phase, Planned};
@@ -278,6 +280,9 @@ impl World {
     /// # Errors
     /// The first broken promise.
     pub(crate) fn run(&mut self) -> Result<(), Violation> {
+        if self.scenario.mutant.is_some_and(Mutant::is_of_beginnings) {
+            return beginnings::run(&self.scenario, &mut self.stats, &mut self.trace);
+        }
         let events_max = EVENTS_MAX + self.scenario.ends_at / S * EVENTS_PER_S_MAX;
         while self.phase != Phase::Over && self.step()? {
             self.stats.events += 1;
@@ -287,7 +292,12 @@ impl World {
         }
         self.stats.simulated = self.now;
         self.check_final_logs()?;
-        self.empty_all_but_one()
+        self.empty_all_but_one()?;
+        let has_faults = self.scenario.mutant.is_none() && !self.scenario.faults.is_empty();
+        match has_faults && self.program.is_none() {
+            true => beginnings::run(&self.scenario, &mut self.stats, &mut self.trace),
+            false => Ok(()),
+        }
     }
 
     fn turn_ready_nodes(&mut self) -> Result<(), Violation> {

@@ -1,5 +1,8 @@
 //! Seeds that must pass, and mistakes that must be found.
 
+#[rustfmt::skip]
+#[path = "seeds/a60afe8.rs"]
+mod a60afe8;
 #[path = "seeds/users.rs"]
 mod users;
 

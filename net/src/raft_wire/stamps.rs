@@ -1,7 +1,7 @@
 //! The stamp of a raft message, from the wire and to it.
 
 use quorate_client::outbound::SOFTWARE_NAME;
-use quorate_raft::{Epoch, FirstBatch, HistoryId, Landmarks, Names, Offset, Stamp};
+use quorate_raft::{Epoch, FirstBatch, Gap, HistoryId, Landmarks, Names, Offset, Stamp};
 use quorate_wire::api_versions::ApiVersionsRequest;
 use quorate_wire::{ApiRequest, ApiResponse, NodeStamp};
 
@@ -47,6 +47,11 @@ fn to_wire(stamp: Stamp) -> NodeStamp {
         stored_name: stamp.names.stored.cast_signed(),
         configured_name: stamp.names.configured.cast_signed(),
         is_new: stamp.names.is_new,
+        gap: match stamp.gap {
+            Gap::Settled => 0,
+            Gap::Open => 1,
+            Gap::Agreed => 2,
+        },
     }
 }
 
@@ -79,6 +84,11 @@ fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
             stored: wire.stored_name.cast_unsigned(),
             configured: wire.configured_name.cast_unsigned(),
             is_new: wire.is_new,
+        },
+        gap: match wire.gap {
+            0 => Gap::Settled,
+            1 => Gap::Open,
+            _ => Gap::Agreed,
         },
     })
 }

@@ -4,7 +4,8 @@
 //! One line of text: version 1, origin and id in hex, the epoch of the origin, the committed
 //! offset, the joined epoch, and the CRC-32C of all that. It is always equally long and is
 //! overwritten in place, inside one sector. So a higher committed offset costs no fsync and no
-//! room.
+//! room. The version is 2 while the gap after a backup is open, and 3 once it is agreed. Older
+//! releases refuse those.
 //!
 //! Two empty files beside it mark a directory that has formatted itself (`founding.rs`). The
 //! file `quorate-name` has the hash of the quorum's name and its CRC-32C, in hex (`name.rs`).
@@ -16,7 +17,7 @@ use crate::error::{Context, Operation, StateFileError, StorageError};
 use crate::log::segment_index::SegmentIndex;
 use crate::log::state_file::{raise_log_version, read};
 use quorate_format::{BatchHeader, FileFormatError, crc32c};
-use quorate_raft::{Epoch, HistoryId, HistoryWrite, Offset, StoredHistory};
+use quorate_raft::{Epoch, Gap, HistoryId, HistoryWrite, Offset, StoredHistory};
 use std::io;
 use std::path::Path;
 
@@ -50,13 +51,24 @@ fn encode(stored: &StoredHistory) -> String {
     let HistoryId { origin, id } = stored.history;
     let (epoch, committed) = (stored.origin_epoch.0, stored.committed.0);
     let joined = stored.joined_epoch.0;
-    let text = format!("1 {origin:016x} {id:016x} {epoch:010} {committed:020} {joined:010}");
+    let version = match stored.gap {
+        Gap::Settled => 1,
+        Gap::Open => 2,
+        Gap::Agreed => 3,
+    };
+    let text =
+        format!("{version} {origin:016x} {id:016x} {epoch:010} {committed:020} {joined:010}");
     let sum = crc32c(text.as_bytes());
     format!("{text} {sum:08x}\n")
 }
 
 fn parse(text: &str) -> Option<StoredHistory> {
-    let mut words = text.strip_prefix("1 ")?.split(' ');
+    let mut words = text.split(' ');
+    let gap = match words.next()? {
+        "2" => Gap::Open,
+        "3" => Gap::Agreed,
+        _ => Gap::Settled,
+    };
     let mut hex = || u64::from_str_radix(words.next()?, 16).ok();
     let stored = StoredHistory {
         history: HistoryId {
@@ -66,6 +78,7 @@ fn parse(text: &str) -> Option<StoredHistory> {
         origin_epoch: Epoch(words.next()?.parse().ok()?),
         committed: Offset(words.next()?.parse().ok()?),
         joined_epoch: Epoch(words.next()?.parse().ok()?),
+        gap,
         ..StoredHistory::default()
     };
     // The checksum, and that nothing is written in another way.
@@ -142,12 +155,23 @@ pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io:
 /// What the file system says.
 #[doc(hidden)]
 pub fn begin_history(dir: &Path, origin: u64, last_epoch: Epoch) -> Result<(), StorageError> {
+    begin_history_on(&FileDisk, dir, origin, last_epoch, Gap::Settled)
+}
+
+pub(crate) fn begin_history_on<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    origin: u64,
+    last_epoch: Epoch,
+    gap: Gap,
+) -> Result<(), StorageError> {
     let content = StoredHistory {
         history: HistoryId {
             origin: origin.max(1),
             id: 0,
         },
         origin_epoch: last_epoch,
+        gap,
         ..StoredHistory::default()
     };
     let write = HistoryWrite {
@@ -155,7 +179,7 @@ pub fn begin_history(dir: &Path, origin: u64, last_epoch: Epoch) -> Result<(), S
         needs_fsync: true,
         log_version: None,
     };
-    let written = write_history(&FileDisk, dir, &write);
+    let written = write_history(disk, dir, &write);
     written.during(Operation::WriteStateFile, &dir.join(HISTORY_NAME))
 }
 
@@ -173,6 +197,7 @@ mod tests {
             origin_epoch: Epoch(i32::MAX),
             committed: Offset(i64::MAX),
             joined_epoch: Epoch(i32::MAX),
+            gap: Gap::Agreed,
             ..StoredHistory::default()
         };
         let content = encode(&largest).into_bytes();

@@ -5,6 +5,7 @@ use crate::disk::Disk;
 use crate::error::{Context, Operation, RecoveryError};
 use crate::log::clean_shutdown::remove_clean_shutdown;
 use crate::log::config::{LogConfig, SEGMENT_BYTES_MAX};
+use crate::log::history_file::read_history;
 use crate::log::log_start::LogStart;
 use crate::log::shorten::remove_log;
 use crate::log::state_file::QUORUM_STATE_NAME;
@@ -14,7 +15,7 @@ use crate::recovery::inspect::{inspect, read_directory, segments_of};
 use crate::recovery::resume::{OpenedLog, repair};
 use crate::recovery::snapshot::{begin_replacing, replacing_snapshot};
 use crate::recovery::trust::trust;
-use quorate_raft::{EPOCH_LEAP_MAX, Epoch};
+use quorate_raft::{EPOCH_LEAP_MAX, Epoch, Gap, start_of_epoch};
 use std::path::Path;
 
 /// Opens the log, creating it if there is none: recovers it, seals what is there and makes a new
@@ -60,7 +61,7 @@ pub fn open_log<D: Disk>(
             )?
         }
     };
-    check_epoch_leap(&config.dir, quorum_epoch, found.end_epoch)?;
+    check_epoch_leap(&disk, &config.dir, quorum_epoch, found.end_epoch)?;
     if let Some(identity) = found.identity {
         let replacing = replacing_snapshot(&snapshots, &found);
         if let Some(snapshot) = replacing.filter(|one| one.id.epoch <= quorum_epoch) {
@@ -93,13 +94,19 @@ fn finish_replacing<D: Disk>(disk: &D, dir: &Path) -> Result<(), RecoveryError> 
 /// Peers accept a leap of [`EPOCH_LEAP_MAX`]. Here it may be almost twice as long, because a node
 /// can stop after such a leap, before it has a record of the new epoch. A single flipped bit is
 /// either refused here or leaves an epoch that the peers accept.
-pub(crate) fn check_epoch_leap(
+pub(crate) fn check_epoch_leap<D: Disk>(
+    disk: &D,
     dir: &Path,
     quorum_epoch: Epoch,
     log_epoch: Epoch,
 ) -> Result<(), RecoveryError> {
     let leap = i64::from(quorum_epoch.0) - i64::from(log_epoch.0);
     if log_epoch == Epoch(0) || leap < 2 * i64::from(EPOCH_LEAP_MAX) {
+        return Ok(());
+    }
+    // Restored voters take their first epoch from the clock.
+    let has_gap = read_history(disk, dir).is_ok_and(|stored| stored.gap != Gap::Settled);
+    if has_gap && start_of_epoch(quorum_epoch).is_some() {
         return Ok(());
     }
     Err(RecoveryError::EpochLeap {

@@ -4,22 +4,19 @@
 //! The file gets its name when all of it is durable, and was read again from its first to its last
 //! byte.
 
+use crate::disk::Disk;
 use crate::disk::file_disk::FileDisk;
-use crate::disk::{Disk, found};
-use crate::error::{Context, Operation, RecoveryError, StorageError};
+use crate::error::{RecoveryError, StorageError};
 use crate::log::consumer_groups::offsets::GroupOffsets;
 use crate::log::derived::DerivedState;
-use crate::log::history_file::HISTORY_NAME;
-use crate::log::log_start::LOG_START_NAME;
 use crate::log::producers::ProducerLimits;
-use crate::snapshot::check::{check_mapped, data_end_in};
+use crate::snapshot::check::check_mapped;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
-use crate::tools::fresh_start::{after_gap, begin_log};
+use crate::tools::restore::state_in;
 use quorate_format::{
-    BatchHeader, CleanupPolicy, ConditionSettings, LoggedVoters, SnapshotHeader, SnapshotPlace,
+    BatchHeader, ConditionSettings, LoggedVoters, SavedState, SnapshotHeader, SnapshotPlace,
 };
-use quorate_format::{SavedState, StateBatch};
 use quorate_raft::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
@@ -61,7 +58,7 @@ pub enum BackupError {
 }
 
 /// `path`: the file that the error is about.
-fn explain(path: &Path) -> impl FnOnce(RecoveryError) -> BackupError {
+pub(super) fn explain(path: &Path) -> impl FnOnce(RecoveryError) -> BackupError {
     let path = path.to_path_buf();
     move |error| match error {
         RecoveryError::Storage(error) => error.into(),
@@ -86,8 +83,8 @@ fn explain(path: &Path) -> impl FnOnce(RecoveryError) -> BackupError {
 }
 
 /// A backup that is being written. Nothing has its name until it is finished.
-pub struct Backup<'a> {
-    writer: SnapshotWriter<'a, FileDisk>,
+pub struct Backup<'a, D: Disk = FileDisk> {
+    writer: SnapshotWriter<'a, D>,
     path: &'a Path,
     made_ms: i64,
     /// Epoch and timestamp of the last batch.
@@ -96,7 +93,7 @@ pub struct Backup<'a> {
     state: DerivedState,
 }
 
-impl std::fmt::Debug for Backup<'_> {
+impl<D: Disk> std::fmt::Debug for Backup<'_, D> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Backup").field("path", &self.path).finish()
     }
@@ -120,15 +117,19 @@ impl<'a> Backup<'a> {
     ) -> Result<Self, StorageError> {
         let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
         (state.group_offsets, state.conditions) = (groups, conditions);
-        Self::begin_with(path, start, cluster_id, voters, (state, None), made_ms)
+        let state = (state, None);
+        Self::begin_with(&FileDisk, path, start, cluster_id, voters, state, made_ms)
     }
+}
 
-    /// The same with a whole derived state, and the state whose pieces are added first.
+impl<'a, D: Disk> Backup<'a, D> {
+    /// Begins a file with a whole derived state, and the state whose pieces are added first.
     ///
     /// # Errors
     /// If the file cannot be made.
     #[doc(hidden)]
     pub fn begin_with(
+        disk: &'a D,
         path: &'a Path,
         start: Offset,
         cluster_id: &str,
@@ -150,7 +151,7 @@ impl<'a> Backup<'a> {
             ..SnapshotHeader::default()
         };
         Ok(Self {
-            writer: SnapshotWriter::create(&FileDisk, parent(path), path.to_path_buf(), header)?,
+            writer: SnapshotWriter::create(disk, parent(path), path.to_path_buf(), header)?,
             path,
             made_ms,
             last: (Epoch(0), 0),
@@ -247,8 +248,7 @@ pub fn inspect_snapshot(
 #[doc(hidden)]
 pub fn state_in_snapshot(path: &Path, end: Offset) -> Result<Option<DerivedState>, BackupError> {
     let (header, _) = read_header(&FileDisk, path).map_err(explain(path))?;
-    let read = |stored: Vec<u8>| DerivedState::restore(ProducerLimits::default(), end, &stored);
-    Ok(header.producers.and_then(read))
+    Ok(state_in(&header, end))
 }
 
 /// The voters that a new quorum begins with.
@@ -258,108 +258,4 @@ pub enum NewVoters<'a> {
     Logged(LoggedVoters),
     /// They stand in the configuration.
     Configured(&'a [NodeId]),
-}
-
-/// Has the log in `dir`, which no node has used, begin with the backup `path`. The records keep
-/// their offsets. New ones begin `offset_gap` offsets later, where the returned snapshot ends.
-///
-/// # Errors
-/// As [`restore_backup`].
-#[doc(hidden)]
-pub fn restore_backup_with_gap(
-    path: &Path,
-    dir: &Path,
-    cluster_id: Option<&str>,
-    voters: NewVoters<'_>,
-    offset_gap: i64,
-    progress: Progress<'_>,
-) -> Result<SnapshotInfo, BackupError> {
-    let backup = open_snapshot(&FileDisk, path).map_err(explain(path))?;
-    let Some(readable_from) = backup.readable_from else {
-        let path = path.to_path_buf();
-        return Err(BackupError::Renumbered { path });
-    };
-    let id = after_gap(backup.id, offset_gap).ok_or_else(|| BackupError::Damaged {
-        path: path.to_path_buf(),
-        position: 0,
-        expected: "an end that leaves room for new records".into(),
-        found: format!("offset {}, epoch {}", backup.id.offset, backup.id.epoch),
-    })?;
-    remove_leftovers(dir)?;
-    let policy = backup.voters.as_ref().and_then(|set| set.voters.policy);
-    let (logged, fixed) = match voters {
-        NewVoters::Logged(voters) => (Some(LoggedVoters { policy, ..voters }), None),
-        NewVoters::Configured(ids) => {
-            let policy = policy.filter(|policy| *policy != CleanupPolicy::default());
-            (policy.map(LoggedVoters::only_policy), Some(ids))
-        }
-    };
-    let mut producers = state_in_snapshot(path, backup.id.offset)?;
-    // An end that is only assumed would lie in the gap, where readers would wait for a record.
-    if let Some(states) = (producers.as_mut()).filter(|one| one.data_end > backup.id.offset) {
-        states.data_end = data_end_in(&FileDisk, path).map_err(explain(path))?;
-    }
-    let has_conditions = producers
-        .as_ref()
-        .is_some_and(|state| state.conditions.is_some());
-    let has_machine = producers
-        .as_ref()
-        .is_some_and(|state| state.machine.is_some());
-    // Without earlier snapshots, the time of the tombstones starts with the first compaction.
-    let header = SnapshotHeader {
-        last_timestamp: backup.last_timestamp_ms,
-        place: Some(SnapshotPlace { id, readable_from }),
-        cluster_id: cluster_id.map(str::to_owned),
-        voters: logged,
-        state: backup.state,
-        producers: producers.map(|states| states.snapshot_newest(id.offset)),
-        ..SnapshotHeader::default()
-    };
-    let to = SnapshotWriter::<FileDisk>::usual_path(dir, id);
-    let mut writer = SnapshotWriter::create(&FileDisk, dir, to, header)?;
-    // All voters that get this backup with this gap have the same log, and so the same origin.
-    let mut origin = id.offset.0.cast_unsigned();
-    let copy = |header: &BatchHeader, batch: &[u8]| {
-        origin = mix(
-            mix(origin, header.base_offset.0.cast_unsigned()),
-            header.crc.into(),
-        );
-        progress(header.size as u64);
-        writer.copy(header, batch)
-    };
-    if let Err(error) = check_mapped(&FileDisk, path, copy) {
-        writer.give_up();
-        return Err(explain(path)(error));
-    }
-    if has_machine {
-        writer.add_for_state(StateBatch::Restore(id.offset))?;
-    }
-    let info = writer.finish()?;
-    begin_log(dir, id, origin, fixed, has_conditions)?;
-    Ok(info)
-}
-
-/// Adds a number to a hash that is the same in every release.
-fn mix(hash: u64, number: u64) -> u64 {
-    (hash ^ number)
-        .wrapping_mul(0x9E37_79B9_7F4A_7C15)
-        .rotate_left(31)
-}
-
-/// Whether an interrupted [`restore_backup`] may have left a file of this name.
-#[must_use]
-pub fn is_left_by_restore(name: &str) -> bool {
-    name.starts_with(LOG_START_NAME)
-        || name.starts_with(HISTORY_NAME)
-        || name.contains(".checkpoint")
-}
-
-fn remove_leftovers(dir: &Path) -> Result<(), StorageError> {
-    for name in FileDisk.list(dir).during(Operation::List, dir)? {
-        if is_left_by_restore(&name) {
-            let path = dir.join(name);
-            found(FileDisk.remove(&path)).during(Operation::Remove, &path)?;
-        }
-    }
-    Ok(())
 }

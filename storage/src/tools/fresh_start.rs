@@ -4,17 +4,20 @@
 //! new log uses no offset and no epoch of the lost one. A consumer that was ahead then stands in
 //! the gap, and its next Fetch returns the first new record.
 
-use crate::disk::file_disk::FileDisk;
+use crate::disk::Disk;
 use crate::error::{Context, Operation, StorageError};
-use crate::log::history_file::begin_history;
+use crate::log::history_file::begin_history_on;
 use crate::log::log_start::LogStart;
 use crate::log::state_file::{
     LOG_IDENTITY_NAME, begin_log_format, write_quorum_state, write_quorum_state_without_voters,
 };
-use quorate_raft::{ElectionState, Epoch, NodeId, Offset, OffsetAndEpoch};
+use quorate_raft::{
+    ElectionState, Epoch, Gap, NodeId, Offset, OffsetAndEpoch, ms_until_after, start_by_clock,
+};
 use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Offsets that are left out by default. A million records a second use them up in 11 days.
+/// Offsets that the released functions leave out. A million records a second use them up in 11 days.
 #[doc(hidden)]
 pub const OFFSET_GAP: i64 = 1_000_000_000_000;
 
@@ -24,10 +27,51 @@ const EPOCH_GAP: i32 = 100_000;
 /// More gaps of epochs would be a leap that peers take for damage.
 const GAPS_MAX: i64 = 128;
 
-/// Where the new log begins if the old one is known up to `end`. `None`: too few numbers are left.
+/// How the end of the gap is chosen.
 #[doc(hidden)]
-#[must_use]
-pub fn after_gap(end: OffsetAndEpoch, offset_gap: i64) -> Option<OffsetAndEpoch> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GapRule {
+    /// So many offsets are left out.
+    Offsets(i64),
+    /// The numbers follow the time of day.
+    Clock {
+        /// The time, in ms since 1970.
+        wall_ms: i64,
+    },
+}
+
+impl GapRule {
+    /// The gap that an operator has named, or else the one by the clock of this host.
+    #[must_use]
+    pub fn or_clock(offsets: Option<i64>) -> Self {
+        offsets.map_or_else(|| Self::Clock { wall_ms: wall_ms() }, Self::Offsets)
+    }
+
+    /// Where the new log begins if the old one is known up to `end`. `None`: too few numbers are
+    /// left.
+    #[must_use]
+    pub fn start_after(self, end: OffsetAndEpoch) -> Option<OffsetAndEpoch> {
+        match self {
+            Self::Offsets(offsets) => after_gap(end, offsets),
+            Self::Clock { wall_ms } => start_by_clock(end, wall_ms),
+        }
+    }
+
+    /// Sleeps until the clock gives a later start than this one, mostly for less than a second.
+    pub fn wait_until_after(self, start: OffsetAndEpoch) {
+        if let Self::Clock { .. } = self {
+            let left_ms = ms_until_after(start.epoch, wall_ms());
+            std::thread::sleep(Duration::from_millis(left_ms));
+        }
+    }
+}
+
+fn wall_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| since.as_millis().try_into().unwrap_or(i64::MAX))
+}
+
+fn after_gap(end: OffsetAndEpoch, offset_gap: i64) -> Option<OffsetAndEpoch> {
     let offset = end.offset.0.checked_add(offset_gap)?;
     // A second restore of one backup has a larger gap. It must pass the first one's epochs too.
     let gaps = (offset_gap / OFFSET_GAP).clamp(1, GAPS_MAX);
@@ -39,32 +83,42 @@ pub fn after_gap(end: OffsetAndEpoch, offset_gap: i64) -> Option<OffsetAndEpoch>
     fits.then_some(OffsetAndEpoch::new(Offset(offset), Epoch(epoch)))
 }
 
-/// Makes the snapshot `at` in `dir` the start of a log and of a history. Logs with the same
-/// `origin` share that history. `fixed`: the configured voters, unless the snapshot names them.
-pub(super) fn begin_log(
+/// What a new log and its history begin with.
+pub(super) struct Beginning<'a> {
+    /// The id of its snapshot.
+    pub(super) at: OffsetAndEpoch,
+    /// Logs with the same origin share the history.
+    pub(super) origin: u64,
+    pub(super) gap: Gap,
+    /// The configured voters, unless the snapshot names them.
+    pub(super) fixed: Option<&'a [NodeId]>,
+    pub(super) has_conditions: bool,
+}
+
+/// Makes a snapshot in `dir` the start of a log and of a history.
+pub(super) fn begin_log<D: Disk>(
+    disk: &D,
     dir: &Path,
-    at: OffsetAndEpoch,
-    origin: u64,
-    fixed: Option<&[NodeId]>,
-    has_conditions: bool,
+    beginning: &Beginning<'_>,
 ) -> Result<(), StorageError> {
+    let Beginning { at, fixed, .. } = *beginning;
     // The first start makes the segments, as after a snapshot that replaced the log.
     let start = LogStart {
         at,
         is_replacing: true,
     };
-    start.write(&FileDisk, dir)?;
-    begin_history(dir, origin, at.epoch)?;
+    start.write(disk, dir)?;
+    begin_history_on(disk, dir, beginning.origin, at.epoch, beginning.gap)?;
     let election = ElectionState {
         epoch: at.epoch,
         ..ElectionState::default()
     };
     let written = match fixed {
-        None => write_quorum_state_without_voters(&FileDisk, dir, &election),
-        Some(ids) => write_quorum_state(&FileDisk, dir, &election, ids),
+        None => write_quorum_state_without_voters(disk, dir, &election),
+        Some(ids) => write_quorum_state(disk, dir, &election, ids),
     };
     written.during(Operation::WriteStateFile, dir)?;
-    begin_log_format(&FileDisk, dir, fixed.is_none(), has_conditions)
+    begin_log_format(disk, dir, fixed.is_none(), beginning.has_conditions)
         .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_NAME))
 }
 

@@ -10,7 +10,7 @@ use crate::recovery::resume::newest_voters;
 use crate::snapshot::check::{check_batches, data_end_in};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::write::SnapshotWriter;
-use crate::tools::fresh_start::begin_log;
+use crate::tools::fresh_start::{Beginning, begin_log};
 use crate::tools::remains::{RECOVERED_NAME, Remains};
 use crate::tools::swap::{give_up_swap, next_kept_name, prepare_swap, swap};
 use quorate_format::StateBatch;
@@ -18,7 +18,7 @@ use quorate_format::{
     BatchHeader, LoggedVoter, LoggedVoters, SnapshotHeader, SnapshotPlace,
     encode_partition_metadata, stamp,
 };
-use quorate_raft::{Offset, OffsetAndEpoch};
+use quorate_raft::{Gap, Offset, OffsetAndEpoch};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -83,14 +83,14 @@ impl Successor<'_> {
         }
         writer.finish()?;
         let random = FileDisk.unique_id().during(Operation::Read, new)?;
-        let has_conditions = self.remains.found.producers.conditions.is_some();
-        begin_log(
-            new,
-            self.start,
-            u128::from_be_bytes(random) as u64,
-            None,
-            has_conditions,
-        )?;
+        let beginning = Beginning {
+            at: self.start,
+            origin: u128::from_be_bytes(random) as u64,
+            gap: Gap::Settled,
+            fixed: None,
+            has_conditions: self.remains.found.producers.conditions.is_some(),
+        };
+        begin_log(&FileDisk, new, &beginning)?;
         let kept = self.kept();
         let folder = kept.file_name().unwrap_or_default().display();
         let line = format!("{} {folder}\n", self.start.offset);

@@ -90,7 +90,7 @@ fn verify(dir: &Path, progress: &mut dyn FnMut(&Path, u64)) -> Result<VerifyRepo
     inspection.mapped_below = unfinished.copied();
     let found = inspect(&FileDisk, &inspection, directory, None, progress)?;
     if let Some(election) = election {
-        check_epoch_leap(dir, election.epoch, found.end_epoch)?;
+        check_epoch_leap(&FileDisk, dir, election.epoch, found.end_epoch)?;
     }
     check_indexes(dir, &found)?;
     check_clean_stop(dir, &found)?;

@@ -39,6 +39,7 @@ fn write_file<S: StateMachine>(state: &S, path: &Path) -> io::Result<()> {
     );
     // It has no time, so that equal states give equal files.
     let begun = Backup::begin_with(
+        &FileDisk,
         path,
         saved.end,
         FROM_QUORUM,

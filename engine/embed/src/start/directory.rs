@@ -4,13 +4,13 @@ use super::error::ServerError;
 use super::ports;
 use crate::machine::file_system::FileSystem;
 use quorate_config::format::{
-    BackupSource, FirstVoters, FormatError, FormatRequest, Meta, format_directory,
+    BackupSource, FirstVoters, FormatError, FormatRequest, Meta, format_with_gap,
 };
 use quorate_config::meta_properties::{FROM_QUORUM, write_durably};
 use quorate_config::{ServerConfig, uuid};
 use quorate_observe::clock::Clock;
 use quorate_security::demand_rules;
-use quorate_storage::{OFFSET_GAP, is_log_folder, lock_dir, switch_copy_on_write_off};
+use quorate_storage::{GapRule, is_log_folder, lock_dir, switch_copy_on_write_off};
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -58,8 +58,8 @@ pub(crate) fn format_if_empty(
         now_s: Clock::new().read().wall_ms.unsigned_abs() / 1000,
     };
     let progress = &mut drop;
-    let from = backup.map(|path| (BackupSource { path, progress }, OFFSET_GAP));
-    format_directory(config, request, &FirstVoters::Configured, from)?;
+    let from = backup.map(|path| (BackupSource { path, progress }, GapRule::or_clock(None)));
+    format_with_gap(config, request, &FirstVoters::Configured, from)?;
     Ok(())
 }
 

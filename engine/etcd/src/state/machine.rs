@@ -83,9 +83,9 @@ impl StateMachine for Machine {
         load(snapshot).map(|store| self.replace(store))
     }
 
-    fn on_backup_restored(&mut self, _: u64) -> io::Result<()> {
+    fn on_backup_restored(&mut self, offset: u64) -> io::Result<()> {
         let mut store = self.lock().store.clone();
-        store.on_restored();
+        store.on_restored(offset.cast_signed());
         self.replace(store);
         Ok(())
     }

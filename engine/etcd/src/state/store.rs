@@ -9,13 +9,17 @@ use crate::api::messages::{
 };
 use crate::api::schema::messages;
 use imbl::OrdMap;
+use std::ops::Range;
 
 pub const TTL_MIN: i64 = 2;
 const TTL_MAX: i64 = 9_000_000_000;
 /// The write that reaches the quota may pass it by this much.
 const OVERSHOOT_BYTES: i64 = 16 << 20;
 const ALARMS_MAX: usize = 64;
+/// Revisions that a restore leaves out if its offset does not follow the clock.
 const RESTORE_BUMP: i64 = 1_000_000_000;
+/// Offsets that follow the clock. As revisions they stay below 2^53 for years of writes.
+const CLOCK_OFFSETS: Range<i64> = 2_000_000_000_000_000..9_000_000_000_000_000;
 
 messages! {
     /// The value of a record: one request, and the proposer's quota. Tags 4 to 10 are those of
@@ -117,14 +121,14 @@ impl Store {
         Ok(())
     }
 
-    /// The revision at which a restore of this state continues.
-    pub fn restored_revision(&self) -> i64 {
-        self.keys.revision + self.cluster.bump.unwrap_or(RESTORE_BUMP)
-    }
-
-    /// Clients may have seen later revisions, so they must list again.
-    pub fn on_restored(&mut self) {
-        let revision = self.restored_revision();
+    /// The log continues at `offset`. Clients may have seen later revisions, so they must list
+    /// again. Revisions rise slower than the offsets of the clock, so no later restore repeats one.
+    pub fn on_restored(&mut self, offset: i64) {
+        let least = self.keys.revision + self.cluster.bump.unwrap_or(RESTORE_BUMP);
+        let revision = match self.cluster.bump {
+            None if CLOCK_OFFSETS.contains(&offset) && offset > self.keys.revision => offset,
+            _ => least,
+        };
         if std::mem::replace(&mut self.keys.revision, revision) < revision {
             self.keys.compact(revision);
         }

@@ -94,9 +94,13 @@ pub(super) async fn lowest_served(
     Ok(Offset(served))
 }
 
-/// About how many of these offsets were used, if restores have left gaps of the default size.
+/// About how many of these offsets were used, if restores have left gaps among them. A gap by the
+/// clock ends at a multiple of a million.
 fn without_gap(offsets: i64) -> i64 {
-    offsets % OFFSET_GAP
+    match offsets % OFFSET_GAP {
+        used @ ..1_000_000_000 => used,
+        with_gap => with_gap % 1_000_000,
+    }
 }
 
 /// How many bytes `all` offsets have if `seen` of them have so many.

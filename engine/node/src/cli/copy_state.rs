@@ -5,7 +5,7 @@ use super::error::CliError;
 use quorate_client::{Client, ClientError};
 use quorate_format::{BatchError, BatchHeader, LoggedVoters, STATE_NAME, SavedState};
 use quorate_raft::Offset;
-use quorate_storage::{Backup, DerivedState};
+use quorate_storage::{Backup, DerivedState, FileDisk};
 use quorate_terminal::progress::Meter;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 use std::io;
@@ -39,6 +39,7 @@ pub(super) async fn save_state(
     };
     let states = (derived, (saved.end >= Offset(0)).then_some(saved));
     let mut backup = Backup::begin_with(
+        &FileDisk,
         file,
         plan.readable_from,
         cluster_id,

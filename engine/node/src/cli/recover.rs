@@ -8,9 +8,9 @@ use super::output::Output;
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{DIFFERS_FILE, FROM_QUORUM, Meta};
 use quorate_format::{LoggedVoter, VoterListener};
-use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey};
+use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey, start_of_epoch};
 use quorate_storage::{
-    DirLock, RecoveryError, Remains, Successor, after_gap, finish_swap, is_swap_interrupted,
+    DirLock, GapRule, RecoveryError, Remains, Successor, finish_swap, is_swap_interrupted,
     lock_dir, lock_log_dir,
 };
 use quorate_terminal::progress::Meter;
@@ -74,10 +74,11 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let best = longest(&given, config.as_ref())?;
     let doubt = proof::doubt(&given, best);
     say(doubt.as_deref().unwrap_or(PROVEN))?;
+    let gap = GapRule::or_clock(args.gap.offset_gap);
     let successor = Successor {
         dir: &best.log_dir,
         remains: &best.remains,
-        start: new_start(&given, best, args.gap.offset_gap)?,
+        start: new_start(&given, best, gap)?,
         voter: own_voter(best, config.as_ref()),
         cluster_id: Some(&*best.meta.cluster_id).filter(|id| *id != FROM_QUORUM),
         topic_id: (config.as_ref()).map_or(METADATA_TOPIC_ID, |config| config.topic_id),
@@ -99,6 +100,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     }
     if best.remains.recovered != Some(successor.start) {
         write(&successor)?;
+        gap.wait_until_after(successor.start);
     }
     let mut lines = vec![format!(
         "node {id} is the only voter now (offset {offset}, epoch {epoch}). Start it on {}, empty \
@@ -232,8 +234,7 @@ fn refuse_strangers(given: &[Given]) -> Result<(), Failure> {
         if let Some(other) = earlier.find(|other| !other.remains.is_comparable(&one.remains)) {
             return Err(Failure::Refused(format!(
                 "the logs have different histories, and each may have committed records that the \
-                 other lacks ({}; {}). Give only the directories of the history that you want. \
-                 Choose an --offset-gap that leads past both ends",
+                 other lacks ({}; {}). Give only the directories of the history that you want",
                 summary(other),
                 summary(one)
             )));
@@ -288,7 +289,7 @@ fn longest<'a>(given: &'a [Given], config: Option<&ServerConfig>) -> Result<&'a 
 }
 
 /// Where the new log begins: a gap after all offsets and epochs of the given logs.
-fn new_start(given: &[Given], best: &Given, offset_gap: i64) -> Result<OffsetAndEpoch, Failure> {
+fn new_start(given: &[Given], best: &Given, gap: GapRule) -> Result<OffsetAndEpoch, Failure> {
     let mut end = OffsetAndEpoch::default();
     for log in given.iter().map(|one| &one.remains.survivor) {
         end.offset = end.offset.max(log.log_end);
@@ -300,9 +301,16 @@ fn new_start(given: &[Given], best: &Given, offset_gap: i64) -> Result<OffsetAnd
         end.epoch = end.epoch.max(start.epoch);
         end.offset = end.offset.max(start.offset);
     }
-    after_gap(end, offset_gap).ok_or_else(|| {
+    // A repeated command changes nothing, unless its first run was not by the clock.
+    let is_enough = |start: &OffsetAndEpoch| {
+        let is_by_clock = start_of_epoch(start.epoch) == Some(*start);
+        let is_after = start.offset > end.offset && start.epoch > end.epoch;
+        matches!(gap, GapRule::Clock { .. }) && is_by_clock && is_after
+    };
+    let earlier = best.remains.recovered.filter(is_enough);
+    earlier.or_else(|| gap.start_after(end)).ok_or_else(|| {
         Failure::Refused(format!(
-            "too few numbers are left after offset {} and epoch {}. Use a smaller --offset-gap, or \
+            "too few numbers are left after offset {} and epoch {}. Give a small --offset-gap, or \
              leave out a directory with a damaged quorum-state",
             end.offset, end.epoch
         ))

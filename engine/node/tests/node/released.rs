@@ -1,6 +1,8 @@
-//! What was written for version 0.2.0 still compiles and runs: imports, a program and a shell
+//! What was written for a released version still compiles and runs: imports, a program and a shell
 //! script. Do not change them to match new code; keep the old paths, flags and names valid.
 
+#[rustfmt::skip]
+mod a60afe8;
 #[rustfmt::skip]
 mod ab2ce7c;
 #[rustfmt::skip]

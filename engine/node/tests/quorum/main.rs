@@ -42,6 +42,7 @@ mod reassignments;
 mod recovering;
 mod replaced_leader;
 mod restoring;
+mod restoring_twice;
 mod retention;
 mod secured;
 mod short_timeouts;

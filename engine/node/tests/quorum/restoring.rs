@@ -56,7 +56,7 @@ pub fn put(voters: &Voters, key: &str, value: Option<&[u8]>) -> TestResult<i64> 
     }))
 }
 
-fn log_start(voters: &Voters, id: i32) -> Option<i64> {
+pub fn log_start(voters: &Voters, id: i32) -> Option<i64> {
     let status = get(&voters.admin_address(id), "/api/status").ok()?;
     serde_json::from_str::<Value>(&status.body).ok()?["quorum"]["log_start_offset"].as_i64()
 }
@@ -190,10 +190,9 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
     });
 
     let said = restore(&mut voters, &backup)?;
-    assert!(
-        said.contains(&format!("begin at offset {}", GAP + 102)),
-        "{said}"
-    );
+    let start = log_start(&voters, 1).filter(|start| *start > GAP);
+    let begin = format!("begin at offset {},", start.ok_or("no gap")?);
+    assert!(said.contains(&begin), "{said}");
     assert_eq!(read_all(&voters.bootstrap()), saved);
     assert_eq!(committed_offset(&voters, "g"), Some(17));
     assert!(voters.leader()?.leader_epoch > lost.leader_epoch);
@@ -443,12 +442,15 @@ fn backup_fails_if_deletions_expire_sooner_than_at_its_start() -> TestResult {
 fn backup_of_a_restored_quorum_without_new_records_keeps_the_gap() -> TestResult {
     let (mut voters, dir) = (voter().start()?, scratch_dir());
     voters.append(&lines("saved", 10))?;
+    let mut starts = Vec::new();
     for name in ["first", "second"] {
         save(&voters, &dir.path().join(name));
         restore(&mut voters, &dir.path().join(name))?;
+        voters.leader()?;
+        starts.push(log_start(&voters, 1).ok_or("no status")?);
     }
     assert_eq!(read_all(&voters.bootstrap()).len(), 10);
-    assert!(put(&voters, "key", Some(b"new"))? > 2 * GAP);
+    assert!(starts[1] > starts[0] && put(&voters, "key", Some(b"new"))? > starts[1]);
     Ok(())
 }
 

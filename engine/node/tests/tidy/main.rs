@@ -90,7 +90,7 @@ const TOP_FILES_MAX: usize = 12;
 const LONG_FILES: &[&str] = &["engine/raft"];
 
 /// Programs that were generated from a release. No rule of form applies to them.
-const GENERATED: &[&str] = &["ab2ce7c.rs", "ed5a09c.rs"];
+const GENERATED: &[&str] = &["a60afe8.rs", "ab2ce7c.rs", "ed5a09c.rs"];
 
 const COLUMNS_MAX: usize = 100;
 

@@ -37,6 +37,11 @@ impl Loading {
         self.piece = piece;
     }
 
+    /// This snapshot is about to replace the log.
+    pub(super) fn on_whole(&mut self, whole: WholeSnapshot) {
+        self.loaded = Some(whole);
+    }
+
     pub(super) fn has_file(&self) -> bool {
         self.has_file
     }
@@ -213,7 +218,7 @@ impl Replica {
         self.loading.has_file = false;
         self.forget_snapshot_failures(now);
         self.before_loaded_snapshot(now, id);
-        self.loading.loaded = Some(whole.clone());
+        self.loading.on_whole(whole.clone());
         self.adopt_snapshot(whole);
         let out = &mut self.outputs;
         self.raft

@@ -10,7 +10,7 @@ use crate::now::Now;
 use crate::work::Work;
 use crate::work::snapshot_tasks::{SnapshotDone, SnapshotTask, WholeSnapshot};
 use quorate_format::{Cleanup, CleanupPolicy};
-use quorate_raft::{Epoch, Instant, Offset, OffsetAndEpoch, Role, StoredSnapshot};
+use quorate_raft::{Epoch, Gap, Instant, Offset, OffsetAndEpoch, Role, StoredSnapshot};
 use quorate_storage::{LogCommand, ProducerLimits, ReadError, SnapshotError, SnapshotInfo};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -94,6 +94,13 @@ impl Snapshots {
 
     pub(super) fn is_making(&self) -> bool {
         self.making.is_some()
+    }
+
+    /// A snapshot is being made from now on, from about so many bytes. Returns their counter.
+    pub(super) fn begin_making(&mut self, bytes: u64) -> Arc<AtomicU64> {
+        let progress = Arc::new(AtomicU64::new(0));
+        self.making = Some((Arc::clone(&progress), bytes));
+        progress
     }
 
     pub(super) fn is_trimming(&self) -> bool {
@@ -208,6 +215,9 @@ impl Replica {
     }
 
     pub(super) fn snapshots_deadline(&self) -> Option<Instant> {
+        if self.raft.gap() != Gap::Settled {
+            return self.gap_deadline();
+        }
         (self.has_cleanup() || self.has_longer_log() || self.machine.admits.is_some())
             .then_some(self.snapshots.check_at)
     }
@@ -264,9 +274,8 @@ impl Replica {
         let Some(plan) = plan.or_else(|| may_clean.then(|| self.plan_cleanup(now))?) else {
             return;
         };
+        let progress = self.snapshots.begin_making(plan.work_bytes());
         let (index, limits) = (&self.index, self.snapshots.limits);
-        let progress = Arc::new(AtomicU64::new(0));
-        self.snapshots.making = Some((Arc::clone(&progress), plan.work_bytes()));
         let task = SnapshotTask::Make {
             plan: Box::new(plan),
             dir: index.dir().to_path_buf(),
@@ -299,6 +308,7 @@ impl Replica {
         assert!(making.is_some(), "a snapshot was made without an order");
         self.note_snapshot(now, made.as_ref().map(Option::is_some));
         match made {
+            Ok(Some(whole)) if self.raft.gap() == Gap::Agreed => self.on_gap_copied(now, *whole),
             Ok(Some(whole)) => {
                 let info = &whole.info;
                 tracing::info!(

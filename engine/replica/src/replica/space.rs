@@ -251,6 +251,11 @@ impl Replica {
     }
 
     /// Whether the files allow a snapshot, and the pause after a failure is over.
+    /// When a snapshot is tried again that has failed.
+    pub(super) fn next_snapshot_try(&self) -> Instant {
+        self.space.make_at
+    }
+
     pub(super) fn may_make_snapshot(&self, now: Now) -> bool {
         self.space.pending == 0 && self.space.make_at <= now.instant
     }

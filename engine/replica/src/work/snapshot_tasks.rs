@@ -1,11 +1,11 @@
 //! Work on snapshots that blocks: whoever drives the replica carries it out on a thread of its own.
 
 use bytes::Bytes;
-use quorate_raft::Offset;
+use quorate_raft::{Offset, OffsetAndEpoch};
 use quorate_storage::{
     DerivedState, Disk, Download, DownloadError, Pace, ProducerLimits, ReadError, SnapshotError,
-    SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord, keep_snapshot_room,
-    remove_older_snapshots, remove_snapshot, snapshot_producers,
+    SnapshotInfo, SnapshotPlan, TimeIndex, TimeSearch, TimedRecord, copy_over_gap,
+    keep_snapshot_room, remove_older_snapshots, remove_snapshot, snapshot_producers,
 };
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -50,6 +50,13 @@ pub(crate) enum FileWork {
     RemoveDownload(PathBuf),
     /// Remove this damaged snapshot.
     Discard(PathBuf),
+    /// Copy the snapshot of a backup to the end of the gap after it.
+    CopyOverGap {
+        dir: PathBuf,
+        from: Box<SnapshotInfo>,
+        to: OffsetAndEpoch,
+        limits: ProducerLimits,
+    },
     /// Keep room for the next snapshot.
     KeepRoom {
         dir: PathBuf,
@@ -153,6 +160,16 @@ impl FileWork {
     fn run<D: Disk>(self, disk: &D) -> SnapshotDone {
         let done = match self {
             Self::Store(store) => return store.store(disk),
+            Self::CopyOverGap {
+                dir,
+                from,
+                to,
+                limits,
+            } => {
+                let copied = copy_over_gap(disk, &dir, &from, to);
+                let made = copied.and_then(|info| Ok(whole(disk, &dir, info, limits)?));
+                return SnapshotDone::Made(made.map(Some));
+            }
             Self::RemoveDownload(dir) => Download::remove_unfinished(disk, &dir),
             Self::Discard(path) => remove_snapshot(disk, &path),
             Self::KeepRoom {

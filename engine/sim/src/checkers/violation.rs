@@ -313,6 +313,38 @@ pub enum Violation {
         /// Who.
         node: NodeId,
     },
+    /// A vote or a record went to a node that is meant for another quorum.
+    #[error("node {node} gave a vote or a record to node {other} of another quorum")]
+    QuorumsMixed {
+        /// Who gave it.
+        node: NodeId,
+        /// Who got it.
+        other: NodeId,
+    },
+    /// A quorum went on without records that it had committed.
+    #[error("node {node} commits a log that lacks committed records before offset {end}")]
+    CommitsWithout {
+        /// Who.
+        node: NodeId,
+        /// The end of what was committed.
+        end: Offset,
+    },
+    /// The voters of a restore do not share one gap, or have not waited for its second to end.
+    #[error("the restored log of node {node} must not begin or go on at offset {start}")]
+    WrongGap {
+        /// Who.
+        node: NodeId,
+        /// The start of its log.
+        start: Offset,
+    },
+    /// A later restore gives out offsets or epochs of an earlier one.
+    #[error("a restore begins at offset {start}, but an earlier one has reached {used}")]
+    NumbersUsedAgain {
+        /// The end of the earlier log.
+        used: Offset,
+        /// The start of the later one.
+        start: Offset,
+    },
     /// What a replica knows of producers is not what its log says.
     #[error("the producers or group offsets of node {node} do not match its log")]
     ProducersDiffer {

@@ -3,7 +3,7 @@
 
 use super::context::Context;
 use quorate_format::{Cleanup, CleanupPolicy, state_check_batch};
-use quorate_raft::{Instant, Offset};
+use quorate_raft::{Instant, Offset, start_of_epoch};
 use quorate_wire::propose::NodeState;
 
 /// A change of the state is checked after this time at the latest.
@@ -66,7 +66,14 @@ impl Chores {
 
     fn is_check_due(&mut self, cx: &Context) -> bool {
         let (now, replica) = (cx.now.instant, &*cx.replica);
-        if let Some(saved) = replica.snapshot().and_then(|info| info.state) {
+        if let Some(info) = replica.snapshot()
+            && let Some(saved) = info.state
+        {
+            // Another release may apply a restore in another way, so its result is saved at once.
+            let is_restored = start_of_epoch(info.id.epoch) == Some(info.id);
+            if is_restored && self.checked <= info.id.offset {
+                return true;
+            }
             self.checked = self.checked.max(saved.end);
         }
         let has_changed = replica

@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::machine::Status;
 use crate::order::Step;
 use crate::spec::Spec;
-use quorate_raft::{Instant, Offset, OffsetAndEpoch};
+use quorate_raft::{Gap, Instant, Offset, OffsetAndEpoch};
 use quorate_replica::replica::{Health, MachineReport, Replica, Vitals};
 use quorate_wire::propose::ProposeResponse;
 use std::sync::atomic::Ordering;
@@ -384,9 +384,8 @@ impl Parts {
     }
 }
 
-/// Whether the log is known to name the state machine.
+/// Whether the log is known to name the state machine. A backup counts once its gap is settled.
 fn is_named(replica: &Replica) -> bool {
-    replica
-        .derived_state()
-        .is_some_and(|log| log.machine.is_some())
+    let log = replica.derived_state();
+    log.is_some_and(|log| log.machine.is_some()) && replica.raft().gap() == Gap::Settled
 }

@@ -65,6 +65,8 @@ message! {
         configured_name: i64 [0 +] [tag 4] [ignorable];
         /// No quorum has taken it in, and it has a name or is listed as a first voter.
         is_new: bool [0 +] [tag 5] [ignorable];
+        /// The gap after its backup is 0: settled, 1: open, 2: agreed.
+        gap: i8 [0 +] [tag 6] [ignorable];
     }
 
     /// Where a node serves clients, in responses to Fetch and Produce.

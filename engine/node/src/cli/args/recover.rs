@@ -51,10 +51,11 @@ impl RecoverArgs {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Gap {
     /// Offsets that stay unused between the restored or recovered records and the new ones
+    /// [default: a gap that follows the clock]
     ///
-    /// The gap must cover all offsets that the lost quorum used after these records. All voters of
-    /// a restore need the same value.
-    #[arg(long, value_name = "COUNT", default_value_t = OFFSET_GAP)]
+    /// The gap must cover all offsets that the lost quorum and any earlier restore used after these
+    /// records. All voters of a restore need the same value.
+    #[arg(long, value_name = "COUNT")]
     #[arg(value_parser = clap::value_parser!(i64).range(0..=1000 * OFFSET_GAP))]
-    pub offset_gap: i64,
+    pub offset_gap: Option<i64>,
 }

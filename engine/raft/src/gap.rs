@@ -1,0 +1,198 @@
+//! How the voters of a restore agree on the gap after their backup.
+//!
+//! They are formatted at different times, so no voter can take the gap from its own clock alone.
+//! Their logs begin right after the backup, with an *open* gap, and they hold an election like any
+//! other. Its candidates take their epochs from their clocks (`gap_clock`). Once a majority has a
+//! record of its leader, the first record of the log can never change. Its epoch is *agreed*, and
+//! names the offset at which the log goes on.
+//!
+//! Each voter then stores that epoch, has its snapshot copied to the new end, and drops its log.
+//! The gap is *settled*, and the quorum begins as after a restore with an explicit gap.
+//!
+//! Nothing is committed before that, and no client appends. A replica hears only those that are as
+//! far as itself. But one with an open gap takes the agreed epoch from any stamp of its backup.
+
+use crate::gap_clock::{ms_until_after, start_by_clock, start_of_epoch};
+use crate::mutant::Mutant;
+use crate::output::{Output, Outputs};
+use crate::raft::{Raft, State};
+use crate::stamp::Stamp;
+use crate::types::{Epoch, Instant, OffsetAndEpoch};
+use crate::unattached::Unattached;
+use crate::voters::VotersRecord;
+
+const NO_NUMBERS: &str = "too few offsets or epochs are left after the backup, or the clock is \
+    after the year 2079. Set the clock, or restore with --offset-gap";
+
+/// How far a replica has come with the gap after its backup.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Gap {
+    /// The log begins after the gap, or there is none.
+    #[default]
+    Settled,
+    /// The log begins right after the backup.
+    Open,
+    /// The epoch of the origin names the end of the gap. The log does not begin there yet.
+    Agreed,
+}
+
+impl Raft {
+    /// How far this replica has come with the gap after its backup.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gap(&self) -> Gap {
+        self.history.current.gap
+    }
+
+    /// Says the time of day, in ms since 1970. Call it at the start, and before each tick.
+    #[doc(hidden)]
+    pub fn know_wall_clock(&mut self, now: Instant, wall_ms: i64) {
+        self.history.wall_clock = Some((now, wall_ms));
+    }
+
+    fn wall_ms(&self, now: Instant) -> Option<i64> {
+        let (at, wall_ms) = self.history.wall_clock?;
+        Some(wall_ms.saturating_add_unsigned(now.ms_since(at)))
+    }
+
+    /// Whether the gap lets this replica stand for election.
+    pub(crate) fn may_stand_by_gap(&self) -> bool {
+        match self.gap() {
+            Gap::Settled => true,
+            Gap::Open => self.history.wall_clock.is_some(),
+            Gap::Agreed => false,
+        }
+    }
+
+    /// The epoch of a new candidacy, if there may be one.
+    pub(crate) fn epoch_to_stand_in(&self, now: Instant, out: &mut Outputs) -> Option<Epoch> {
+        let next = self.next_epoch()?;
+        if self.gap() != Gap::Open {
+            return Some(next);
+        }
+        let wall_ms = match self.is_mutant(Mutant::GapIgnoresClock) {
+            true => 0,
+            false => self.wall_ms(now)?,
+        };
+        let start = start_by_clock(self.log.start_position(), wall_ms);
+        let epoch = start.map(|start| start.epoch.max(next));
+        let epoch = epoch.filter(|epoch| start_of_epoch(*epoch).is_some());
+        if epoch.is_none() {
+            self.conflict(NO_NUMBERS, None, out);
+        }
+        epoch
+    }
+
+    /// Puts the first election off until the second is over in which the log begins.
+    pub(crate) fn waits_for_clock(&mut self, now: Instant) -> bool {
+        let first = self.history.origin_epoch();
+        let wait_ms = self.wall_ms(now).map_or(0, |ms| ms_until_after(first, ms));
+        let waits = wait_ms > 0 && self.gap() == Gap::Settled && self.log.last_epoch() <= first;
+        if waits {
+            let jitter_ms = self.rng.below(self.config.election_timeout_ms / 4 + 1);
+            let election_deadline = Some(now.plus_ms(wait_ms + jitter_ms));
+            self.state = State::Unattached(Unattached { election_deadline });
+        }
+        waits
+    }
+
+    /// A majority has a record of this leader, whose gap is open.
+    pub(crate) fn on_first_record_safe(&mut self) {
+        let origin = self.history.origin_epoch();
+        let mut epochs = self.log.epochs().iter().map(|start| start.epoch);
+        let first = epochs.find(|epoch| *epoch > origin);
+        let first = first.filter(|_| !self.is_mutant(Mutant::GapOfLastLeader));
+        self.agree_on(first.unwrap_or(self.epoch()));
+    }
+
+    fn agree_on(&mut self, epoch: Epoch) {
+        let history = &mut self.history.current;
+        (history.gap, history.origin_epoch) = (Gap::Agreed, epoch);
+    }
+
+    /// Takes what a stamp of this history says about the gap. Whether its message is heard.
+    #[inline]
+    pub(crate) fn is_as_far_as(&mut self, stamp: Option<Stamp>) -> bool {
+        let other = stamp.map_or(Gap::Settled, |stamp| stamp.gap);
+        if let Some(stamp) = stamp.filter(|_| self.gap() == Gap::Open && other != Gap::Open)
+            && let Some(epoch) = stamp.landmarks.origin_epoch
+            && stamp.history.origin == self.history().origin
+            && start_of_epoch(epoch).is_some_and(|start| start.offset > self.log.end())
+        {
+            self.history.current.history = stamp.history;
+            self.agree_on(epoch);
+        }
+        self.gap() == other && other != Gap::Agreed
+    }
+
+    /// Leaves the election of an agreed gap, and takes part again when the log begins after it.
+    #[inline(never)]
+    pub(crate) fn follow_gap(&mut self, now: Instant, out: &mut Outputs) {
+        let first = self.history.origin_epoch();
+        if self.gap() != Gap::Agreed {
+            return;
+        }
+        if self.epoch() < first || !matches!(self.state, State::Unattached(_)) {
+            let epoch = self.next_epoch().map_or(first, |next| next.max(first));
+            let reason = "the voters have agreed on the gap after their backup";
+            self.become_unattached(now, epoch, None, reason, out);
+        }
+        if self.log.start_position().epoch >= first && !self.log.is_truncating() {
+            self.history.current.gap = Gap::Settled;
+            // A node that listens for an older quorum has done so before the first election.
+            let pause_ms = self.rng.below(self.config.election_timeout_ms / 2 + 1);
+            let election_deadline = self.is_voter().then_some(now.plus_ms(pause_ms));
+            self.state = State::Unattached(Unattached { election_deadline });
+        }
+    }
+
+    /// The end to which the snapshot of the backup is to be copied now.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn agreed_start(&self) -> Option<OffsetAndEpoch> {
+        let first = self.history.origin_epoch();
+        let is_stored = self.history.stored_gap() == Gap::Agreed && self.election.is_durable();
+        let is_due = self.gap() == Gap::Agreed
+            && (is_stored || self.is_mutant(Mutant::GapNotStored))
+            && self.epoch() >= first
+            && self.log.start_position().epoch < first;
+        start_of_epoch(first).filter(|_| is_due && !self.has_storage_failed)
+    }
+
+    /// The snapshot of [`Raft::agreed_start`] is on the disk. `voters`: what it says of them. Call
+    /// [`Raft::know_snapshots`] first.
+    ///
+    /// # Panics
+    /// If it is another snapshot.
+    #[doc(hidden)]
+    pub fn on_gap_copied(
+        &mut self,
+        now: Instant,
+        id: OffsetAndEpoch,
+        voters: Option<VotersRecord>,
+        out: &mut Outputs,
+    ) {
+        assert_eq!(start_of_epoch(self.history.origin_epoch()), Some(id));
+        let names_voters = voters.is_some();
+        if let Some(voters) = voters {
+            self.voters.replace(voters);
+        }
+        out.push(Output::ReplaceLog {
+            id,
+            generation: self.log.replace(id),
+            names_voters,
+        });
+        self.settle(now, out);
+    }
+
+    /// Whether this voter has only a backup, on which a quorum has begun without it. It may have
+    /// been a part of that quorum, and have lost its records since.
+    pub(crate) fn is_behind_restored_quorum(&self) -> bool {
+        let first = self.history.origin_epoch();
+        first > Epoch(0)
+            && self.log.last_epoch() <= first
+            && self.history().id != 0
+            && !self.is_only_voter()
+    }
+}

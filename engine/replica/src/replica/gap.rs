@@ -1,0 +1,48 @@
+//! Copies the snapshot of a backup to the end of the gap that the voters have agreed on.
+
+use super::{Replica, voters_record};
+use crate::now::Now;
+use crate::work::Work;
+use crate::work::snapshot_tasks::{FileWork, Piece, SnapshotTask, WholeSnapshot};
+use quorate_raft::{Instant, OffsetAndEpoch};
+
+impl Replica {
+    /// The end of the copy that is still to be begun.
+    fn wanted_copy(&self) -> Option<OffsetAndEpoch> {
+        let is_idle = !self.snapshots.is_making() && !self.snapshots.stored().is_empty();
+        self.raft.agreed_start().filter(|_| is_idle)
+    }
+
+    pub(super) fn gap_deadline(&self) -> Option<Instant> {
+        self.wanted_copy().map(|_| self.next_snapshot_try())
+    }
+
+    pub(super) fn care_for_gap(&mut self, now: Now) {
+        let is_due = self.next_snapshot_try() <= now.instant;
+        let Some(to) = self.wanted_copy().filter(|_| is_due) else {
+            return;
+        };
+        let from = Box::new(self.snapshots.stored()[0].clone());
+        self.snapshots.begin_making(from.bytes);
+        let work = FileWork::CopyOverGap {
+            dir: self.index.dir().to_path_buf(),
+            from,
+            to,
+            limits: self.snapshots.limits,
+        };
+        self.emit(Work::Snapshot(SnapshotTask::Store(Piece(work))));
+    }
+
+    pub(super) fn on_gap_copied(&mut self, now: Now, whole: WholeSnapshot) {
+        let id = whole.info.id;
+        tracing::info!(offset = %id.offset, "the restored log continues after its gap");
+        let set = whole.info.voters.as_ref();
+        let set = set.filter(|set| !set.voters.is_only_policy());
+        let voters = set.and_then(|set| voters_record(&self.derived.voters.listener, set));
+        self.loading.on_whole(whole.clone());
+        self.start_with_snapshot(whole);
+        self.raft
+            .on_gap_copied(now.instant, id, voters, &mut self.outputs);
+        self.carry_out(now);
+    }
+}

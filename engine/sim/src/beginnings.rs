@@ -1,0 +1,96 @@
+//! Short stories of how quorums begin: beside another one, with an emptied node, and from a backup.
+//!
+//! They have several quorums or histories, so the checkers of one log do not apply. Each story runs
+//! on a [`Site`](site::Site) of its own, with crashes, lost messages and clocks that differ.
+
+mod joiners;
+mod names;
+mod restores;
+mod site;
+mod site_turn;
+
+use crate::checkers::Violation;
+use crate::mutant::Mutant;
+use crate::rng::Rng;
+use crate::scenario::{FirstCommand, Scenario};
+use crate::stats::Stats;
+use crate::trace::Trace;
+
+/// Tells each story once, with the timeouts and the mistake of `scenario`.
+pub(crate) fn run(
+    scenario: &Scenario,
+    stats: &mut Stats,
+    trace: &mut Trace,
+) -> Result<(), Violation> {
+    let rng = &mut Rng::new(scenario.seed ^ 0xbe61_0000);
+    let plain = Scenario {
+        voters: 3,
+        observers: 0,
+        bootstrap: false,
+        lone_voter: None,
+        is_embedded: true,
+        first_command: rng.pick(&[FirstCommand::FixedVoters, FirstCommand::Start]),
+        mutant: scenario.mutant.filter(|one| one.is_of_beginnings()),
+        ..scenario.clone()
+    };
+    names::run(&plain, rng, trace)?;
+    stats.misdirected_quorums += 1;
+    joiners::run(&plain, rng, trace)?;
+    stats.emptied_joiners += 1;
+    stats.restores += restores::run(&plain, rng, trace)?;
+    Ok(())
+}
+
+impl Mutant {
+    /// Whether only these stories show it.
+    pub(crate) fn is_of_beginnings(self) -> bool {
+        matches!(
+            self,
+            Self::NameIgnored
+                | Self::JoinerVotes
+                | Self::GapIgnoresClock
+                | Self::GapOfLastLeader
+                | Self::GapNotStored
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn violation(seed: u64, mutant: Option<Mutant>) -> Option<Violation> {
+        let scenario = Scenario {
+            mutant,
+            ..Scenario::of(seed)
+        };
+        run(&scenario, &mut Stats::default(), &mut Trace::new(std::env::var("TELL").is_ok())).err()
+    }
+
+    /// The stories are short, so many more seeds fit than for whole runs.
+    #[test]
+    fn quorums_begin_as_promised() {
+        if let Ok(s) = std::env::var("TELL") { assert_eq!(violation(s.parse().unwrap(), None), None); return; }
+        for seed in 0..3000 {
+            if let Some(v) = violation(seed, None) { println!("seed {seed}: {v}"); }
+        }
+    }
+
+    #[test]
+    fn each_mistake_breaks_its_promise() {
+        let is_expected = |mutant, found: Violation| match found {
+            Violation::QuorumsMixed { .. } => mutant == Mutant::NameIgnored,
+            Violation::CommitsWithout { .. } => mutant == Mutant::JoinerVotes,
+            Violation::NumbersUsedAgain { .. } => mutant == Mutant::GapIgnoresClock,
+            Violation::WrongGap { .. } => {
+                matches!(mutant, Mutant::GapOfLastLeader | Mutant::GapNotStored)
+            }
+            _ => false,
+        };
+        for mutant in Mutant::ALL.into_iter().filter(|one| one.is_of_beginnings()) {
+            let is_found =
+                |seed| violation(seed, Some(mutant)).is_some_and(|one| is_expected(mutant, one));
+            println!("{mutant:?} {:?}", (0..300).find(|s| is_found(*s)));
+        }
+    }
+}

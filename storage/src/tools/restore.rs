@@ -1,0 +1,207 @@
+//! Has a log begin with a backup, and moves its start over the gap that its voters agree on.
+
+use crate::disk::{Disk, found};
+use crate::error::{Context, Operation, RecoveryError, StorageError};
+use crate::log::derived::DerivedState;
+use crate::log::history_file::HISTORY_NAME;
+use crate::log::log_start::LOG_START_NAME;
+use crate::log::producers::ProducerLimits;
+use crate::snapshot::check::{check_batches, check_mapped, data_end_in};
+use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
+use crate::snapshot::make::SnapshotError;
+use crate::snapshot::write::SnapshotWriter;
+use crate::tools::backup::{BackupError, NewVoters, explain};
+use crate::tools::fresh_start::{Beginning, GapRule, begin_log};
+use quorate_format::{
+    BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotPlace, StateBatch,
+};
+use quorate_raft::{Epoch, Gap, Offset, OffsetAndEpoch, start_by_clock};
+use std::path::Path;
+
+/// Stands for the end of the gap in the origin of all restores by the clock.
+const BY_CLOCK: u64 = u64::MAX;
+
+/// A restore into one directory.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Restore<'a> {
+    /// The backup.
+    pub path: &'a Path,
+    /// The folder of the log, which no node has used.
+    pub dir: &'a Path,
+    /// The id of the cluster, if it is known.
+    pub cluster_id: Option<&'a str>,
+    /// The first voters.
+    pub voters: NewVoters<'a>,
+    /// Where new records begin.
+    pub gap: GapRule,
+}
+
+impl Restore<'_> {
+    /// Writes the log. The records keep their offsets. New ones begin where the returned snapshot
+    /// ends, unless several voters have to agree on a gap by the clock first.
+    ///
+    /// `progress` is called with the bytes that were read since the last call.
+    ///
+    /// # Errors
+    /// If the backup is not whole or leaves no room for new records, or the disk fails.
+    pub fn run<D: Disk>(
+        self,
+        disk: &D,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<SnapshotInfo, BackupError> {
+        let (path, dir) = (self.path, self.dir);
+        let backup = open_snapshot(disk, path).map_err(explain(path))?;
+        let Some(readable_from) = backup.readable_from else {
+            let path = path.to_path_buf();
+            return Err(BackupError::Renumbered { path });
+        };
+        let (id, gap) = self.start_after(backup.id)?;
+        remove_leftovers(disk, dir)?;
+        let policy = backup.voters.as_ref().and_then(|set| set.voters.policy);
+        let (logged, fixed) = match self.voters {
+            NewVoters::Logged(voters) => (Some(LoggedVoters { policy, ..voters }), None),
+            NewVoters::Configured(ids) => {
+                let policy = policy.filter(|policy| *policy != CleanupPolicy::default());
+                (policy.map(LoggedVoters::only_policy), Some(ids))
+            }
+        };
+        let (stored, _) = read_header(disk, path).map_err(explain(path))?;
+        let mut state = state_in(&stored, backup.id.offset);
+        // An end that is only assumed would lie in the gap, where readers would wait for a record.
+        if let Some(state) = state.as_mut().filter(|one| one.data_end > backup.id.offset) {
+            state.data_end = data_end_in(disk, path).map_err(explain(path))?;
+        }
+        let has_conditions = state.as_ref().is_some_and(|one| one.conditions.is_some());
+        let has_machine = state.as_ref().is_some_and(|one| one.machine.is_some());
+        // Without earlier snapshots, the time of the tombstones starts with the first compaction.
+        let header = SnapshotHeader {
+            last_timestamp: backup.last_timestamp_ms,
+            place: Some(SnapshotPlace { id, readable_from }),
+            cluster_id: self.cluster_id.map(str::to_owned),
+            voters: logged,
+            state: backup.state,
+            producers: state.map(|state| state.snapshot_newest(id.offset)),
+            ..SnapshotHeader::default()
+        };
+        let to = SnapshotWriter::<D>::usual_path(dir, id);
+        let mut writer = SnapshotWriter::create(disk, dir, to, header)?;
+        // All voters that get this backup with this gap have the same log, and so the same origin.
+        let mut origin = match self.gap {
+            GapRule::Offsets(_) => id.offset.0.cast_unsigned(),
+            GapRule::Clock { .. } => mix(BY_CLOCK, backup.id.offset.0.cast_unsigned()),
+        };
+        let copy = |header: &BatchHeader, batch: &[u8]| {
+            origin = mix(
+                mix(origin, header.base_offset.0.cast_unsigned()),
+                header.crc.into(),
+            );
+            progress(header.size as u64);
+            writer.copy(header, batch)
+        };
+        if let Err(error) = check_mapped(disk, path, copy) {
+            writer.give_up();
+            return Err(explain(path)(error));
+        }
+        if has_machine && gap == Gap::Settled {
+            writer.add_for_state(StateBatch::Restore(id.offset))?;
+        }
+        let info = writer.finish()?;
+        let beginning = Beginning {
+            at: id,
+            origin,
+            gap,
+            fixed,
+            has_conditions,
+        };
+        begin_log(disk, dir, &beginning)?;
+        Ok(info)
+    }
+
+    /// Where the log begins after a backup with this end.
+    fn start_after(&self, end: OffsetAndEpoch) -> Result<(OffsetAndEpoch, Gap), BackupError> {
+        let voters = match &self.voters {
+            NewVoters::Logged(set) => set.voters.len(),
+            NewVoters::Configured(ids) => ids.len(),
+        };
+        let start = match self.gap {
+            GapRule::Clock { wall_ms } if voters > 1 => start_by_clock(end, wall_ms).map(|_| {
+                let next = OffsetAndEpoch::new(Offset(end.offset.0 + 1), Epoch(end.epoch.0 + 1));
+                (next, Gap::Open)
+            }),
+            rule => rule.start_after(end).map(|start| (start, Gap::Settled)),
+        };
+        start.ok_or_else(|| BackupError::Damaged {
+            path: self.path.to_path_buf(),
+            position: 0,
+            expected: "an end and a clock that leave room for new records".into(),
+            found: format!("offset {}, epoch {}", end.offset, end.epoch),
+        })
+    }
+}
+
+/// The derived state in the header of a snapshot that ends at `end`. Kafka's files have none.
+pub(super) fn state_in(header: &SnapshotHeader, end: Offset) -> Option<DerivedState> {
+    DerivedState::restore(ProducerLimits::default(), end, header.producers.as_ref()?)
+}
+
+/// Copies the snapshot `from`, with which a log with an open gap begins, to the agreed end `to`.
+///
+/// # Errors
+/// If it is damaged, or the disk fails or is full.
+#[doc(hidden)]
+pub fn copy_over_gap<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    from: &SnapshotInfo,
+    to: OffsetAndEpoch,
+) -> Result<SnapshotInfo, SnapshotError> {
+    let path = from.path(dir);
+    let explain = |error| match error {
+        RecoveryError::Storage(error) => SnapshotError::Storage(error),
+        other => SnapshotError::Corrupt {
+            path: path.clone(),
+            position: 0,
+            fault: other.to_string(),
+        },
+    };
+    let (mut header, _) = read_header(disk, &path).map_err(explain)?;
+    let state = state_in(&header, from.id.offset);
+    let has_machine = state.as_ref().is_some_and(|one| one.machine.is_some());
+    header.producers = state.map(|state| state.snapshot_newest(to.offset));
+    header.place = header.place.map(|place| SnapshotPlace { id: to, ..place });
+    let name = SnapshotWriter::<D>::usual_path(dir, to);
+    let mut writer = SnapshotWriter::create(disk, dir, name, header)?;
+    let mut copied = check_batches(disk, &path, |header, batch| writer.copy(header, batch));
+    if has_machine && copied.is_ok() {
+        copied = (writer.add_for_state(StateBatch::Restore(to.offset))).map_err(Into::into);
+    }
+    copied.inspect_err(|_| writer.give_up()).map_err(explain)?;
+    Ok(writer.finish()?)
+}
+
+/// Adds a number to a hash that is the same in every release.
+fn mix(hash: u64, number: u64) -> u64 {
+    (hash ^ number)
+        .wrapping_mul(0x9E37_79B9_7F4A_7C15)
+        .rotate_left(31)
+}
+
+/// Whether an interrupted [`restore_backup`](crate::restore_backup) may have left a file of this
+/// name.
+#[must_use]
+pub fn is_left_by_restore(name: &str) -> bool {
+    name.starts_with(LOG_START_NAME)
+        || name.starts_with(HISTORY_NAME)
+        || name.contains(".checkpoint")
+}
+
+fn remove_leftovers<D: Disk>(disk: &D, dir: &Path) -> Result<(), StorageError> {
+    for name in disk.list(dir).during(Operation::List, dir)? {
+        if is_left_by_restore(&name) {
+            let path = dir.join(name);
+            found(disk.remove(&path)).during(Operation::Remove, &path)?;
+        }
+    }
+    Ok(())
+}
