@@ -61,6 +61,8 @@ pub(crate) struct Founders {
     has_new_addresses: bool,
     /// The directory was a newcomer at this start.
     was_newcomer: bool,
+    /// A leader of fixed voters has said that it counts this directory.
+    is_counted: bool,
     /// The checksum of the configured voters; never 0.
     list: u32,
     /// When each process was last heard, and the list in its stamp.
@@ -179,6 +181,7 @@ impl Raft {
             0 => history.is_known(),
             own => history.origin == own && history.id != 0,
         };
+        self.end_newcomer_if_counted();
         let met = &mut self.founders.met;
         if id >= 0 && (met.len() < MET_MAX || met.contains_key(&id)) {
             met.insert(id, (now, founding_list));
@@ -334,7 +337,13 @@ impl Raft {
         let local = self.config.local;
         let is_own = |one: &Holder| (one.id, one.directory_id) == (local.id, local.directory_id);
         let has_fixed_voters = !self.is_from_logged_voters();
-        if self.knows_of_quorum() && has_fixed_voters && holders.iter().any(is_own) {
+        self.founders.is_counted |= has_fixed_voters && holders.iter().any(is_own);
+        self.end_newcomer_if_counted();
+    }
+
+    /// A first voter may be counted before it hears that its quorum has begun without it.
+    fn end_newcomer_if_counted(&mut self) {
+        if self.knows_of_quorum() && self.founders.is_counted {
             self.history.current.is_newcomer = false;
         }
     }

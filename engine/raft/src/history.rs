@@ -332,14 +332,17 @@ impl Raft {
         is_past && self.is_only_voter()
     }
 
-    /// Whether the first records of this log came from a release that stores no joined epoch.
+    /// Whether the first records of this log came from a release that stores no joined epoch. A
+    /// first leader may crash before it has stored that epoch, but after its mark as a newcomer.
     pub(crate) fn began_under_older_release(&self) -> bool {
         let StoredHistory {
             history,
             joined_epoch,
+            is_newcomer,
             ..
         } = self.history.current;
         self.history.is_active()
+            && !is_newcomer
             && self.log.last_epoch() > Epoch(0)
             && (joined_epoch, history.origin) == (Epoch(0), 0)
     }

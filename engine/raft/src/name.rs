@@ -5,6 +5,7 @@
 //! quorum without a stored name takes one when all its voters have it in their configurations. The
 //! stored name counts from then on. Older releases say no name, and nobody checks them.
 
+use crate::founding::Founding;
 use crate::mutant::Mutant;
 use crate::progress::Progress;
 use crate::raft::{Raft, State};
@@ -21,7 +22,7 @@ pub struct Names {
     pub stored: u64,
     /// The name in its configuration.
     pub configured: u64,
-    /// No quorum has taken it in, and it has a name or is listed as a first voter.
+    /// It is no settled member of a quorum yet, and it has a name or is listed as a first voter.
     pub is_new: bool,
 }
 
@@ -53,10 +54,15 @@ impl Raft {
             return Names::default();
         }
         let is_listed = self.config.voters.get(self.local_id()).is_some();
+        // A leader may count a node, and give it records, before it has stored the id and the name.
+        let lacks_history = self.founders.rule != Founding::Ordered
+            && self.history().id == 0
+            && !self.began_under_older_release();
         Names {
             stored: self.history.current.name,
             configured: self.founders.name.unwrap_or(UNNAMED),
-            is_new: self.is_newcomer() && (is_listed || self.founders.name.is_some()),
+            is_new: (self.is_newcomer() || lacks_history)
+                && (is_listed || self.founders.name.is_some()),
         }
     }
 

@@ -64,15 +64,15 @@ mod tests {
             mutant,
             ..Scenario::of(seed)
         };
-        run(&scenario, &mut Stats::default(), &mut Trace::new(std::env::var("TELL").is_ok())).err()
+        run(&scenario, &mut Stats::default(), &mut Trace::new(false)).err()
     }
 
     /// The stories are short, so many more seeds fit than for whole runs.
     #[test]
     fn quorums_begin_as_promised() {
-        if let Ok(s) = std::env::var("TELL") { assert_eq!(violation(s.parse().unwrap(), None), None); return; }
-        for seed in 0..3000 {
-            if let Some(v) = violation(seed, None) { println!("seed {seed}: {v}"); }
+        // The last ones have found faults.
+        for seed in (0..100).chain([223, 1385, 1887, 2034, 2199]) {
+            assert_eq!(violation(seed, None), None, "seed {seed}");
         }
     }
 
@@ -90,7 +90,7 @@ mod tests {
         for mutant in Mutant::ALL.into_iter().filter(|one| one.is_of_beginnings()) {
             let is_found =
                 |seed| violation(seed, Some(mutant)).is_some_and(|one| is_expected(mutant, one));
-            println!("{mutant:?} {:?}", (0..300).find(|s| is_found(*s)));
+            assert!((0..300).any(is_found), "{mutant:?} was not found");
         }
     }
 }

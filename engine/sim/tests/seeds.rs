@@ -101,7 +101,8 @@ fn failing_run_is_made_smaller_and_still_fails() {
 }
 
 /// Those that need a rare coincidence are left to `--mutants`, which makes all of them.
-const RARE: [Mutant; 5] = [
+const RARE: [Mutant; 6] = [
+    Mutant::GapNotStored,
     Mutant::EndedSessionCounts,
     Mutant::DeposedFetchCounts,
     Mutant::SlowVotesIgnored,

@@ -135,11 +135,12 @@ impl SegmentRepair {
         let file = file.during(Operation::Open, path)?;
         // Each waits until the block with its end is surely not the last one of the repair.
         let mut waiting: VecDeque<(u64, Vec<u8>)> = VecDeque::new();
+        let mut limit = 0;
         let done = self.walk(&file, path, fetch, &mut |batch, position, is_new| {
             if is_new {
                 waiting.push_back((position, batch.to_vec()));
             }
-            let limit = block_floor(match self.is_part {
+            limit = block_floor(match self.is_part {
                 true => position + batch.len() as u64,
                 false => self.plan.end_position,
             });
@@ -149,6 +150,11 @@ impl SegmentRepair {
             }
             Ok(())
         })?;
+        // The damage may be in the part before that block. Then the next try finds none.
+        if let Some((at, batch)) = waiting.front().filter(|(at, _)| *at < limit) {
+            let before = &batch[..usize::try_from(limit - at).expect("within a batch")];
+            write_all(&file, before, *at).during(Operation::Write, path)?;
+        }
         file.sync_data().during(Operation::Flush, path)?;
         match waiting.is_empty() {
             true => Ok(done),
@@ -222,4 +228,44 @@ impl SegmentRepair {
 
 fn starts_at(bytes: &[u8], offset: Offset) -> bool {
     BatchHeader::parse(bytes).is_ok_and(|header| header.base_offset == offset)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::segment_index::{IndexedSegment, SegmentIndex};
+    use crate::sim_disk::SimDisk;
+    use quorate_format::{BatchBuilder, NewRecord, stamp};
+    use quorate_raft::{Epoch, EpochStart};
+
+    #[test]
+    fn last_batch_of_the_active_segment_is_repaired_before_its_last_block() {
+        let mut builder = BatchBuilder::produced();
+        builder.push(NewRecord {
+            timestamp: 1,
+            key: None,
+            value: Some(&[7; 10_000]),
+            headers: &[],
+        });
+        let mut batch = builder.build().to_vec();
+        stamp(&mut batch, Offset(0), Epoch(1));
+        let epochs = vec![EpochStart {
+            epoch: Epoch(1),
+            start_offset: Offset(0),
+        }];
+        let segments = vec![IndexedSegment::sealed(Offset(0), batch.len() as u64)];
+        let index = SegmentIndex::new("/log".into(), Offset(0), Offset(1), segments, epochs);
+        let repair = index.repair(Offset(0), Offset(1)).unwrap();
+        let whole = Repaired::Whole { batches: 0 };
+        for (at, second_try) in [(5_000, whole), (9_000, Repaired::Lacking(Offset(1)))] {
+            let (disk, mut content) = (SimDisk::new(), batch.clone());
+            content.resize(65_536, 0);
+            content[at] ^= 1;
+            disk.create_dir_all(repair.dir()).unwrap();
+            disk.put(&repair.plan.segment(), &content);
+            let run = || repair.run(&disk, &mut |_| Some(batch.clone().into()));
+            assert_eq!(run().unwrap(), Repaired::Lacking(Offset(1)));
+            assert_eq!(run().unwrap(), second_try, "byte {at}");
+        }
+    }
 }

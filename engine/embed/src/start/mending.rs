@@ -58,10 +58,14 @@ fn mend(
     loop {
         match mend_log(&FileDisk, &dir, damage, &mut others) {
             Ok(Mended::Done) => {
+                let how = match others.has_responded() {
+                    true => "with the copy of another voter",
+                    false => "from its own files",
+                };
                 tracing::warn!(
                     %damage,
-                    "repaired the log with the copy of another voter, so no step is needed. If \
-                     this happens again, replace the disk"
+                    "repaired the log {how}, so no step is needed. If this happens again, replace \
+                     the disk"
                 );
                 return true;
             }

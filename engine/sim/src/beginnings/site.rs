@@ -33,6 +33,8 @@ pub(super) struct Host {
     pub(super) is_disk_busy: bool,
     /// Its next turn without any input.
     pub(super) wakes_at: Nanos,
+    /// When it appends next, if it leads.
+    pub(super) append_at: Nanos,
 }
 
 /// Who waits for a response.
@@ -70,8 +72,6 @@ pub(super) struct Site<'a> {
     pub(super) taken: BTreeMap<u64, Asker>,
     pub(super) tokens: u64,
     pub(super) batches: Batches,
-    /// The next leader that takes a turn from then on appends.
-    pub(super) append_at: Nanos,
     /// The end of the committed log of each quorum.
     pub(super) committed: BTreeMap<usize, OffsetAndEpoch>,
     /// Of 1000 steps, those before which a node crashes.
@@ -91,7 +91,6 @@ impl<'a> Site<'a> {
             taken: BTreeMap::new(),
             tokens: 0,
             batches: Batches::new(rng.fork()),
-            append_at: 0,
             committed: BTreeMap::new(),
             crashes_per_mille: 0,
             has_skew: rng.chance(500),
@@ -113,6 +112,7 @@ impl<'a> Site<'a> {
             is_cut_off: false,
             is_disk_busy: false,
             wakes_at: 0,
+            append_at: 0,
         });
         self.hosts.len() - 1
     }

@@ -55,12 +55,12 @@ impl Site<'_> {
     }
 
     fn take_input(&mut self, host: usize, running: &mut Running, now: Now, step: Step) {
-        let replica = &mut running.member.replica;
+        let (own, replica) = (&mut self.hosts[host], &mut running.member.replica);
         match step {
             Step::Start => unreachable!("it runs"),
             // A leader without a high watermark is asked too: it must refuse, or keep the record.
-            Step::Turn if replica.raft().role() == Role::Leader && self.append_at <= self.now => {
-                self.append_at = self.now + APPEND_EVERY;
+            Step::Turn if replica.raft().role() == Role::Leader && own.append_at <= self.now => {
+                own.append_at = self.now + APPEND_EVERY;
                 let produced = self.batches.next(0, now.wall_ms);
                 let _refused = replica.append_proposal(now, &produced.batch, produced.records);
             }
@@ -157,6 +157,8 @@ impl Site<'_> {
         let (own, other) = (&self.hosts[host], &self.hosts[asker.host]);
         let is_granted = matches!(&response, Response::Vote(vote) if vote.granted);
         if own.quorum != other.quorum && (is_granted || !records.is_empty()) {
+            let text = format_args!("responds to host {}: {response:?}", asker.host + 1);
+            self.trace.say(self.now, host, text);
             let (node, other) = (own.node.id, other.node.id);
             return Err(Violation::QuorumsMixed { node, other });
         }
