@@ -10,6 +10,7 @@ use quorate_storage::{Disk, SnapshotInfo, StateReader, StateSave, read_state};
 use smallvec::SmallVec;
 use std::any::Any;
 use std::io;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -55,6 +56,8 @@ pub struct Applier<S> {
     decompressor: Decompressor,
     /// The method of the state that runs, and its offset.
     running: (&'static str, Offset),
+    /// The offsets after the records of the snapshot that was loaded last.
+    unused: Range<Offset>,
     has_failed: bool,
 }
 
@@ -68,6 +71,7 @@ impl<S: StateMachine> Applier<S> {
             progress: Arc::default(),
             decompressor: Decompressor::new(),
             running: ("", next),
+            unused: Offset(0)..Offset(0),
             has_failed: false,
         };
         applier.reach(next);
@@ -225,9 +229,13 @@ impl<S: StateMachine> Applier<S> {
         }
         let has_begun = info.state.is_none() && self.next > Offset(0);
         let (known, mut kept) = (self.next, Offset(0));
+        let held = match self.unused.end == known {
+            true => self.unused.start,
+            false => known,
+        };
         while let Some(batch) = reader.next_batch()? {
             match StateBatch::decode(batch) {
-                Some(StateBatch::Restore(at)) if has_begun && kept < known && known < at => {
+                Some(StateBatch::Restore(at)) if has_begun && kept < held && known < at => {
                     self.running = ("next_offset", known);
                     return Err(io::Error::other(format!(
                         "the restored log ends at offset {kept}. Remove the state's own files"
@@ -247,6 +255,7 @@ impl<S: StateMachine> Applier<S> {
                 }
             }
         }
+        self.unused = kept..info.id.offset;
         self.reach(info.id.offset);
         let own = info
             .state

@@ -13,7 +13,6 @@ use crate::log::producers::ProducerLimits;
 use crate::snapshot::check::check_mapped;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::write::SnapshotWriter;
-use crate::tools::restore::state_in;
 use quorate_format::{
     BatchHeader, ConditionSettings, LoggedVoters, SavedState, SnapshotHeader, SnapshotPlace,
 };
@@ -249,6 +248,11 @@ pub fn inspect_snapshot(
 pub fn state_in_snapshot(path: &Path, end: Offset) -> Result<Option<DerivedState>, BackupError> {
     let (header, _) = read_header(&FileDisk, path).map_err(explain(path))?;
     Ok(state_in(&header, end))
+}
+
+/// The derived state in the header of a snapshot that ends at `end`. Kafka's files have none.
+pub(super) fn state_in(header: &SnapshotHeader, end: Offset) -> Option<DerivedState> {
+    DerivedState::restore(ProducerLimits::default(), end, header.producers.as_ref()?)
 }
 
 /// The voters that a new quorum begins with.

@@ -17,7 +17,7 @@ use quorate_raft::{
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Offsets that the released functions leave out. A million records a second use them up in 11 days.
+/// Offsets that the released functions leave out: 11 days of a million records a second.
 #[doc(hidden)]
 pub const OFFSET_GAP: i64 = 1_000_000_000_000;
 

@@ -2,15 +2,13 @@
 
 use crate::disk::{Disk, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
-use crate::log::derived::DerivedState;
 use crate::log::history_file::HISTORY_NAME;
 use crate::log::log_start::LOG_START_NAME;
-use crate::log::producers::ProducerLimits;
 use crate::snapshot::check::{check_batches, check_mapped, data_end_in};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::make::SnapshotError;
 use crate::snapshot::write::SnapshotWriter;
-use crate::tools::backup::{BackupError, NewVoters, explain};
+use crate::tools::backup::{BackupError, NewVoters, explain, state_in};
 use crate::tools::fresh_start::{Beginning, GapRule, begin_log};
 use quorate_format::{
     BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotPlace, StateBatch,
@@ -138,11 +136,6 @@ impl Restore<'_> {
             found: format!("offset {}, epoch {}", end.offset, end.epoch),
         })
     }
-}
-
-/// The derived state in the header of a snapshot that ends at `end`. Kafka's files have none.
-pub(super) fn state_in(header: &SnapshotHeader, end: Offset) -> Option<DerivedState> {
-    DerivedState::restore(ProducerLimits::default(), end, header.producers.as_ref()?)
 }
 
 /// Copies the snapshot `from`, with which a log with an open gap begins, to the agreed end `to`.

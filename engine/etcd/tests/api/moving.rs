@@ -46,12 +46,29 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
         "not empty",
     );
     new.start(1);
-    new.session(1).run(
-        "get {key: a, end: z} => {rev: 1000000004, kvs: [{mod_revision: 3, version: 2}, {lease: 7}]}
-         watch {key: a, start_revision: 5}
-         next => {compact_revision: 1000000004}
-         revoke {ID: 7} => {rev: 1000000005}",
-    );
+    let first = restored_revision(&new, 1);
+    new.session(1).run(&format!(
+        "get {{key: a, end: z}} => {{kvs: [{{mod_revision: 3, version: 2}}, {{lease: 7}}]}}
+         watch {{key: a, start_revision: 5}}
+         next => {{compact_revision: {first}}}
+         revoke {{ID: 7}} => {{rev: {}}}",
+        first + 1
+    ));
+    let sound = new.path("sound");
+    let again = |more: &str| {
+        let members = Members::new(1, "");
+        let command = format!("restore {sound} --data-dir m0.etcd {more}");
+        members.run(command.trim_end()).unwrap();
+        restored_revision(&members.started(), 0)
+    };
+    assert!((first + 1_000_000..1 << 53).contains(&again("")));
+    assert_eq!(again("--bump-revision 500"), 504);
+}
+
+fn restored_revision(members: &Members, member: u16) -> i64 {
+    let response = members.session(member).call("get {key: a}").unwrap();
+    let revision = response["header"]["revision"].as_str().unwrap();
+    revision.parse().unwrap()
 }
 
 #[test]

@@ -187,7 +187,10 @@ impl Parts {
         }
         self.prove_own_files(cx)?;
         self.requests.send(cx, self.view);
-        let may_propose = !self.is_leaving && self.unproven.is_none() && !self.feed.is_loading();
+        let may_propose = !self.is_leaving
+            && self.unproven.is_none()
+            && !self.feed.is_loading()
+            && cx.raft().gap() == Gap::Settled;
         if self.view.leads {
             if may_propose {
                 self.append(cx);
@@ -384,8 +387,9 @@ impl Parts {
     }
 }
 
-/// Whether the log is known to name the state machine. A backup counts once its gap is settled.
+/// Whether the log is known to name the state machine.
 fn is_named(replica: &Replica) -> bool {
-    let log = replica.derived_state();
-    log.is_some_and(|log| log.machine.is_some()) && replica.raft().gap() == Gap::Settled
+    replica
+        .derived_state()
+        .is_some_and(|log| log.machine.is_some())
 }

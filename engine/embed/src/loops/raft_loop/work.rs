@@ -2,7 +2,7 @@
 
 use super::RaftLoop;
 use crate::loops::repair::RepairTask;
-use quorate_raft::Offset;
+use quorate_raft::{Gap, Offset};
 use quorate_replica::client_service::{Answer, Lane, Reply};
 use quorate_replica::{Emitted, Now, Work};
 use quorate_storage::LogCommand;
@@ -141,6 +141,8 @@ impl RaftLoop {
             LogCommand::Trim { start } => {
                 tracing::info!(log_start = %start.offset, "removing old segments of the log");
             }
+            // A restored log passes its gap in this way, and the replica has said so.
+            LogCommand::Replace { .. } if self.member.replica.raft().gap() != Gap::Settled => {}
             LogCommand::Replace { at, .. } => {
                 tracing::warn!(
                     log_start = %at.offset,

@@ -145,7 +145,7 @@ fn failed_condition(it: quorate_client::FailedCondition) { let quorate_client::F
 fn failed_condition_from_message(a: &str) -> Option<quorate_client::FailedCondition> { <quorate_client::FailedCondition>::from_message(a) }
 fn failed_condition_traits(it: quorate_client::FailedCondition) -> impl Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::fmt::Display + std::panic::RefUnwindSafe + std::panic::UnwindSafe { it }
 fn fetch_result_traits(it: quorate_client::FetchResult) -> impl Unpin + std::panic::RefUnwindSafe + std::panic::UnwindSafe { it }
-fn files_contents(a: quorate_client::Files) -> _ { <quorate_client::Files>::contents(a) }
+fn files_contents(a: quorate_client::Files) { let _ = <quorate_client::Files>::contents(a); }
 fn files_traits(it: quorate_client::Files) -> impl Unpin + std::panic::UnwindSafe { it }
 fn header<'a>(a: quorate_client::Header<'a>) -> (&'a str, Option<&'a [u8]>) { a }
 fn key_error(it: quorate_client::KeyError) { use quorate_client::KeyError as It; match it {
@@ -175,7 +175,7 @@ fn replica_info_traits(it: quorate_client::ReplicaInfo) -> impl Unpin + std::pan
 fn search_traits(it: quorate_client::Search) -> impl Unpin + std::panic::RefUnwindSafe + std::panic::UnwindSafe { it }
 fn security_error_traits(it: quorate_client::SecurityError) -> impl Unpin + std::panic::RefUnwindSafe + std::panic::UnwindSafe { it }
 fn target_info(it: quorate_client::TargetInfo) { let quorate_client::TargetInfo { id, directory_id, waits_for, log_end_offset, last_fetch_ms, last_caught_up_ms, .. } = it; let _: (quorate_client::NodeId, quorate_client::DirectoryId, Option<quorate_client::TargetWait>, Option<quorate_client::Offset>, Option<i64>, Option<i64>,) = (id, directory_id, waits_for, log_end_offset, last_fetch_ms, last_caught_up_ms,); }
-fn target_info_traits(it: quorate_client::TargetInfo) -> impl From<&quorate_client::describe_quorum::DescribedTarget> + Unpin + std::panic::RefUnwindSafe + std::panic::UnwindSafe { it }
+fn target_info_traits(it: quorate_client::TargetInfo) -> impl for<'a> From<&'a quorate_client::describe_quorum::DescribedTarget> + Unpin + std::panic::RefUnwindSafe + std::panic::UnwindSafe { it }
 fn target_wait_traits(it: quorate_client::TargetWait) -> impl Unpin + std::panic::RefUnwindSafe + std::panic::UnwindSafe { it }
 fn unsupported_version_traits(it: quorate_client::UnsupportedVersion) -> impl Unpin + std::panic::RefUnwindSafe + std::panic::UnwindSafe { it }
 fn watch_position(a: &quorate_client::Watch) -> quorate_client::Offset { <quorate_client::Watch>::position(a) }
