@@ -112,6 +112,27 @@ fn a_backup_under_load_restores_the_state_of_its_end() {
 }
 
 #[test]
+fn a_backup_without_a_saved_state_is_applied_once_at_each_restore() {
+    let old = Quorum::of(1);
+    let (node, backup) = (old.start(0, None), old.dir(9));
+    assert_eq!([add(&node), add(&node)], [1, 2]);
+    let (from, to) = (old.address(0), backup.display());
+    let save = format!("snapshot|save|--bootstrap-controller={from}|{to}");
+    run(&save, "").expect_success();
+    let mut used = 0;
+    for new in [Quorum::of(3), Quorum::of(3)] {
+        let start = |id| Node::start(new.config(id).restore_if_empty(&backup), counter(None));
+        let first = start(0).unwrap();
+        assert_eq!(first.read_stale(|state| state.count).wait(), Ok(2));
+        let _others = [1, 2].map(|id| start(id).unwrap());
+        let applied = first.propose("+1").wait().unwrap();
+        assert!(applied.output == 3 && applied.offset > used + 1_000_000);
+        assert_eq!(first.read(|state| state.backups).wait(), Ok(1));
+        used = applied.offset;
+    }
+}
+
+#[test]
 fn a_recovered_survivor_keeps_the_state() {
     let quorum = Quorum::of(3);
     let nodes = quorum.start_all();
