@@ -132,7 +132,7 @@ class Reader:
                 raise ListAgain("the log was restored")
             self.has_skipped = False
             while self.position < latest:
-                if change := self.poll():
+                if change := self.poll(latest):
                     changes.append(change)
             lag, self.current_at = time.monotonic() - self.current_at, begun
             if self.has_skipped and lag > QUICK_SECONDS:
@@ -159,11 +159,11 @@ class Reader:
         is_compacted = found["cleanup.policy"].value == "compact"
         return int(found["delete.retention.ms"].value) / 1000 if is_compacted else None
 
-    def poll(self):
+    def poll(self, awaited=0):
         """Reads at most one record. Returns it if its key has the prefix."""
         message = self.consumer.poll(1)
         if message is None:
-            if self.latest_offset() < self.position:
+            if self.latest_offset() < max(self.position, awaited):
                 raise ListAgain("the log was restored")
             return None
         error = message.error()

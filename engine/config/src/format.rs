@@ -549,7 +549,7 @@ fn restore(
         voters: voters.map_or(NewVoters::Configured(&ids), NewVoters::Logged),
         gap,
     };
-    gap.wait_until_after(restore.run(&FileDisk, from.progress)?.id);
+    restore.run(&FileDisk, from.progress)?;
     Ok(())
 }
 

@@ -218,7 +218,8 @@ fn restore(file: &Path, dir: &Path, bump: Option<i64>) -> Result<(), Box<dyn Err
         None => "a revision that follows the clock at its first start".to_owned(),
     };
     println!(
-        "{} has {}. The new cluster begins at {begin}",
+        "{} has {}. The new cluster begins at {begin}. Start all its members with the same \
+         --initial-cluster: without that flag, each one is a cluster of its own",
         dir.display(),
         describe(&store)
     );

@@ -11,6 +11,7 @@
 //! between leaves either a log that names the voters, whose owner a majority can elect, or
 //! newcomers that vote again.
 
+use crate::gap::Gap;
 use crate::identity::Holder;
 use crate::message::VoteRequest;
 use crate::mutant::Mutant;
@@ -138,6 +139,7 @@ impl Raft {
         self.history.current.knows_of_quorum |= !self.is_voter();
         if self.listens_first() {
             self.history.current.is_newcomer = true;
+            self.history.current.is_joiner |= !self.is_voter();
             self.state = self.restored_state(now);
         }
         self.founders.was_newcomer = self.history.current.is_newcomer;
@@ -238,7 +240,9 @@ impl Raft {
     /// The votes of a new election.
     pub(crate) fn new_tally(&self) -> Tally {
         let tally = Tally::new(self.voters(), self.local_id());
-        match self.founds_with_all() && !self.is_mutant(Mutant::MajorityFounds) {
+        // The election on a gap founds nothing, and must do without a voter with a wrong clock.
+        let founds = self.founds_with_all() && self.gap() == Gap::Settled;
+        match founds && !self.is_mutant(Mutant::MajorityFounds) {
             true => tally.unanimous(),
             false => tally,
         }
@@ -251,7 +255,8 @@ impl Raft {
             return candidate.founding_list == self.founding_list() && !self.hears_other_list(now);
         }
         let has_records = request.last.epoch > candidate.landmarks.origin_epoch.unwrap_or(Epoch(0));
-        let joins = !self.is_voter() && !self.is_mutant(Mutant::JoinerVotes);
+        let joins = !self.is_voter() || self.history.current.is_joiner;
+        let joins = joins && !self.is_mutant(Mutant::JoinerVotes);
         let is_careful = self.founders.rule == Founding::All || joins;
         if self.is_newcomer() && is_careful {
             // Only a log proves that this directory is the voter's. But each of two fixed voters

@@ -34,6 +34,19 @@ impl Raft {
         self.is_disk_full
     }
 
+    /// Whether this replica leads, and too few other voters have room to commit with it. It must
+    /// take no records then: a voter that cannot store them confirms no reads and no new leader.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn is_majority_full(&self) -> bool {
+        let State::Leader(leader) = &self.state else {
+            return false;
+        };
+        let with_room = || leader.voters.values().filter(|one| !one.trouble.is_full);
+        leader.has_met_full_voter && with_room().count() + 1 < self.voters().majority()
+    }
+
     /// When a leader that is elected now is to hand over. The first time that is as soon as others
     /// have what it has: it may have been elected for a few records that they had not.
     pub(crate) fn hand_over_deadline(&mut self, now: Instant) -> Option<Instant> {

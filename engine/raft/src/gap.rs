@@ -1,6 +1,6 @@
 //! How the voters of a restore agree on the gap after their backup.
 //!
-//! They are formatted at different times, so no voter can take the gap from its own clock alone.
+//! They are formatted at different times, perhaps long before their start. So no format takes it.
 //! Their logs begin right after the backup, with an *open* gap, and they hold an election like any
 //! other. Its candidates take their epochs from their clocks (`gap_clock`). Once a majority has a
 //! record of its leader, the first record of the log can never change. Its epoch is *agreed*, and
@@ -9,20 +9,28 @@
 //! Each voter then stores that epoch, has its snapshot copied to the new end, and drops its log.
 //! The gap is *settled*, and the quorum begins as after a restore with an explicit gap.
 //!
+//! Voters whose clocks differ by more than a minute do not hear each other. So the clocks of a
+//! majority count.
+//!
 //! Nothing is committed before that, and no client appends. A replica hears only those that are as
-//! far as itself. But one with an open gap takes the agreed epoch from any stamp of its backup.
+//! far as itself. But one with an open gap takes the agreed epoch from any stamp of its backup,
+//! unless it is the only voter.
 
 use crate::gap_clock::{ms_until_after, start_by_clock, start_of_epoch};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs};
 use crate::raft::{Raft, State};
 use crate::stamp::Stamp;
-use crate::types::{Epoch, Instant, OffsetAndEpoch};
-use crate::unattached::Unattached;
+use crate::types::{Epoch, Instant, NodeId, OffsetAndEpoch};
 use crate::voters::VotersRecord;
 
 const NO_NUMBERS: &str = "too few offsets or epochs are left after the backup, or the clock is \
     after the year 2079. Set the clock, or restore with --offset-gap";
+
+const OTHER_CLOCK: &str = "a restored voter whose clock differs by more than a minute. The gap \
+    after the backup follows the clock, so a majority must agree on the time. Set the clocks";
+
+const CLOCK_TOLERANCE_S: u64 = 60;
 
 /// How far a replica has come with the gap after its backup.
 #[doc(hidden)]
@@ -48,12 +56,21 @@ impl Raft {
     /// Says the time of day, in ms since 1970. Call it at the start, and before each tick.
     #[doc(hidden)]
     pub fn know_wall_clock(&mut self, now: Instant, wall_ms: i64) {
-        self.history.wall_clock = Some((now, wall_ms));
+        let is_first = self.history.wall_clock.replace((now, wall_ms)).is_none();
+        if is_first && self.is_only_voter() && !self.listens_first() {
+            self.stand_soon(now, 0);
+        }
     }
 
     fn wall_ms(&self, now: Instant) -> Option<i64> {
         let (at, wall_ms) = self.history.wall_clock?;
         Some(wall_ms.saturating_add_unsigned(now.ms_since(at)))
+    }
+
+    /// The time of day for the stamp, in seconds since 1970; 0 unless the gap is open.
+    pub(crate) fn stamped_clock_s(&self) -> i64 {
+        let clock = self.history.wall_clock.filter(|_| self.gap() == Gap::Open);
+        clock.map_or(0, |(_, wall_ms)| wall_ms / 1_000)
     }
 
     /// Whether the gap lets this replica stand for election.
@@ -90,11 +107,18 @@ impl Raft {
         let wait_ms = self.wall_ms(now).map_or(0, |ms| ms_until_after(first, ms));
         let waits = wait_ms > 0 && self.gap() == Gap::Settled && self.log.last_epoch() <= first;
         if waits {
-            let jitter_ms = self.rng.below(self.config.election_timeout_ms / 4 + 1);
-            let election_deadline = Some(now.plus_ms(wait_ms + jitter_ms));
-            self.state = State::Unattached(Unattached { election_deadline });
+            self.stand_soon(now, wait_ms);
         }
         waits
+    }
+
+    /// Has an unattached voter stand after this time, and a random one if there are others.
+    fn stand_soon(&mut self, now: Instant, wait_ms: u64) {
+        let spread_ms = u64::from(!self.is_only_voter()) * self.config.election_timeout_ms / 2;
+        let at = now.plus_ms(wait_ms + self.rng.below(spread_ms + 1));
+        if let State::Unattached(state) = &mut self.state {
+            state.election_deadline = state.election_deadline.map(|_| at);
+        }
     }
 
     /// A majority has a record of this leader, whose gap is open.
@@ -113,17 +137,38 @@ impl Raft {
 
     /// Takes what a stamp of this history says about the gap. Whether its message is heard.
     #[inline]
-    pub(crate) fn is_as_far_as(&mut self, stamp: Option<Stamp>) -> bool {
+    pub(crate) fn is_as_far_as(
+        &mut self,
+        from: NodeId,
+        stamp: Option<Stamp>,
+        out: &mut Outputs,
+    ) -> bool {
         let other = stamp.map_or(Gap::Settled, |stamp| stamp.gap);
-        if let Some(stamp) = stamp.filter(|_| self.gap() == Gap::Open && other != Gap::Open)
-            && let Some(epoch) = stamp.landmarks.origin_epoch
+        match (self.gap(), stamp) {
+            (Gap::Open, Some(stamp)) => self.hears_with_open_gap(from, &stamp, out),
+            (own, _) => own == Gap::Settled && other == Gap::Settled,
+        }
+    }
+
+    #[cold]
+    fn hears_with_open_gap(&mut self, from: NodeId, stamp: &Stamp, out: &mut Outputs) -> bool {
+        if stamp.gap == Gap::Open {
+            let agrees = stamp.clock_s.abs_diff(self.stamped_clock_s()) <= CLOCK_TOLERANCE_S
+                || self.is_mutant(Mutant::GapOfAnyClock);
+            if !agrees {
+                self.conflict(OTHER_CLOCK, Some(from), out);
+            }
+            return agrees;
+        }
+        if let Some(epoch) = stamp.landmarks.origin_epoch
             && stamp.history.origin == self.history().origin
+            && !self.is_only_voter()
             && start_of_epoch(epoch).is_some_and(|start| start.offset > self.log.end())
         {
             self.history.current.history = stamp.history;
             self.agree_on(epoch);
         }
-        self.gap() == other && other != Gap::Agreed
+        false
     }
 
     /// Leaves the election of an agreed gap, and takes part again when the log begins after it.
@@ -141,9 +186,7 @@ impl Raft {
         if self.log.start_position().epoch >= first && !self.log.is_truncating() {
             self.history.current.gap = Gap::Settled;
             // A node that listens for an older quorum has done so before the first election.
-            let pause_ms = self.rng.below(self.config.election_timeout_ms / 2 + 1);
-            let election_deadline = self.is_voter().then_some(now.plus_ms(pause_ms));
-            self.state = State::Unattached(Unattached { election_deadline });
+            self.stand_soon(now, 0);
         }
     }
 

@@ -57,7 +57,7 @@ impl HistoryId {
     }
 }
 
-/// The file `quorate-history`, the two empty files that mark a directory for `founding`, and the
+/// The file `quorate-history`, the empty files that mark a directory for `founding`, and the
 /// file of the quorum's name.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,6 +74,8 @@ pub struct StoredHistory {
     pub is_newcomer: bool,
     /// Its quorum is older than the directory, so it never begins one.
     pub knows_of_quorum: bool,
+    /// It was started as a node that joins, whatever its configuration says later.
+    pub is_joiner: bool,
     /// The hash of the quorum's name; 0 for none.
     pub name: u64,
     /// How far a restored log has come with the gap after its backup.
@@ -82,9 +84,9 @@ pub struct StoredHistory {
 
 impl StoredHistory {
     /// The part that must be durable before the log takes records.
-    fn standing(&self) -> (Epoch, bool, bool, Gap) {
-        let marks = (self.is_newcomer, self.knows_of_quorum);
-        (self.joined_epoch, marks.0, marks.1, self.gap)
+    fn standing(&self) -> (Epoch, [bool; 3], Gap) {
+        let marks = [self.is_newcomer, self.knows_of_quorum, self.is_joiner];
+        (self.joined_epoch, marks, self.gap)
     }
 }
 

@@ -55,6 +55,8 @@ pub(crate) struct Leader {
     /// A second process with the id of this leader, or with the directory of an observer. It has no
     /// place of its own above, but an operator must see it.
     pub(crate) namesake: Option<Progress>,
+    /// A voter has reported a full disk in this epoch.
+    pub(crate) has_met_full_voter: bool,
     pub(crate) rounds: Rounds,
     /// Changes of the voters that wait for their rounds.
     pub(crate) checks: Vec<Check>,
@@ -221,6 +223,7 @@ impl Raft {
             voters,
             observers: Observers::default(),
             namesake: None,
+            has_met_full_voter: false,
             rounds: Rounds::default(),
             checks: Vec::new(),
             check_quorum_deadline: has_peers.then_some(check_quorum_deadline),
@@ -473,6 +476,7 @@ impl Raft {
             progress.on_fetch(now, request.fetch_offset, visible_end);
         }
         if is_voter {
+            leader.has_met_full_voter |= request.trouble.is_full;
             leader.tell_transfer(request.replica.id, request.fetch_offset, severity);
             self.on_voter_contact(now, request.replica.id);
             self.maybe_advance_high_watermark(now, out);

@@ -128,6 +128,8 @@ pub enum Mutant {
     GapOfLastLeader,
     /// A voter drops its log before it has stored the agreed gap.
     GapNotStored,
+    /// One voter with a wrong clock can decide the gap.
+    GapOfAnyClock,
 }
 
 impl Mutant {

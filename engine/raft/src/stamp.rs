@@ -54,6 +54,8 @@ pub struct Stamp {
     pub names: Names,
     /// How far it has come with the gap after its backup.
     pub gap: Gap,
+    /// Its time of day in seconds since 1970, while that gap is open; else 0.
+    pub clock_s: i64,
 }
 
 /// The first batch of a log. It holds the time of the first election, so it tells histories apart
@@ -210,6 +212,7 @@ impl Raft {
             founding_list: self.founding_list(),
             names: self.names(),
             gap: self.gap(),
+            clock_s: self.stamped_clock_s(),
         })
     }
 
@@ -254,7 +257,7 @@ impl Raft {
             return self.settle(now, out);
         }
         self.accept(id, endpoint);
-        if !self.is_as_far_as(stamp) {
+        if !self.is_as_far_as(id, stamp, out) {
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.settle(now, out);
         }
@@ -288,7 +291,7 @@ impl Raft {
             // For this quorum, nobody listens at that address.
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
-        if !self.is_as_far_as(stamp) {
+        if !self.is_as_far_as(from, stamp, out) {
             return self.on_request_failed(now, from, id, RequestFailure::Disconnected, out);
         }
         if let Response::Vote(vote) = response

@@ -51,6 +51,7 @@ impl Mutant {
                 | Self::GapIgnoresClock
                 | Self::GapOfLastLeader
                 | Self::GapNotStored
+                | Self::GapOfAnyClock
         )
     }
 }
@@ -81,7 +82,9 @@ mod tests {
         let is_expected = |mutant, found: Violation| match found {
             Violation::QuorumsMixed { .. } => mutant == Mutant::NameIgnored,
             Violation::CommitsWithout { .. } => mutant == Mutant::JoinerVotes,
-            Violation::NumbersUsedAgain { .. } => mutant == Mutant::GapIgnoresClock,
+            Violation::NumbersUsedAgain { .. } => {
+                matches!(mutant, Mutant::GapIgnoresClock | Mutant::GapOfAnyClock)
+            }
             Violation::WrongGap { .. } => {
                 matches!(mutant, Mutant::GapOfLastLeader | Mutant::GapNotStored)
             }

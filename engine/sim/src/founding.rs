@@ -95,6 +95,8 @@ impl World {
         let is_emptied = move |node: &usize| *node < voters && *node != survivor;
         for node in (0..nodes).filter(is_emptied) {
             self.empty(node)?;
+            // Without a majority of the disks, nobody knows which epochs are over.
+            self.checkers.votes.on_directory_reused(id_of(node));
         }
         self.stats.majorities_emptied += 1;
         let check = |world: &Self| {

@@ -117,11 +117,13 @@ pub enum Mutant {
     GapOfLastLeader,
     /// A voter drops its log before it has stored the agreed gap.
     GapNotStored,
+    /// One voter with a wrong clock can decide the gap.
+    GapOfAnyClock,
 }
 
 impl Mutant {
     /// All of them.
-    pub const ALL: [Self; 54] = [
+    pub const ALL: [Self; 55] = [
         Self::VoteNotPersisted,
         Self::VoteBeforeFlush,
         Self::CommitsOldEpoch,
@@ -176,6 +178,7 @@ impl Mutant {
         Self::GapIgnoresClock,
         Self::GapOfLastLeader,
         Self::GapNotStored,
+        Self::GapOfAnyClock,
     ];
 
     /// Whether it can only be made where Fetches are pipelined.
@@ -255,6 +258,7 @@ impl Mutant {
             Self::GapIgnoresClock => Some(CoreMutant::GapIgnoresClock),
             Self::GapOfLastLeader => Some(CoreMutant::GapOfLastLeader),
             Self::GapNotStored => Some(CoreMutant::GapNotStored),
+            Self::GapOfAnyClock => Some(CoreMutant::GapOfAnyClock),
             Self::GateSkipped => Some(CoreMutant::GateSkipped),
             Self::ChangeNotConfirmed => Some(CoreMutant::ChangeNotConfirmed),
             Self::ObserverWaitsForEver => Some(CoreMutant::ObserverWaitsForEver),

@@ -47,6 +47,7 @@ fn to_wire(stamp: Stamp) -> NodeStamp {
         stored_name: stamp.names.stored.cast_signed(),
         configured_name: stamp.names.configured.cast_signed(),
         is_new: stamp.names.is_new,
+        clock_s: stamp.clock_s,
         gap: match stamp.gap {
             Gap::Settled => 0,
             Gap::Open => 1,
@@ -85,6 +86,7 @@ fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
             configured: wire.configured_name.cast_unsigned(),
             is_new: wire.is_new,
         },
+        clock_s: wire.clock_s,
         gap: match wire.gap {
             0 => Gap::Settled,
             1 => Gap::Open,

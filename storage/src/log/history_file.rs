@@ -7,7 +7,7 @@
 //! room. The version is 2 while the gap after a backup is open, and 3 once it is agreed. Older
 //! releases refuse those.
 //!
-//! Two empty files beside it mark a directory that has formatted itself (`founding.rs`). The
+//! Three empty files beside it mark a directory that has formatted itself (`founding.rs`). The
 //! file `quorate-name` has the hash of the quorum's name and its CRC-32C, in hex (`name.rs`).
 
 use crate::disk::file_disk::FileDisk;
@@ -28,6 +28,9 @@ const NEWCOMER_NAME: &str = "quorate-newcomer";
 
 /// The quorum is older than this directory.
 const JOINED_NAME: &str = "quorate-joined";
+
+/// The directory was started as a node that joins.
+const JOINER_NAME: &str = "quorate-joiner";
 
 const NAME_FILE: &str = "quorate-name";
 
@@ -100,6 +103,7 @@ pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, Stat
     Ok(StoredHistory {
         is_newcomer: is_marked(NEWCOMER_NAME)?,
         knows_of_quorum: is_marked(JOINED_NAME)?,
+        is_joiner: is_marked(JOINER_NAME)?,
         name: read_name(disk, dir)?,
         ..read(disk, dir, HISTORY_NAME, "1", decode)?.unwrap_or_default()
     })
@@ -130,6 +134,7 @@ pub fn read_first_batch<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<Batch
 #[doc(hidden)]
 pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io::Result<()> {
     if write.needs_fsync {
+        mark(disk, dir, JOINER_NAME, write.content.is_joiner)?;
         mark(disk, dir, JOINED_NAME, write.content.knows_of_quorum)?;
         if write.content.name != 0 {
             let content = encode_name(write.content.name);

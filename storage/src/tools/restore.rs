@@ -14,6 +14,7 @@ use quorate_format::{
     BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotPlace, StateBatch,
 };
 use quorate_raft::{Epoch, Gap, Offset, OffsetAndEpoch, start_by_clock};
+use std::io;
 use std::path::Path;
 
 /// Stands for the end of the gap in the origin of all restores by the clock.
@@ -37,7 +38,7 @@ pub struct Restore<'a> {
 
 impl Restore<'_> {
     /// Writes the log. The records keep their offsets. New ones begin where the returned snapshot
-    /// ends, unless several voters have to agree on a gap by the clock first.
+    /// ends, unless the gap follows the clock: the voters agree on that at their first election.
     ///
     /// `progress` is called with the bytes that were read since the last call.
     ///
@@ -118,22 +119,20 @@ impl Restore<'_> {
 
     /// Where the log begins after a backup with this end.
     fn start_after(&self, end: OffsetAndEpoch) -> Result<(OffsetAndEpoch, Gap), BackupError> {
-        let voters = match &self.voters {
-            NewVoters::Logged(set) => set.voters.len(),
-            NewVoters::Configured(ids) => ids.len(),
-        };
         let start = match self.gap {
-            GapRule::Clock { wall_ms } if voters > 1 => start_by_clock(end, wall_ms).map(|_| {
+            GapRule::Clock { wall_ms } => start_by_clock(end, wall_ms).map(|_| {
                 let next = OffsetAndEpoch::new(Offset(end.offset.0 + 1), Epoch(end.epoch.0 + 1));
                 (next, Gap::Open)
             }),
             rule => rule.start_after(end).map(|start| (start, Gap::Settled)),
         };
-        start.ok_or_else(|| BackupError::Damaged {
-            path: self.path.to_path_buf(),
-            position: 0,
-            expected: "an end and a clock that leave room for new records".into(),
-            found: format!("offset {}, epoch {}", end.offset, end.epoch),
+        start.ok_or_else(|| {
+            let source = io::Error::other(format!(
+                "too few numbers are left after offset {} and epoch {}, or the clock is after the \
+                 year 2079. Set the clock, or give a small --offset-gap",
+                end.offset, end.epoch
+            ));
+            StorageError::new(Operation::Read, self.path, 0, source).into()
         })
     }
 }

@@ -166,7 +166,9 @@ impl Member {
                 Err(error) => {
                     self.failed_proposals.fetch_add(1, Ordering::Relaxed);
                     let is_refused = matches!(error, quorate_engine::Error::NotCommitted(_));
-                    Error::NO_SPACE.unless(!is_refused || !self.health().is_disk_full)?;
+                    let health = self.health();
+                    let is_full = health.is_disk_full || health.fault == Some(Fault::MajorityFull);
+                    Error::NO_SPACE.unless(!is_refused || !is_full)?;
                     return Err(error.into());
                 }
             }

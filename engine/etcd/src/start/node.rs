@@ -48,8 +48,6 @@ pub fn start(
     // Later starts often lack the flag, so etcd's default must mean the same as none.
     match flags.text("initial-cluster-token") {
         "" | "etcd-cluster" => {}
-        // As in etcd, a member that joins may have any token.
-        _ if joins && !dir.join("meta.properties").exists() => {}
         token => config = config.name(token),
     }
     let mut key_store = None;

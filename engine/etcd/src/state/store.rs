@@ -9,7 +9,6 @@ use crate::api::messages::{
 };
 use crate::api::schema::messages;
 use imbl::OrdMap;
-use std::ops::Range;
 
 pub const TTL_MIN: i64 = 2;
 const TTL_MAX: i64 = 9_000_000_000;
@@ -18,8 +17,12 @@ const OVERSHOOT_BYTES: i64 = 16 << 20;
 const ALARMS_MAX: usize = 64;
 /// Revisions that a restore leaves out if its offset does not follow the clock.
 const RESTORE_BUMP: i64 = 1_000_000_000;
-/// Offsets that follow the clock. As revisions they stay below 2^53 for years of writes.
-const CLOCK_OFFSETS: Range<i64> = 2_000_000_000_000_000..9_000_000_000_000_000;
+/// Offsets from here on follow the clock, with four million for each second.
+const FIRST_CLOCK_OFFSET: i64 = 2_000_000_000_000_000;
+/// So a second has 250,000 revisions. They have 14 digits until 2038, as many as Lua's JSON keeps.
+const OFFSETS_PER_REVISION: i64 = 16;
+/// A backup that is ahead of the clock rises by up to so much: the revisions of 11 days.
+const AHEAD_PERIOD: i64 = 250_000_000_000;
 
 messages! {
     /// The value of a record: one request, and the proposer's quota. Tags 4 to 10 are those of
@@ -122,13 +125,17 @@ impl Store {
     }
 
     /// The log continues at `offset`. Clients may have seen later revisions, so they must list
-    /// again. Revisions rise slower than the offsets of the clock, so no later restore repeats one.
+    /// again. Revisions rise slower than those of the clock, so no later restore repeats one.
     pub fn on_restored(&mut self, offset: i64) {
-        let least = self.keys.revision + self.cluster.bump.unwrap_or(RESTORE_BUMP);
-        let revision = match self.cluster.bump {
-            None if CLOCK_OFFSETS.contains(&offset) && offset > self.keys.revision => offset,
-            _ => least,
+        let saved = self.keys.revision;
+        let by_clock = (offset - FIRST_CLOCK_OFFSET) / OFFSETS_PER_REVISION;
+        let rise = match self.cluster.bump {
+            Some(bump) => bump,
+            None if by_clock < 0 => RESTORE_BUMP,
+            None if by_clock > saved => by_clock - saved,
+            None => RESTORE_BUMP + by_clock % AHEAD_PERIOD,
         };
+        let revision = saved + rise;
         if std::mem::replace(&mut self.keys.revision, revision) < revision {
             self.keys.compact(revision);
         }

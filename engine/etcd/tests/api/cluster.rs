@@ -175,6 +175,8 @@ fn an_emptied_first_member_with_another_token_gets_no_keys() {
             .then_some(())
     });
     assert_has(&members.curl(2, "/v3/kv/range", r#"{"key":"YQ=="}"#), "503");
+    start_empty(&mut members, "staging --initial-cluster-state=existing");
+    assert_has(&members.curl(2, "/v3/kv/range", r#"{"key":"YQ=="}"#), "503");
     start_empty(&mut members, "production");
     members.session(2).run("get {key: a} => {kvs: [a]}");
 }

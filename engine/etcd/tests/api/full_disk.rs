@@ -109,3 +109,28 @@ fn a_member_that_cannot_follow_ends_its_watches_and_fails_no_liveness_probe() {
     });
     watcher.run("get {key: a} => {kvs: [a]}");
 }
+
+#[test]
+#[ignore = "needs root, to mount a file system"]
+fn two_full_members_of_three_stop_writes_and_no_read() {
+    let members = Members::new(3, "");
+    let disks = [0, 1, 2].map(|member| Disk::of(&members, member));
+    let mut members = members.started();
+    let [leader, one, other] = members.roles();
+    let mut session = members.session(leader);
+    session.run("puts a");
+    let full = [one, other].map(|member| &disks[usize::from(member)]);
+    let large = format!("put {{key: large, value: {}}}", "v".repeat(20_000));
+    let refusal = until("a refusal", || {
+        full.iter().for_each(|disk| disk.fill());
+        session.call(&large).err()
+    });
+    assert_has(&refusal.text, "database space exceeded");
+    session.run("get {key: a} => {kvs: [a]}");
+    (0..3).for_each(|member| members.kill(member));
+    (0..3).for_each(|member| members.start(member));
+    let mut session = members.session(leader);
+    session.run("until get {key: a} => {kvs: [a]}");
+    full.iter().for_each(|disk| disk.make_room());
+    session.run("until puts b");
+}

@@ -3,7 +3,7 @@
 use crate::common::members::Members;
 use crate::common::{assert_has, block_on};
 use quorate_etcd::api::messages::*;
-use quorate_etcd::state::store::Lease;
+use quorate_etcd::state::store::{Lease, Store};
 use quorate_etcd::transfer::leases::Leases;
 use std::fs;
 use std::time::Duration;
@@ -61,8 +61,20 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
         members.run(command.trim_end()).unwrap();
         restored_revision(&members.started(), 0)
     };
-    assert!((first + 1_000_000..1 << 53).contains(&again("")));
+    assert!((first + 250_000..1 << 53).contains(&again("")));
     assert_eq!(again("--bump-revision 500"), 504);
+}
+
+#[test]
+fn restores_of_a_backup_that_is_ahead_of_the_clock_differ_too() {
+    let (saved, offset) = (3_000_000_000_000_000, 2_125_000_000_000_000);
+    let [first, second] = [offset, offset + 4_000_000].map(|offset| {
+        let mut store = Store::default();
+        store.keys.revision = saved;
+        store.on_restored(offset);
+        store.keys.revision
+    });
+    assert!(first > saved && second == first + 250_000);
 }
 
 fn restored_revision(members: &Members, member: u16) -> i64 {

@@ -17,9 +17,9 @@ use quorate_engine::start::flush_probe;
 use quorate_engine::start::flush_probe::Choice;
 use quorate_engine::start::server::Purpose;
 use quorate_host::run_node;
-use quorate_raft::{ErrorCode, Gap, NodeId, start_of_epoch};
+use quorate_raft::{ErrorCode, NodeId};
 use quorate_security::demand_rules;
-use quorate_storage::{FileDisk, GapRule, RecoveryError, open_snapshot, read_history};
+use quorate_storage::{FileDisk, GapRule, open_snapshot};
 use quorate_terminal::progress::Meter;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
@@ -89,7 +89,7 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
     ))?;
     if let (Formatted::New(_), Some(backup)) = (&formatted, &args.from) {
         let rules = demand_rules(&config.security, &config.log_dir)?;
-        out.line(restored(backup, &config.topic_dir(), args.gap.offset_gap)?)?;
+        out.line(restored(backup, args.gap.offset_gap)?)?;
         if let Some(rules) = rules.filter(|file| !file.exists()) {
             out.line(format_args!(
                 "a backup has no access rules. The node serves no client until {} is there. For \
@@ -103,14 +103,11 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
 }
 
 /// Says how the log of a restored quorum continues.
-fn restored(backup: &Path, log_dir: &Path, offset_gap: Option<i64>) -> Result<String, CliError> {
+fn restored(backup: &Path, offset_gap: Option<i64>) -> Result<String, CliError> {
     let info = open_snapshot(&FileDisk, backup)?;
     let policy = info.voters.and_then(|set| set.voters.policy);
     let end = info.id.offset.0;
-    let history = read_history(&FileDisk, log_dir).map_err(RecoveryError::from)?;
-    let by_clock = start_of_epoch(history.origin_epoch).filter(|_| history.gap == Gap::Settled);
-    let start = (offset_gap.map(|gap| end + gap)).or(by_clock.map(|start| start.offset.0));
-    let begin = match start {
+    let begin = match offset_gap.map(|gap| end + gap) {
         None => "an offset that follows the clock at the first election".to_owned(),
         Some(start) => format!("offset {start}"),
     };

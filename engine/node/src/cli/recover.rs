@@ -5,9 +5,11 @@ mod proof;
 use super::args::RecoverArgs;
 use super::error::{CliError, Failure, RecoverError};
 use super::output::Output;
-use quorate_config::ServerConfig;
-use quorate_config::meta_properties::{DIFFERS_FILE, FROM_QUORUM, Meta};
+use quorate_config::format::FormatError;
+use quorate_config::meta_properties::{DIFFERS_FILE, FROM_QUORUM, Meta, MetaError};
+use quorate_config::{ServerConfig, uuid};
 use quorate_format::{LoggedVoter, VoterListener};
+use quorate_observe::clock::Clock;
 use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey, start_of_epoch};
 use quorate_storage::{
     DirLock, GapRule, RecoveryError, Remains, Successor, finish_swap, is_swap_interrupted,
@@ -40,6 +42,8 @@ struct Given {
     dir: PathBuf,
     log_dir: PathBuf,
     meta: Meta,
+    /// Its meta.properties is damaged.
+    has_new_identity: bool,
     remains: Remains,
     _locks: [DirLock; 2],
 }
@@ -67,7 +71,10 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         .as_deref()
         .or(configured)
         .unwrap_or("__cluster_metadata");
-    let given = args.dirs.iter().map(|dir| read(dir, topic, args));
+    let given = args
+        .dirs
+        .iter()
+        .map(|dir| read(dir, topic, args, config.as_ref()));
     let given: Vec<Given> = given.collect::<Result<_, _>>()?;
     refuse_strangers(&given)?;
     given.iter().try_for_each(|one| say(summary(one)))?;
@@ -98,9 +105,13 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     if doubt.is_some() && !args.yes && io::stdin().is_terminal() {
         confirm()?;
     }
-    if best.remains.recovered != Some(successor.start) {
+    if best.remains.recovered != Some(successor.start) || best.has_new_identity {
         write(&successor)?;
         gap.wait_until_after(successor.start);
+    }
+    if best.has_new_identity {
+        best.meta
+            .write(&best.dir, Clock::new().read().wall_ms.unsigned_abs() / 1000)?;
     }
     let mut lines = vec![format!(
         "node {id} is the only voter now (offset {offset}, epoch {epoch}). Start it on {}, empty \
@@ -171,11 +182,45 @@ fn refuse_repeats(dirs: &[PathBuf]) -> Result<(), Failure> {
     }
 }
 
-fn read(dir: &Path, topic: &str, args: &RecoverArgs) -> Result<Given, Failure> {
-    let meta = Meta::read(dir).map_err(quorate_config::format::FormatError::from)?;
-    let meta = meta.ok_or_else(|| RecoverError::NoNode {
-        dir: dir.to_owned(),
-    })?;
+/// The identity of a directory, and whether it is made anew. The configuration names the node if
+/// its file is damaged. The log names the cluster, or else the node draws an id.
+fn identity(dir: &Path, config: Option<&ServerConfig>) -> Result<(Meta, bool), Failure> {
+    let is_own =
+        |config: &&ServerConfig| config.log_dir.canonicalize().ok() == dir.canonicalize().ok();
+    match (Meta::read(dir), config.filter(is_own)) {
+        (Ok(Some(meta)), _) => Ok((meta, false)),
+        (Ok(None), _) => {
+            let dir = dir.to_owned();
+            Err(RecoverError::NoNode { dir }.into())
+        }
+        (Err(error @ (MetaError::Read { .. } | MetaError::UnknownVersion { .. })), _) => {
+            Err(FormatError::from(error).into())
+        }
+        (Err(error), None) => Err(Failure::Refused(format!(
+            "{error}, or name the configuration of this node with --config"
+        ))),
+        (Err(_), Some(config)) => {
+            say(format_args!(
+                "meta.properties in {} is damaged. The node gets a new directory id",
+                dir.display()
+            ))?;
+            let meta = Meta {
+                cluster_id: FROM_QUORUM.to_owned(),
+                node_id: config.node_id,
+                directory_id: uuid::random()?,
+            };
+            Ok((meta, true))
+        }
+    }
+}
+
+fn read(
+    dir: &Path,
+    topic: &str,
+    args: &RecoverArgs,
+    config: Option<&ServerConfig>,
+) -> Result<Given, Failure> {
+    let (meta, has_new_identity) = identity(dir, config)?;
     let log_dir = dir.join(format!("{topic}-0"));
     let locks = [lock_dir(dir)?, lock_log_dir(&log_dir)?];
     if is_swap_interrupted(&log_dir) {
@@ -208,6 +253,7 @@ fn read(dir: &Path, topic: &str, args: &RecoverArgs) -> Result<Given, Failure> {
         remains,
         log_dir,
         meta,
+        has_new_identity,
         _locks: locks,
     })
 }

@@ -366,7 +366,7 @@ fn voter_without_its_list_of_disks_is_not_elected_by_an_emptied_voter() -> TestR
 #[test]
 fn no_empty_small_file_locks_the_records_of_an_only_voter_away() -> TestResult {
     let names = "quorum-state leader-epoch-checkpoint quorate-log partition.metadata \
-                 quorate-history .quorate_cleanshutdown quorate-producers";
+                 quorate-history .quorate_cleanshutdown quorate-producers ../meta.properties";
     for (name, is_killed) in names
         .split(' ')
         .flat_map(|name| [(name, false), (name, true)])

@@ -190,9 +190,7 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
     });
 
     let said = restore(&mut voters, &backup)?;
-    let start = log_start(&voters, 1).filter(|start| *start > GAP);
-    let begin = format!("begin at offset {},", start.ok_or("no gap")?);
-    assert!(said.contains(&begin), "{said}");
+    assert!(said.contains("follows the clock"), "{said}");
     assert_eq!(read_all(&voters.bootstrap()), saved);
     assert_eq!(committed_offset(&voters, "g"), Some(17));
     assert!(voters.leader()?.leader_epoch > lost.leader_epoch);
@@ -446,10 +444,9 @@ fn backup_of_a_restored_quorum_without_new_records_keeps_the_gap() -> TestResult
     for name in ["first", "second"] {
         save(&voters, &dir.path().join(name));
         restore(&mut voters, &dir.path().join(name))?;
-        voters.leader()?;
+        assert_eq!(read_all(&voters.bootstrap()).len(), 10);
         starts.push(log_start(&voters, 1).ok_or("no status")?);
     }
-    assert_eq!(read_all(&voters.bootstrap()).len(), 10);
     assert!(starts[1] > starts[0] && put(&voters, "key", Some(b"new"))? > starts[1]);
     Ok(())
 }

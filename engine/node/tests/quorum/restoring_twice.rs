@@ -93,3 +93,27 @@ fn explicit_gap_keeps_its_numbers() -> TestResult {
     assert_eq!(epoch, before.leader_epoch.0 + 100_001);
     Ok(())
 }
+
+#[test]
+fn spare_takes_its_gap_at_its_first_start() -> TestResult {
+    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let (backup, spare) = (
+        dir.path().join("backup"),
+        voters.data_dir(1).with_extension("spare"),
+    );
+    voters.append(&lines("saved", 10))?;
+    save(&voters, &backup);
+    voters.stop(1)?;
+    format_again(&voters, 1, &backup, &[])?;
+    fs::rename(voters.data_dir(1), &spare)?;
+    fs::create_dir(voters.data_dir(1))?;
+    format_again(&voters, 1, &backup, &[])?;
+    voters.start_all()?;
+    let first = put(&voters, "lock", Some(b"first"))?;
+    voters.stop(1)?;
+    fs::remove_dir_all(voters.data_dir(1))?;
+    fs::rename(&spare, voters.data_dir(1))?;
+    voters.start_all()?;
+    assert!(put(&voters, "lock", Some(b"second"))? > first + 1_000_000);
+    Ok(())
+}

@@ -193,7 +193,7 @@ impl Replica {
         let is_kept = || {
             refusal.producer_id >= 0
                 && self.served_conditions() != Conditions::Off
-                && !self.is_disk_full()
+                && !self.lacks_room()
                 && self.used_up_quota().is_none()
         };
         if refusal.failed.is_none() && !is_kept() || !self.has_room_for_refusals() {

@@ -36,6 +36,11 @@ impl Replica {
         self.raft.is_disk_full()
     }
 
+    /// Whether this disk is full, or those of too many other voters.
+    pub(super) fn lacks_room(&self) -> bool {
+        self.raft.is_disk_full() || self.raft.is_majority_full()
+    }
+
     pub(super) fn on_disk_room(&mut self, now: Now, has_room: bool) {
         self.space.is_log_full = !has_room;
         self.tell_core_of_room(now);

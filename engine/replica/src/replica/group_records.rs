@@ -39,7 +39,7 @@ impl Replica {
         group: &str,
         offset: Option<&CommittedOffset>,
     ) -> Result<(), ErrorCode> {
-        if self.is_disk_full() {
+        if self.lacks_room() {
             return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         }
         if offset.is_some() && self.are_group_records_full() {
@@ -65,7 +65,7 @@ impl Replica {
             return Ok(true);
         }
         // Another voter takes over from a full disk. Without one, groups must go on reading.
-        if self.is_disk_full() {
+        if self.lacks_room() {
             let is_alone = self.raft.voters().voters().len() == 1;
             return is_alone.then_some(false).ok_or(ErrorCode::NOT_COORDINATOR);
         }

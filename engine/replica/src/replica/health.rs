@@ -45,6 +45,8 @@ pub enum Fault {
     Behind,
     /// The node cannot make a snapshot, so its log only grows.
     SnapshotsFail,
+    /// The node leads, but takes no writes: the disks of too many other voters are full.
+    MajorityFull,
 }
 
 impl Fault {
@@ -63,6 +65,7 @@ impl fmt::Display for Fault {
             Self::DiskStalled => "the disk of this node completes no write. Check it",
             Self::NoLeader => "this node knows no leader. A majority must run and accept it",
             Self::NoMajority => "this node leads, but reaches no majority. Start the other voters",
+            Self::MajorityFull => "the disks of too many other voters are full. Free disk space",
             Self::Damaged => "records of this node are damaged. Start the other voters",
             Self::Behind => "this node is behind its leader. Wait, or check its disk and network",
             Self::SnapshotsFail => "this node cannot make a snapshot. Its log names the cause",
@@ -118,6 +121,7 @@ impl Vitals {
             (is_stalled, Fault::DiskStalled),
             (!leads && !hears_leader, Fault::NoLeader),
             (leads && !has_majority, Fault::NoMajority),
+            (raft.is_majority_full(), Fault::MajorityFull),
             (
                 replica.repair_state() == RepairState::Lacking,
                 Fault::Damaged,

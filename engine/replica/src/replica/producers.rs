@@ -60,7 +60,7 @@ pub enum ProduceError {
         max: u64,
     },
     /// There is no room for it.
-    #[error("the disk of this node is full")]
+    #[error("the disk of this node is full, or those of too many other voters")]
     DiskFull,
     /// The batch does not follow its producer's last one.
     #[error(transparent)]
@@ -87,7 +87,7 @@ impl ProduceError {
 
 impl Replica {
     pub(crate) fn check_room(&self, batch: &[u8]) -> Result<(), ProduceError> {
-        if self.is_disk_full() && !self.frees_space(batch) {
+        if self.lacks_room() && !self.frees_space(batch) {
             return Err(ProduceError::DiskFull);
         }
         if let Some(max) = self.used_up_quota().filter(|_| !self.frees_space(batch)) {

@@ -39,6 +39,12 @@ pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Resu
     site.start_within(joiner, 100 * MS);
     site.run_for(rng.pick(&[0, 0, 50 * MS, 100 * MS]))?;
     site.switch_off(kept);
+    if rng.chance(500) {
+        // Its next start has the configuration of a first voter again.
+        site.run_for(S)?;
+        site.hosts[joiner].node.claim = Claim::rightful(scenario, id_of(emptied), 1);
+        site.crash(joiner);
+    }
     site.start_within(behind, S);
     site.crashes_per_mille = rng.pick(&[0, 2]);
     site.run_for(5 * scenario.fetch_timeout_ms() * MS + S)?;

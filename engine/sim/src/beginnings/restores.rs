@@ -14,6 +14,8 @@ use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Backup, DerivedState, Disk, GapRule, NewVoters, ProducerLimits, Restore};
 use std::path::Path;
 
+const DAY_MS: i64 = 86_400_000;
+
 const BACKUP: &str = "/backups/first";
 
 /// Returns the number of restores.
@@ -25,7 +27,7 @@ pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Resu
     ];
     let first_command = rng.pick(&commands);
     let scenario = Scenario {
-        voters: rng.pick(&[2, 3, 3, 5]),
+        voters: rng.pick(&[1, 2, 3, 3, 5]),
         is_embedded: first_command == FirstCommand::FixedVoters && rng.chance(500),
         first_command,
         ..scenario.clone()
@@ -102,6 +104,11 @@ fn restore(
         let disk = restored_disk(&scenario, backup);
         hosts.push(site.add(quorum, Claim::rightful(&scenario, id, 0), disk));
         site.start_within(hosts[hosts.len() - 1], rng.pick(&[MS, MS, S, 5 * timeout]));
+    }
+    if hosts.len() > 2 && rng.chance(200) {
+        let clocks = &mut site.hosts[rng.pick(&hosts)].node.clocks;
+        clocks.jump_wall(rng.pick(&[-DAY_MS, DAY_MS]));
+        site.has_skew = true;
     }
     let mut start = None;
     site.crashes_per_mille = rng.pick(&[0, 10, 50]);

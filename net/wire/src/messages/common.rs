@@ -67,6 +67,8 @@ message! {
         is_new: bool [0 +] [tag 5] [ignorable];
         /// The gap after its backup is 0: settled, 1: open, 2: agreed.
         gap: i8 [0 +] [tag 6] [ignorable];
+        /// Its time of day in seconds since 1970, while that gap is open; else 0.
+        clock_s: i64 [0 +] [tag 7] [ignorable];
     }
 
     /// Where a node serves clients, in responses to Fetch and Produce.
