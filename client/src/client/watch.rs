@@ -26,6 +26,8 @@ pub struct Watch {
     position: Offset,
     /// Tombstones before this offset are not needed, also if `position` is lower.
     tombstones_from: Offset,
+    /// The start of the log in the first response. Only `cleanup.policy=delete` raises it.
+    earliest: Option<Offset>,
 }
 
 impl Watch {
@@ -58,6 +60,10 @@ impl Watch {
             Some(ErrorCode::OFFSET_OUT_OF_RANGE) => KeyError::ListAgain(from),
             _ => error.into(),
         })?;
+        // That policy removes keys without a tombstone, and may have ended again meanwhile.
+        if *self.earliest.get_or_insert(fetched.log_start) < fetched.log_start {
+            return Err(KeyError::ListAgain(from));
+        }
         let mut changes = Vec::new();
         self.position = read_records(&fetched, from, |record| {
             let key = record.key.filter(|key| key.starts_with(&self.prefix));
@@ -135,6 +141,7 @@ impl Client {
             prefix: prefix.to_vec(),
             position,
             tombstones_from,
+            earliest: None,
         }
     }
 

@@ -94,6 +94,7 @@ class Reader:
 
     def begin_list(self):
         self.entries, self.position, self.epoch, self.listed_end = {}, 0, None, None
+        self.earliest = None
         self.consumer = Consumer({
             **QUORUM,
             "group.id": "unused",  # librdkafka needs a name, although it joins no group
@@ -146,7 +147,11 @@ class Reader:
 
     def latest_offset(self):
         log = TopicPartition(TOPIC, 0)
-        return patiently(lambda: self.consumer.get_watermark_offsets(log, timeout=1))[1]
+        earliest, latest = patiently(lambda: self.consumer.get_watermark_offsets(log, timeout=1))
+        before, self.earliest = self.earliest, earliest
+        if before is not None and earliest > before and self.entries:
+            raise ListAgain("cleanup.policy=delete has removed keys without a tombstone")
+        return latest
 
     def tombstone_seconds(self):
         """How long the log keeps a deletion. None if it keeps all records."""

@@ -276,7 +276,7 @@ impl Agent {
         if self.closed.is_none() {
             let mut status = self.progress.published();
             (status.leader, status.leads) = (None, false);
-            (status.health.is_current, status.health.fault) = (false, Some(Fault::NoLeader));
+            (status.health.is_current, status.health.fault) = (false, Some(Fault::Stopped));
             drop(status);
             self.parts
                 .close(&mut self.out, &Error::Stopped(reason.clone()));

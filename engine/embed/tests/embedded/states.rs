@@ -1,7 +1,7 @@
 //! States that block, fail, differ or begin from a snapshot.
 
 use crate::quorum::{Counter, FLAW, Flaw, Quorum, add, count, counter, leader, until};
-use quorate_engine::{Config, Node};
+use quorate_engine::{Config, Fault, Node};
 use std::sync::mpsc;
 
 #[test]
@@ -15,9 +15,14 @@ fn a_blocked_state_of_the_leader_delays_no_commit() {
         assert_eq!(add(&nodes[0]), expected);
     }
     assert!(leader.status().applied < nodes[0].status().applied);
+    let fault = until("a fault", || leader.health().fault);
+    assert_eq!(fault, Fault::StateStalled);
     release.send(()).unwrap();
-    blocked.wait().unwrap().unwrap();
+    drop(blocked);
     assert_eq!(count(&leader), 200);
+    until("its health", || {
+        leader.health().fault.is_none().then_some(())
+    });
 }
 
 #[test]
@@ -28,6 +33,7 @@ fn a_panic_stops_one_node_and_names_the_offset() {
     let offset = sound[0].propose(FLAW).wait().unwrap().offset;
     let cause = flawed.stopped().wait().unwrap_err().to_string();
     assert!(cause.contains(&format!("offset {offset}")), "{cause}");
+    assert_eq!(flawed.health().fault, Some(Fault::Stopped));
     assert_eq!(add(&sound[1]), 2);
 }
 

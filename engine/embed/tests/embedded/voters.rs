@@ -226,6 +226,11 @@ fn an_emptied_voter_that_joins_elects_nobody() {
     let nodes = [quorum.start(1, None), joined];
     assert_no_quorum(&nodes);
     assert_eq!(nodes[0].health().fault, Some(Fault::NoLeader));
+    // The directory remembers that it joins.
+    let [behind, joined] = nodes;
+    drop(joined);
+    let nodes = [behind, quorum.start(2, None)];
+    assert_no_quorum(&nodes);
     let _whole = quorum.start(0, None);
     assert_eq!(
         until("a read", || nodes[0].read(|state| state.count).wait().ok()),

@@ -322,3 +322,26 @@ async fn write_that_is_under_way_during_a_restore_has_an_unknown_result() -> Tes
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn watch_that_slept_through_a_removal_by_age_must_list_again() -> TestResult {
+    let voter = with_conditions(voter().setting(SMALL).start()?);
+    set_compact(&voter, "86400000");
+    let client = client_of(&voter).await?;
+    let offset = client.put("app/aged", "1").await?;
+    let mut watch = client.watch("app/", Some(offset)).await?;
+    assert_eq!(watch.next().await?.len(), 1);
+    let by_age = [
+        "conditions=off",
+        "cleanup.policy=delete",
+        "retention.ms=500",
+    ];
+    set_policy(&voter, &by_age).expect_success();
+    wait_for("the removal", s(60), || {
+        read_all(&voter.bootstrap()).is_empty().then_some(())
+    });
+    set_policy(&voter, &["cleanup.policy=compact", "conditions=on"]).expect_success();
+    client.put("app/new", "2").await?;
+    assert!(matches!(watch.next().await, Err(KeyError::ListAgain(_))));
+    Ok(())
+}

@@ -47,6 +47,10 @@ pub enum Fault {
     SnapshotsFail,
     /// The node leads, but takes no writes: the disks of too many other voters are full.
     MajorityFull,
+    /// A method of the embedded state, or a read of it, has not returned for seconds.
+    StateStalled,
+    /// The embedded node has stopped. Its calls return the reason.
+    Stopped,
 }
 
 impl Fault {
@@ -66,6 +70,8 @@ impl fmt::Display for Fault {
             Self::NoLeader => "this node knows no leader. A majority must run and accept it",
             Self::NoMajority => "this node leads, but reaches no majority. Start the other voters",
             Self::MajorityFull => "the disks of too many other voters are full. Free disk space",
+            Self::StateStalled => "a method of the state or a read does not return. Check it",
+            Self::Stopped => "this node has stopped. Its calls return the reason",
             Self::Damaged => "records of this node are damaged. Start the other voters",
             Self::Behind => "this node is behind its leader. Wait, or check its disk and network",
             Self::SnapshotsFail => "this node cannot make a snapshot. Its log names the cause",

@@ -15,7 +15,7 @@ use crate::machine::Status;
 use crate::order::Step;
 use crate::spec::Spec;
 use quorate_raft::{Gap, Instant, Offset, OffsetAndEpoch};
-use quorate_replica::replica::{Health, MachineReport, Replica, Vitals};
+use quorate_replica::replica::{Fault, Health, MachineReport, Replica, Vitals};
 use quorate_wire::propose::ProposeResponse;
 use std::sync::atomic::Ordering;
 
@@ -46,6 +46,8 @@ pub(super) struct Parts {
     save_at: Instant,
     /// The work that the state had done, and when it last moved or had nothing to do.
     moved: Option<(u64, Instant)>,
+    /// It has not moved for long.
+    is_stalled: bool,
     view: View,
     /// The high watermark at the last turn.
     seen: Option<Offset>,
@@ -132,6 +134,10 @@ impl Parts {
         // A node that has just come to serve must not look ill.
         if self.tick_at <= now || !self.health.is_current {
             self.health = self.vitals.health(now, cx.replica);
+            if self.is_stalled {
+                self.health.fault.get_or_insert(Fault::StateStalled);
+                self.health.is_current = false;
+            }
         }
         while let Some((id, read)) = cx.replica.next_lent() {
             match self.feed.awaits(id) {
@@ -298,9 +304,9 @@ impl Parts {
         );
         let (before, since) = *self.moved.get_or_insert((done, now));
         if done != before || cx.backlog() == 0 || self.feed.is_loading() {
-            self.moved = None;
+            (self.moved, self.is_stalled) = (None, false);
         } else if now.ms_since(since) >= STALL_MS {
-            self.moved = None;
+            (self.moved, self.is_stalled) = (None, true);
             tracing::warn!(
                 offset = %cx.progress.applied(),
                 "a method of the state or a read does not return. If this node leads, no \
