@@ -7,7 +7,7 @@ use crate::common::{
     Secured, TestResult, Way as Login, assert_refused, quorate, read_all, run, s, scratch_dir,
     voter, voters, wait_for,
 };
-use crate::restoring::{SMALL, compact_past, restore, save, set_compact};
+use crate::restoring::{SMALL, compact_past, log_start, restore, save, set_compact};
 use quorate_client::{
     Client, ClientOptions, Condition, KeyError, ListenerKind, Offset, Write, batch,
 };
@@ -338,7 +338,7 @@ async fn watch_that_slept_through_a_removal_by_age_must_list_again() -> TestResu
     ];
     set_policy(&voter, &by_age).expect_success();
     wait_for("the removal", s(60), || {
-        read_all(&voter.bootstrap()).is_empty().then_some(())
+        log_start(&voter, 1).filter(|start| *start > offset.0)
     });
     set_policy(&voter, &["cleanup.policy=compact", "conditions=on"]).expect_success();
     client.put("app/new", "2").await?;
