@@ -75,9 +75,15 @@ impl Raft {
 
     /// Whether the gap lets this replica stand for election.
     pub(crate) fn may_stand_by_gap(&self) -> bool {
+        let (knows_clock, first) = (
+            self.history.wall_clock.is_some(),
+            self.history.origin_epoch(),
+        );
         match self.gap() {
-            Gap::Settled => true,
-            Gap::Open => self.history.wall_clock.is_some(),
+            Gap::Settled => {
+                knows_clock || start_of_epoch(first).is_none() || self.log.last_epoch() > first
+            }
+            Gap::Open => knows_clock,
             Gap::Agreed => false,
         }
     }

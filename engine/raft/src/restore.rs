@@ -7,7 +7,6 @@ use crate::discovery::Discovery;
 use crate::follower::Follower;
 use crate::formats::Formats;
 use crate::founding::{Founders, Founding};
-use crate::gap_clock::start_of_epoch;
 use crate::held::Election;
 use crate::history::{History, HistoryWrite, StoredHistory};
 use crate::identity::{Holder, Introduction};
@@ -189,10 +188,7 @@ impl Raft {
     fn start(&mut self, now: Instant, out: &mut Outputs) {
         self.election.touch();
         self.push_become("started", out);
-        // After a restore its timer decides, which waits for the clock.
-        let is_restored = start_of_epoch(self.history.origin_epoch()).is_some()
-            && self.log.last_epoch() <= self.history.origin_epoch();
-        if self.is_only_voter() && self.may_stand() && !self.listens_first() && !is_restored {
+        if self.is_only_voter() && self.may_stand() && !self.listens_first() {
             self.become_prospective(now, "this is the only voter", out);
         }
         self.settle(now, out);

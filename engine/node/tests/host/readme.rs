@@ -31,6 +31,14 @@ fn in_script(line: &str) -> String {
             let is_up = "curl -fs --noproxy '*' http://127.0.0.1:9242/readyz";
             format!("{command} > /dev/null &\n{}", until(is_up))
         }
+        // A killed process keeps its lock until it has ended.
+        ["pkill", _] => {
+            let pattern = command.rsplit(' ').next().unwrap_or_default();
+            format!(
+                "killed=$(pgrep -f '^[^ ]*quorate .*{pattern}')\n{command}\n\
+                 while kill -0 $killed 2> /dev/null; do sleep 0.05; done"
+            )
+        }
         // A pipe gets the value without a line end.
         ["quorate", "get"] => format!("{command}\necho"),
         ["quorate", "watch"] => {
