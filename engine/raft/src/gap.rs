@@ -9,7 +9,7 @@
 //! Each voter then stores that epoch, has its snapshot copied to the new end, and drops its log.
 //! The gap is *settled*, and the quorum begins as after a restore with an explicit gap.
 //!
-//! Voters whose clocks differ by more than a minute do not hear each other. So the clocks of a
+//! Voters whose clocks differ by more than 10 s do not hear each other. So the clocks of a
 //! majority count.
 //!
 //! Nothing is committed before that, and no client appends. A replica hears only those that are as
@@ -27,10 +27,10 @@ use crate::voters::VotersRecord;
 const NO_NUMBERS: &str = "too few offsets or epochs are left after the backup, or the clock is \
     after the year 2079. Set the clock, or restore with --offset-gap";
 
-const OTHER_CLOCK: &str = "a restored voter whose clock differs by more than a minute. The gap \
+const OTHER_CLOCK: &str = "a restored voter whose clock differs by more than 10 s. The gap \
     after the backup follows the clock, so a majority must agree on the time. Set the clocks";
 
-const CLOCK_TOLERANCE_S: u64 = 60;
+const CLOCK_TOLERANCE_S: u64 = 10;
 
 /// How far a replica has come with the gap after its backup.
 #[doc(hidden)]

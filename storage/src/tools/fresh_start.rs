@@ -58,6 +58,7 @@ impl GapRule {
     }
 
     /// Sleeps until the clock gives a later start than this one, mostly for less than a second.
+    #[allow(clippy::disallowed_methods)] // a command that runs offline
     pub fn wait_until_after(self, start: OffsetAndEpoch) {
         if let Self::Clock { .. } = self {
             let left_ms = ms_until_after(start.epoch, wall_ms());
@@ -66,6 +67,7 @@ impl GapRule {
     }
 }
 
+#[allow(clippy::disallowed_methods)] // no loop runs yet
 fn wall_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| since.as_millis().try_into().unwrap_or(i64::MAX))

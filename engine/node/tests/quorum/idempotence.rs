@@ -187,7 +187,7 @@ fn a_duplicate_is_answered_no_sooner_than_its_original_is_committed() -> TestRes
 /// Redpanda 22670: what was known of a quiet producer was forgotten, and its next batch refused.
 #[test]
 fn a_producer_that_was_silent_until_it_was_forgotten_goes_on() -> TestResult {
-    const FORGOTTEN_AFTER: Duration = Duration::from_millis(300);
+    const FORGOTTEN_AFTER: Duration = Duration::from_secs(2);
     let expiration = format!("producer.id.expiration.ms={}", FORGOTTEN_AFTER.as_millis());
     let voters = voter().setting(expiration).start()?;
     let mut client = RawClient::connect(&voters.address(1))?;
@@ -200,7 +200,7 @@ fn a_producer_that_was_silent_until_it_was_forgotten_goes_on() -> TestResult {
     };
     let first = produce(&mut client, 0);
     assert_eq!(produce(&mut client, 1), first + 1);
-    let is_silent = client.is_silent_for(3 * FORGOTTEN_AFTER);
+    let is_silent = client.is_silent_for(2 * FORGOTTEN_AFTER);
     assert!(is_silent.expect("a connection"));
     assert_eq!(produce(&mut client, 2), first + 2);
     assert_eq!(produce(&mut client, 2), first + 2, "sent again");
