@@ -94,7 +94,7 @@ class Reader:
 
     def begin_list(self):
         self.entries, self.position, self.epoch, self.listed_end = {}, 0, None, None
-        self.earliest = None
+        self.earliest, self.awaited = None, 0
         self.consumer = Consumer({
             **QUORUM,
             "group.id": "unused",  # librdkafka needs a name, although it joins no group
@@ -131,9 +131,9 @@ class Reader:
                 self.listed_end, self.current_at = latest, begun
             if latest < self.position:
                 raise ListAgain("the log was restored")
-            self.has_skipped = False
+            self.has_skipped, self.awaited = False, latest
             while self.position < latest:
-                if change := self.poll(latest):
+                if change := self.poll():
                     changes.append(change)
             lag, self.current_at = time.monotonic() - self.current_at, begun
             if self.has_skipped and lag > QUICK_SECONDS:
@@ -164,11 +164,11 @@ class Reader:
         is_compacted = found["cleanup.policy"].value == "compact"
         return int(found["delete.retention.ms"].value) / 1000 if is_compacted else None
 
-    def poll(self, awaited=0):
+    def poll(self):
         """Reads at most one record. Returns it if its key has the prefix."""
         message = self.consumer.poll(1)
         if message is None:
-            if self.latest_offset() < max(self.position, awaited):
+            if self.latest_offset() < max(self.position, self.awaited):
                 raise ListAgain("the log was restored")
             return None
         error = message.error()
