@@ -8,8 +8,8 @@
 //! and each of them must be a newcomer with the same list. The winner writes their directory ids
 //! into the log before any other record can follow. No leader commits until each of them has
 //! stored that. From then on only those directories vote, so an emptied voter observes. A crash in
-//! between leaves either a log that names the voters, whose owner a majority can elect, or
-//! newcomers that vote again.
+//! between leaves either a log that names the voters, or newcomers that vote again. A newcomer may
+//! also be a copy from before the founding, so its vote counts only if all voters agree.
 
 use crate::gap::Gap;
 use crate::identity::Holder;
@@ -99,9 +99,7 @@ fn checksum(listed: &VoterSet) -> u32 {
 impl Raft {
     /// Whether it formats itself, and has no record beyond a backup.
     pub(crate) fn listens_first(&self) -> bool {
-        self.founders.rule != Founding::Ordered
-            && self.log.last_epoch() <= self.history.origin_epoch()
-            && !self.has_voters_in_log()
+        self.founders.rule != Founding::Ordered && self.is_at_origin() && !self.has_voters_in_log()
     }
 
     /// Whether no quorum has taken this directory in yet. Its log may hold the first records of a
@@ -278,10 +276,17 @@ impl Raft {
     /// Whether the vote that `from` has just granted counts. An older release grants it whatever
     /// its own list and its log are.
     pub(crate) fn takes_founding_vote(&mut self, from: NodeId) -> bool {
+        let list = self.history.incoming.map_or(0, |stamp| stamp.founding_list);
+        if list != 0 && self.has_voters_in_log() {
+            match &mut self.state {
+                State::Prospective(state) => state.tally.doubt(from),
+                State::Candidate(state) => state.tally.doubt(from),
+                _ => unreachable!("a vote without a request"),
+            }
+        }
         if self.founders.rule != Founding::All || !self.is_newcomer() {
             return true;
         }
-        let list = self.history.incoming.map_or(0, |stamp| stamp.founding_list);
         let voter = self.process_behind(from).map(|process| process.replica);
         let agrees = list != 0 && list == self.founding_list();
         let Some(voter) = voter.filter(|voter| agrees && voter.id == from) else {

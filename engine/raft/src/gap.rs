@@ -75,14 +75,10 @@ impl Raft {
 
     /// Whether the gap lets this replica stand for election.
     pub(crate) fn may_stand_by_gap(&self) -> bool {
-        let (knows_clock, first) = (
-            self.history.wall_clock.is_some(),
-            self.history.origin_epoch(),
-        );
+        let knows_clock = self.history.wall_clock.is_some();
+        let first = self.history.origin_epoch();
         match self.gap() {
-            Gap::Settled => {
-                knows_clock || start_of_epoch(first).is_none() || self.log.last_epoch() > first
-            }
+            Gap::Settled => knows_clock || start_of_epoch(first).is_none() || !self.is_at_origin(),
             Gap::Open => knows_clock,
             Gap::Agreed => false,
         }
@@ -111,7 +107,7 @@ impl Raft {
     pub(crate) fn waits_for_clock(&mut self, now: Instant) -> bool {
         let first = self.history.origin_epoch();
         let wait_ms = self.wall_ms(now).map_or(0, |ms| ms_until_after(first, ms));
-        let waits = wait_ms > 0 && self.gap() == Gap::Settled && self.log.last_epoch() <= first;
+        let waits = wait_ms > 0 && self.gap() == Gap::Settled && self.is_at_origin();
         if waits {
             self.stand_soon(now, wait_ms);
         }
@@ -239,9 +235,6 @@ impl Raft {
     /// been a part of that quorum, and have lost its records since.
     pub(crate) fn is_behind_restored_quorum(&self) -> bool {
         let first = self.history.origin_epoch();
-        first > Epoch(0)
-            && self.log.last_epoch() <= first
-            && self.history().id != 0
-            && !self.is_only_voter()
+        first > Epoch(0) && self.is_at_origin() && self.history().id != 0 && !self.is_only_voter()
     }
 }

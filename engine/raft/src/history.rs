@@ -183,7 +183,7 @@ impl Raft {
             self.history.current.committed = Offset(1);
         }
         self.formats.stored = log_version;
-        let is_new = self.is_founding() || self.log.last_epoch() <= stored.origin_epoch;
+        let is_new = self.is_founding() || self.is_at_origin();
         if self.is_only_voter() && is_new && !self.listens_first() && self.history.lacks_id() {
             self.history.has_founded = true;
             self.draw_id();
@@ -237,6 +237,11 @@ impl Raft {
             several_since: several.map(|record| record.offset),
             ..Landmarks::default()
         }
+    }
+
+    /// Whether the log is empty, or has no record beyond its backup.
+    pub(crate) fn is_at_origin(&self) -> bool {
+        self.log.last_epoch() <= self.history.origin_epoch()
     }
 
     fn draw_id(&mut self) {

@@ -27,6 +27,8 @@ pub(crate) struct Tally {
     votes: Vec<(NodeId, Option<bool>)>,
     /// The votes that win it.
     needed: usize,
+    /// Voters whose votes count only if all voters agree.
+    doubtful: Vec<NodeId>,
 }
 
 impl Tally {
@@ -42,6 +44,7 @@ impl Tally {
                 .map(|voter| (voter.key.id, None))
                 .collect(),
             needed: voters.majority(),
+            doubtful: Vec::new(),
         };
         assert!(tally.record(local, true), "an observer stood for election");
         tally
@@ -51,6 +54,13 @@ impl Tally {
     pub(crate) fn unanimous(mut self) -> Self {
         self.needed = self.votes.len();
         self
+    }
+
+    /// `voter` may have forgotten records, so its vote makes no majority.
+    pub(crate) fn doubt(&mut self, voter: NodeId) {
+        if !self.doubtful.contains(&voter) {
+            self.doubtful.push(voter);
+        }
     }
 
     /// Notes the response of `voter` in place of an earlier one. False: it is no voter.
@@ -70,15 +80,17 @@ impl Tally {
         entry.and_then(|(_, vote)| *vote)
     }
 
-    fn count(&self, wanted: Option<bool>) -> usize {
-        self.votes
-            .iter()
-            .filter(|(_, vote)| *vote == wanted)
-            .count()
+    /// Whether the voters for which `grants` holds would win it.
+    fn is_won_by(&self, grants: impl Fn(NodeId, Option<bool>) -> bool) -> bool {
+        let granting = self.votes.iter().filter(|(id, vote)| grants(*id, *vote));
+        let sure = granting
+            .clone()
+            .filter(|(id, _)| !self.doubtful.contains(id));
+        sure.count() >= self.needed || granting.count() == self.votes.len()
     }
 
     pub(crate) fn is_won(&self) -> bool {
-        self.count(Some(true)) >= self.needed
+        self.is_won_by(|_, vote| vote == Some(true))
     }
 
     /// Whether the voters that have not refused are too few.
@@ -88,9 +100,7 @@ impl Tally {
 
     /// The same if no response is to be expected of those in `gone`.
     pub(crate) fn is_lost_without(&self, gone: &[NodeId]) -> bool {
-        let is_out = |(id, vote): &&(NodeId, Option<bool>)| vote.is_none() && !gone.contains(id);
-        let out = self.votes.iter().filter(is_out).count();
-        self.count(Some(true)) + out < self.needed
+        !self.is_won_by(|id, vote| vote.unwrap_or(!gone.contains(&id)))
     }
 
     /// Those that granted their vote, ascending.

@@ -3,6 +3,7 @@
 //! Kafka `QuorumState`, transitions; the rows are in the order of its state diagram. Adding a vote
 //! in the same epoch is not a change of state here.
 
+use crate::gap::Gap;
 use crate::gap_clock::start_of_epoch;
 use crate::output::Role;
 use crate::types::Epoch;
@@ -55,12 +56,12 @@ const TABLE: &[(Role, Role, EpochRule)] = &[
 ];
 
 /// Whether a replica may go from one state to the other.
-pub(crate) fn is_legal(from: (Role, Epoch), to: (Role, Epoch)) -> bool {
+pub(crate) fn is_legal(from: (Role, Epoch), to: (Role, Epoch), gap: Gap) -> bool {
     let rule = TABLE.iter().find(|row| row.0 == from.0 && row.1 == to.0);
     rule.is_some_and(|(_, _, rule)| match rule {
         Same => to.1 == from.1,
         Next => {
-            let is_of_clock = to.1 > from.1 && start_of_epoch(to.1).is_some();
+            let is_of_clock = gap == Gap::Open && to.1 > from.1 && start_of_epoch(to.1).is_some();
             from.1.0.checked_add(1) == Some(to.1.0) || is_of_clock
         }
         Higher => to.1 > from.1,
@@ -91,7 +92,7 @@ mod tests {
         let mut matrix = String::new();
         for from in ROLES {
             for to in ROLES {
-                let legal = |epoch| is_legal((from, Epoch(5)), (to, Epoch(epoch)));
+                let legal = |epoch| is_legal((from, Epoch(5)), (to, Epoch(epoch)), Gap::Settled);
                 let letter = |epoch, letter| if legal(epoch) { letter } else { '.' };
                 let letters = [letter(5, 's'), letter(6, 'n'), letter(7, 'h')];
                 matrix.extend(letters);
@@ -118,7 +119,7 @@ snh ... .n. ... snh ... Prospective
         for from in ROLES {
             for to in ROLES {
                 assert!(
-                    !is_legal((from, Epoch(5)), (to, Epoch(4))),
+                    !is_legal((from, Epoch(5)), (to, Epoch(4)), Gap::Open),
                     "{from:?} {to:?}"
                 );
             }

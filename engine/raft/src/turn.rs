@@ -133,7 +133,7 @@ impl Raft {
     ) {
         let from = (self.role(), self.epoch());
         let to = (state.role(), next.epoch);
-        assert!(is_legal(from, to), "{from:?} to {to:?}");
+        assert!(is_legal(from, to, self.gap()), "{from:?} to {to:?}");
         let (parked, transfer) = match &mut self.state {
             State::Leader(leader) => (leader.take_parked(), leader.transfer.take()),
             _ => (Vec::new(), None),

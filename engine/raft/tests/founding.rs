@@ -17,13 +17,17 @@ fn process(replica: ReplicaKey) -> Introduction {
     }
 }
 
-/// Node 1, for which 2 and 3 have voted. Only its own log names the voters.
-fn first_leader() -> Replica {
+fn newcomer() -> Replica {
     let mut stored = StoredState::plain(ElectionState::default(), log_state(&[], 0));
     stored.founding = Founding::All;
     stored.history = Some((StoredHistory::default(), 0, 77));
     stored.process = Some((process(key(1)), Vec::new()));
-    let mut leader = Replica::open(config(1, &[1, 2, 3]), stored);
+    Replica::open(config(1, &[1, 2, 3]), stored)
+}
+
+/// Node 1, for which 2 and 3 have voted. Only its own log names the voters.
+fn first_leader() -> Replica {
+    let mut leader = newcomer();
     let empty = leader.raft.stamp();
     for id in [2, 3] {
         leader.raft.on_introduced(leader.now, id, &process(key(id)));
@@ -81,23 +85,38 @@ fn a_voter_that_was_emptied_after_its_vote_is_not_awaited() {
     assert_eq!(leader.raft.high_watermark(), Some(end));
 }
 
-#[test]
-fn a_later_leader_waits_for_each_voter_too() {
-    let mut leader = first_leader();
-    // It resigns for want of a majority, and voter 2 elects it again.
-    let stamp = leader.raft.stamp();
-    while (leader.raft.role(), leader.raft.epoch() > Epoch(1)) != (Role::Leader, true) {
-        assert!(leader.now < Instant::default().plus_ms(60_000));
+/// The first leader resigns for want of a majority. Whether `voters` elect it again in a minute.
+fn is_elected_again(leader: &mut Replica, voters: &[NodeId], stamp: Option<Stamp>) -> bool {
+    (0..300).any(|_| {
         leader.elapse(200);
         for (to, id, request) in leader.take_sent() {
-            if let (2, Request::Vote(vote)) = (to, request) {
+            if let Request::Vote(vote) = request
+                && voters.contains(&to)
+            {
                 let response = granted(vote.epoch.0);
                 leader.act(|raft, now, out| {
-                    raft.on_stamped_response(now, (2, id), stamp, &response, &[], Vec::new(), out);
+                    raft.on_stamped_response(now, (to, id), stamp, &response, &[], Vec::new(), out);
                 });
             }
         }
-    }
+        leader.raft.role() == Role::Leader && leader.raft.epoch() > Epoch(1)
+    })
+}
+
+/// Voter 2 may be a copy from before the founding, and have committed records with voter 3 since.
+#[test]
+fn a_founder_without_records_elects_a_leader_only_with_all_others() {
+    let mut leader = first_leader();
+    let empty = newcomer().raft.stamp();
+    assert!(!is_elected_again(&mut leader, &[2], empty));
+    assert!(is_elected_again(&mut leader, &[2, 3], empty));
+}
+
+#[test]
+fn a_later_leader_waits_for_each_voter_too() {
+    let mut leader = first_leader();
+    let stamp = leader.raft.stamp();
+    assert!(is_elected_again(&mut leader, &[2], stamp));
     let end = at(leader.raft.log_end_offset().0, leader.raft.epoch().0);
     fetch(&mut leader, key(2), end);
     assert_eq!(leader.raft.high_watermark(), None);

@@ -330,12 +330,6 @@ fn a_copy_from_before_the_founding_does_not_vote() -> TestResult {
     (1..=3).for_each(|id| nodes.start(id));
     nodes.put("color", "blue");
     nodes.wait_for_voters();
-    // Only the id of its history tells the copy that the founding is over.
-    let log_dir = nodes.dir(3).join("__cluster_metadata-0");
-    crate::common::wait_for("the history of node 3", s(30), || {
-        let stored = quorate_storage::read_history(&quorate_storage::FileDisk, &log_dir).ok()?;
-        (stored.history.id != 0).then_some(())
-    });
     nodes.kill(3);
     nodes.put("color", "green");
     [1, 2].into_iter().for_each(|id| nodes.kill(id));
