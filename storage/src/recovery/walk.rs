@@ -12,7 +12,7 @@ use crate::log::segment_index::{ENTRIES_MAX, IndexedSegment, keep_newest_entries
 use crate::log::state_file::LOG_IDENTITY_NAME;
 use crate::log::voter_sets::VoterSets;
 use crate::recovery::found::{Inspection, Progress, Tail, Torn};
-use crate::recovery::marks::{Marks, any_byte, damage_in_group, read_marks};
+use crate::recovery::marks::{Marks, any_byte, damage_in_group, identity_in_marks, read_marks};
 use crate::recovery::read_ahead::ReadAhead;
 use crate::segment::{Layout, SegmentFile, segment_path};
 use quorate_format::{BatchHeader, LogIdentity, Mark};
@@ -197,15 +197,31 @@ impl<'a> Walk<'a> {
                     _ => self.unsealed(&file, &path, base, layout, marks),
                 }
             }
-            (Marks::OfAnotherLog, _) => Err(RecoveryError::StateFile(StateFileError::Malformed {
-                path: self.what.dir.join(LOG_IDENTITY_NAME),
-                reason: format!("{} was written with another log_id", path.display()),
-            })),
+            (Marks::OfAnotherLog, _) => Err(self.wrong_identity(&path)),
             _ if place == Place::Last && identity.is_none() => {
                 self.foreign(&file, &path, base, disk)
             }
-            _ => self.sealed(&file, &path, base, disk),
+            _ => match self.sealed(&file, &path, base, disk) {
+                // Under a wrong identity, an active segment looks like a damaged sealed one.
+                Err(error @ RecoveryError::Corrupt { .. }) if self.what.is_salvage => {
+                    let marked = identity_in_marks(&file).during(Operation::Read, &path)?;
+                    let is_other = layout.is_some() && marked.is_some() && marked != identity;
+                    Err(if is_other {
+                        self.wrong_identity(&path)
+                    } else {
+                        error
+                    })
+                }
+                tail => tail,
+            },
         }
+    }
+
+    fn wrong_identity(&self, segment: &Path) -> RecoveryError {
+        RecoveryError::StateFile(StateFileError::Malformed {
+            path: self.what.dir.join(LOG_IDENTITY_NAME),
+            reason: format!("{} was written with another log_id", segment.display()),
+        })
     }
 
     fn sealed<D: Disk>(

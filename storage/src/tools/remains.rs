@@ -164,7 +164,7 @@ impl Remains {
     #[must_use]
     pub fn is_log(&self) -> bool {
         let is_damaged = |path: &PathBuf| path.ends_with(PARTITION_METADATA_NAME);
-        self.found.has_partition_metadata || self.damaged.iter().any(is_damaged)
+        self.found.has_partition_metadata || self.bytes() > 0 || self.damaged.iter().any(is_damaged)
     }
 
     /// About the size of a copy of the records.

@@ -42,7 +42,7 @@ struct Given {
     dir: PathBuf,
     log_dir: PathBuf,
     meta: Meta,
-    /// Its meta.properties is damaged.
+    /// Its meta.properties is damaged or missing.
     has_new_identity: bool,
     remains: Remains,
     _locks: [DirLock; 2],
@@ -183,35 +183,47 @@ fn refuse_repeats(dirs: &[PathBuf]) -> Result<(), Failure> {
 }
 
 /// The identity of a directory, and whether it is made anew. The configuration names the node if
-/// its file is damaged. The log names the cluster, or else the node draws an id.
-fn identity(dir: &Path, config: Option<&ServerConfig>) -> Result<(Meta, bool), Failure> {
+/// its file is damaged or missing. The log names the cluster, or else the node draws an id.
+fn identity(
+    dir: &Path,
+    log_dir: &Path,
+    config: Option<&ServerConfig>,
+) -> Result<(Meta, bool), Failure> {
+    let (state, fault) = match Meta::read(dir) {
+        Ok(Some(meta)) => return Ok((meta, false)),
+        Ok(None) if !log_dir.is_dir() => {
+            let dir = dir.to_owned();
+            return Err(RecoverError::NoNode { dir }.into());
+        }
+        Ok(None) => {
+            let dir = dir.display();
+            (
+                "missing",
+                format!("{dir} has a log, but no meta.properties. Restore that file"),
+            )
+        }
+        Err(error @ (MetaError::Read { .. } | MetaError::UnknownVersion { .. })) => {
+            return Err(FormatError::from(error).into());
+        }
+        Err(error) => ("damaged", error.to_string()),
+    };
     let is_own =
         |config: &&ServerConfig| config.log_dir.canonicalize().ok() == dir.canonicalize().ok();
-    match (Meta::read(dir), config.filter(is_own)) {
-        (Ok(Some(meta)), _) => Ok((meta, false)),
-        (Ok(None), _) => {
-            let dir = dir.to_owned();
-            Err(RecoverError::NoNode { dir }.into())
-        }
-        (Err(error @ (MetaError::Read { .. } | MetaError::UnknownVersion { .. })), _) => {
-            Err(FormatError::from(error).into())
-        }
-        (Err(error), None) => Err(Failure::Refused(format!(
-            "{error}, or name the configuration of this node with --config"
-        ))),
-        (Err(_), Some(config)) => {
-            say(format_args!(
-                "meta.properties in {} is damaged. The node gets a new directory id",
-                dir.display()
-            ))?;
-            let meta = Meta {
-                cluster_id: FROM_QUORUM.to_owned(),
-                node_id: config.node_id,
-                directory_id: uuid::random()?,
-            };
-            Ok((meta, true))
-        }
-    }
+    let Some(config) = config.filter(is_own) else {
+        return Err(Failure::Refused(format!(
+            "{fault}, or name the configuration of this node with --config"
+        )));
+    };
+    say(format_args!(
+        "meta.properties in {} is {state}. The node gets a new directory id",
+        dir.display()
+    ))?;
+    let meta = Meta {
+        cluster_id: FROM_QUORUM.to_owned(),
+        node_id: config.node_id,
+        directory_id: uuid::random()?,
+    };
+    Ok((meta, true))
 }
 
 fn read(
@@ -220,8 +232,8 @@ fn read(
     args: &RecoverArgs,
     config: Option<&ServerConfig>,
 ) -> Result<Given, Failure> {
-    let (meta, has_new_identity) = identity(dir, config)?;
     let log_dir = dir.join(format!("{topic}-0"));
+    let (meta, has_new_identity) = identity(dir, &log_dir, config)?;
     let locks = [lock_dir(dir)?, lock_log_dir(&log_dir)?];
     if is_swap_interrupted(&log_dir) {
         let dir = dir.display();

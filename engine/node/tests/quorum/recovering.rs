@@ -7,11 +7,13 @@ use crate::common::{
 use crate::restoring::{
     GAP, ask, assert_all_read, compact_past, leader_client, lines, put, set_compact, upgrade,
 };
+use quorate_format::{LogIdentity, encode_log_identity};
 use quorate_storage::{FileDisk, read_history};
 use quorate_testbed::Voters;
-use std::fs;
 use std::net::{TcpListener, TcpStream};
+use std::path::Path;
 use std::process::Command;
+use std::{fs, io};
 
 const PROVEN: &str = "no committed record is missing";
 const DOUBTED: &str = "committed records may be missing";
@@ -363,14 +365,9 @@ fn voter_without_its_list_of_disks_is_not_elected_by_an_emptied_voter() -> TestR
     Ok(())
 }
 
-#[test]
-fn no_empty_small_file_locks_the_records_of_an_only_voter_away() -> TestResult {
-    let names = "quorum-state leader-epoch-checkpoint quorate-log partition.metadata \
-                 quorate-history .quorate_cleanshutdown quorate-producers ../meta.properties";
-    for (name, is_killed) in names
-        .split(' ')
-        .flat_map(|name| [(name, false), (name, true)])
-    {
+/// Harms the small file `name` after a stop and after a kill. `recover` must save all records.
+fn assert_recovers(name: &str, harm: impl Fn(&Path) -> io::Result<()>) -> TestResult {
+    for is_killed in [false, true] {
         let mut voter = voter().start()?;
         voter.append(&lines("kept", 3))?;
         match is_killed {
@@ -379,11 +376,47 @@ fn no_empty_small_file_locks_the_records_of_an_only_voter_away() -> TestResult {
         }
         let file = voter.log_dir(1).join(name);
         assert!(file.exists() || is_killed, "{name}");
-        fs::write(file, "")?;
+        harm(&file)?;
         let config = voter.config(1).display().to_string();
         recover(&voter, &[1], &["--config", &config]).expect_success();
         voter.restart(1)?;
         assert_eq!(read_all(&voter.bootstrap()).len(), 3, "{name} {is_killed}");
     }
     Ok(())
+}
+
+const SMALL_FILES: [&str; 8] = [
+    "quorum-state",
+    "leader-epoch-checkpoint",
+    "quorate-log",
+    "partition.metadata",
+    "quorate-history",
+    ".quorate_cleanshutdown",
+    "quorate-producers",
+    "../meta.properties",
+];
+
+#[test]
+fn no_empty_small_file_locks_the_records_of_an_only_voter_away() -> TestResult {
+    for name in SMALL_FILES {
+        assert_recovers(name, |file| fs::write(file, ""))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn no_missing_small_file_locks_the_records_of_an_only_voter_away() -> TestResult {
+    for name in SMALL_FILES {
+        assert_recovers(name, |file| match file.exists() {
+            true => fs::remove_file(file),
+            false => Ok(()),
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_changed_log_id_does_not_lock_the_records_of_an_only_voter_away() -> TestResult {
+    let other = encode_log_identity(LogIdentity([7; 16]));
+    assert_recovers("quorate-log", |file| fs::write(file, &other))
 }
