@@ -79,9 +79,7 @@ fn every_file_and_heading_that_a_page_links_to_is_there() {
 
 #[test]
 fn every_file_that_a_page_names_is_there() {
-    let sources = [
-        "engine/", "storage/", "net/", "client/", "bench/", "docs/", "fuzz/",
-    ];
+    let sources = ["engine/", "storage/", "net/", "client/", "bench/", "docs/"];
     let is_path = |code: &&str| {
         sources.iter().any(|source| code.starts_with(source)) && !code.contains(['*', ' ', '<'])
     };
@@ -95,7 +93,7 @@ fn every_file_that_a_page_names_is_there() {
 /// All Rust sources of the workspace, as one text.
 fn sources() -> String {
     let mut all = String::new();
-    let mut dirs: Vec<PathBuf> = ["engine", "storage", "net", "client", "bench", "fuzz"]
+    let mut dirs: Vec<PathBuf> = ["engine", "storage", "net", "client", "bench"]
         .map(|dir| root().join(dir))
         .into();
     while let Some(dir) = dirs.pop() {

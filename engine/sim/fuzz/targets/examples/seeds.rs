@@ -1,5 +1,5 @@
 //! Writes first inputs for every target, from which libFuzzer goes on:
-//! `cargo run -p quorate-fuzz --example seeds -- fuzz/corpus`.
+//! `cargo run -p quorate-fuzz --example seeds -- /tmp/corpus`.
 
 use bytes::Bytes;
 use quorate_format::{
