@@ -2,10 +2,10 @@
 //!
 //! Nothing here does any work; ranges are checked where the configuration file is read.
 
-use crate::arrival::RESPONSE_RATE_MIN;
 use crate::handover::HandOver;
+use crate::handover::trouble::DiskTrouble;
 use crate::message::{Lag, LeaderInfo};
-use crate::trouble::DiskTrouble;
+use crate::replication::arrival::RESPONSE_RATE_MIN;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, Peer, ReplicaKey, VoterSet};
 use alloc::vec::Vec;
 

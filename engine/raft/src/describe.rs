@@ -3,8 +3,8 @@
 use crate::config::{QuorumDescription, ReplicaDescription};
 use crate::identity::Introduction;
 use crate::output::Role;
-use crate::progress::Progress;
 use crate::raft::{EPOCH_LIMIT, Raft, State};
+use crate::replication::progress::Progress;
 use crate::types::{Instant, NodeId, ReplicaKey};
 
 impl Raft {

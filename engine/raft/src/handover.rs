@@ -7,15 +7,19 @@
 //! favour: who stands with the longest log wins at once, and nothing that was appended is lost. If
 //! that takes longer than an election, the leader stays. No vote depends on any of this.
 
+pub(crate) mod full_disk;
+pub(crate) mod slow_disk;
+pub(crate) mod trouble;
+
 use crate::error_code::ErrorCode;
-use crate::leader::Leader;
+use crate::handover::slow_disk::SlowDisk;
+use crate::handover::trouble::Severity;
 use crate::message::{EndQuorumEpochRequest, Response};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken};
-use crate::progress::Progress;
 use crate::raft::{Raft, State};
-use crate::slow_disk::SlowDisk;
-use crate::trouble::Severity;
+use crate::replication::progress::Progress;
+use crate::roles::leader::Leader;
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
 

@@ -19,6 +19,14 @@
 //!
 //! Here is what a replica knows of processes; `admission` decides which of them are heard.
 
+pub(crate) mod admission;
+pub(crate) mod founding;
+pub(crate) mod gap;
+pub(crate) mod gap_clock;
+pub(crate) mod history;
+pub(crate) mod name;
+pub(crate) mod stamp;
+
 use crate::error_code::ErrorCode;
 use crate::message::Request;
 use crate::output::{Outputs, RequestToken};

@@ -10,18 +10,25 @@
 //! An operator can also name the voters that are wanted. The leader then takes the steps by itself
 //! (KIP-595, reassignment), and each new leader goes on with them.
 
-use crate::change_check::Needs;
+pub(crate) mod addresses;
+pub(crate) mod change_check;
+pub(crate) mod discovery;
+pub(crate) mod formats;
+pub(crate) mod upgrade;
+pub(crate) mod voters;
+
 use crate::config::{Obstacle, TargetDescription};
 use crate::handover::Cause;
 use crate::identity::Introduction;
-use crate::leader::Leader;
+use crate::membership::change_check::Needs;
+use crate::membership::voters::{Reassignment, VotersRecord};
 use crate::message::LeaderInfo;
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs};
-use crate::progress::Progress;
 use crate::raft::{Raft, State};
+use crate::replication::progress::Progress;
+use crate::roles::leader::Leader;
 use crate::types::{Endpoint, Instant, NodeId, Offset, ReplicaKey, Voter, VoterSet};
-use crate::voters::{Reassignment, VotersRecord};
 use alloc::vec::Vec;
 
 /// One change of the voters (KIP-853).

@@ -5,8 +5,8 @@
 //! names the range, and whoever drives the core attaches the bytes.
 
 use crate::error_code::ErrorCode;
+use crate::handover::trouble::DiskTrouble;
 use crate::identity::Holder;
-use crate::trouble::DiskTrouble;
 use crate::types::{Endpoint, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 use alloc::vec::Vec;
 

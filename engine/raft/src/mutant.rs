@@ -5,6 +5,8 @@
 #![cfg_attr(not(feature = "mutants"), allow(dead_code))]
 
 #[cfg(feature = "mutants")]
+use crate::membership::voters::Voters;
+#[cfg(feature = "mutants")]
 use crate::output::{Outputs, Role};
 use crate::raft::Raft;
 #[cfg(feature = "mutants")]
@@ -12,8 +14,6 @@ use crate::raft::State;
 #[cfg(feature = "mutants")]
 use crate::types::Instant;
 use crate::types::Offset;
-#[cfg(feature = "mutants")]
-use crate::voters::Voters;
 #[cfg(feature = "mutants")]
 use alloc::vec::Vec;
 

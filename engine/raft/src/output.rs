@@ -4,9 +4,9 @@
 //! only once something is durable (a granted vote, the next Fetch) is held inside the core until
 //! the disk has reported, so no driver can send it too early.
 
+use crate::membership::voters::VotersRecord;
 use crate::message::{FetchResponse, FetchSnapshotResponse, Request, Response};
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
-use crate::voters::VotersRecord;
 use alloc::vec::Vec;
 
 /// Names a request that came in, for its response. Chosen by the driver, opaque here.

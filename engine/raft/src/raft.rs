@@ -2,36 +2,36 @@
 //!
 //! Nothing is decided here: each state, and each kind of message, has its own file.
 
-use crate::addresses::Addresses;
-use crate::arrival::Arrival;
-use crate::candidate::Candidate;
 use crate::config::{
     Appended, Config, EpochStart, Following, NotLeader, QuorumDescription, RequestFailure,
 };
-use crate::discovery::Discovery;
-use crate::follower::Follower;
-use crate::formats::Formats;
-use crate::founding::Founders;
-use crate::held::Election;
-use crate::history::History;
+use crate::election::held::Election;
+use crate::election::save_time::SaveTime;
+use crate::election::silence::Delays;
+use crate::handover::trouble::OffsetRange;
 use crate::identity::Identities;
-use crate::leader::Leader;
-use crate::log_view::LogView;
+use crate::identity::founding::Founders;
+use crate::identity::history::History;
+use crate::identity::stamp::Rejected;
+use crate::membership::addresses::Addresses;
+use crate::membership::discovery::Discovery;
+use crate::membership::formats::Formats;
+use crate::membership::voters::{Voters, VotersRecord};
 use crate::message::{LeaderInfo, Request};
 use crate::mutant::{Mutant, Mutation};
 use crate::output::{ElectionSeq, Generation, Outputs, RequestId, RequestToken, Role};
-use crate::prospective::Prospective;
+use crate::replication::arrival::Arrival;
+use crate::replication::log_view::LogView;
+use crate::replication::snapshot::StoredSnapshot;
 use crate::requests::RequestManager;
-use crate::resigned::Resigned;
 use crate::rng::Rng;
-use crate::save_time::SaveTime;
-use crate::silence::Delays;
-use crate::snapshot::StoredSnapshot;
-use crate::stamp::Rejected;
-use crate::trouble::OffsetRange;
+use crate::roles::candidate::Candidate;
+use crate::roles::follower::Follower;
+use crate::roles::leader::Leader;
+use crate::roles::prospective::Prospective;
+use crate::roles::resigned::Resigned;
+use crate::roles::unattached::Unattached;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, VoterSet};
-use crate::unattached::Unattached;
-use crate::voters::{Voters, VotersRecord};
 use alloc::vec::Vec;
 
 /// Epochs from here on are refused: an election must be able to raise the epoch, and on the wire it

@@ -6,7 +6,7 @@
 //! exponential with jitter (KIP-595 configuration, KIP-580), where Kafka's is constant.
 
 use crate::config::Config;
-use crate::discovery::is_probe;
+use crate::membership::discovery::is_probe;
 use crate::node_map::NodeMap;
 use crate::output::RequestId;
 use crate::rng::Rng;

@@ -1,25 +1,25 @@
 //! The state that a replica starts in, from what its disk says (Kafka `QuorumState.initialize`).
 
-use crate::addresses::Addresses;
-use crate::arrival::Arrival;
 use crate::config::{Config, LogState};
-use crate::discovery::Discovery;
-use crate::follower::Follower;
-use crate::formats::Formats;
-use crate::founding::{Founders, Founding};
-use crate::held::Election;
-use crate::history::{History, HistoryWrite, StoredHistory};
+use crate::election::held::Election;
+use crate::election::save_time::SaveTime;
+use crate::identity::founding::{Founders, Founding};
+use crate::identity::history::{History, HistoryWrite, StoredHistory};
 use crate::identity::{Holder, Introduction};
-use crate::log_view::LogView;
+use crate::membership::addresses::Addresses;
+use crate::membership::discovery::Discovery;
+use crate::membership::formats::Formats;
+use crate::membership::voters::{Voters, VotersRecord};
 use crate::mutant::Mutation;
 use crate::output::{ElectionState, Outputs};
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
+use crate::replication::arrival::Arrival;
+use crate::replication::log_view::LogView;
 use crate::requests::RequestManager;
 use crate::rng::Rng;
-use crate::save_time::SaveTime;
+use crate::roles::follower::Follower;
+use crate::roles::unattached::Unattached;
 use crate::types::{Epoch, Instant};
-use crate::unattached::Unattached;
-use crate::voters::{Voters, VotersRecord};
 use alloc::vec::Vec;
 
 /// The stored state that a replica starts with.

@@ -8,8 +8,8 @@ use crate::message::{
     VoteRequest,
 };
 use crate::output::{Output, Outputs, RequestId};
-use crate::progress::Progress;
 use crate::raft::{Raft, State};
+use crate::replication::progress::Progress;
 use crate::requests::RequestKind;
 use crate::types::{Instant, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
 use alloc::vec::Vec;

@@ -4,14 +4,14 @@
 //! durable, the requests that may leave. Whoever changes the state goes through `enter`.
 
 use crate::error_code::ErrorCode;
-use crate::gap::Gap;
+use crate::identity::gap::Gap;
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs, Role};
-use crate::progress::Progress;
 use crate::raft::{EPOCH_LIMIT, Raft, Shutdown, State};
-use crate::transitions::is_legal;
+use crate::replication::progress::Progress;
+use crate::roles::transitions::is_legal;
+use crate::roles::unattached::Unattached;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, ReplicaKey};
-use crate::unattached::Unattached;
 use alloc::vec::Vec;
 
 impl Raft {

@@ -1,5 +1,5 @@
 //! Collects many appends in one group, for one write and one fsync. The batches have their offsets
-//! from `engine/raft/src/leader.rs`. `disk_io.rs` writes the group.
+//! from `engine/raft/src/roles/leader.rs`. `disk_io.rs` writes the group.
 //!
 //! Sans-IO: [`LogWriter::poll`] hands out what is to be done next, and the completion comes back in
 //! [`LogWriter::on_group_done`] or [`LogWriter::on_job_done`]. While a group is in flight the next

@@ -7,12 +7,12 @@
 //! 3. The leader makes the switch. After that it serves only nodes that read the new version, so
 //!    no other node can catch up and become a voter.
 
+use crate::identity::stamp::{Mismatch, Stamp};
 use crate::membership::VoterChangeError;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
-use crate::progress::Progress;
 use crate::raft::{Raft, State};
-use crate::stamp::{Mismatch, Stamp};
+use crate::replication::progress::Progress;
 use crate::types::{Instant, NodeId, Offset};
 use alloc::vec::Vec;
 

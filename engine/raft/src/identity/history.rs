@@ -23,13 +23,13 @@
 //! It also keeps the epoch in which the log was last empty under a leader. An emptied voter may get
 //! its old directory id again, and fetch a past in which it was the only voter. It must not lead.
 
-use crate::founding::Founding;
-use crate::gap::Gap;
+use crate::identity::founding::Founding;
+use crate::identity::gap::Gap;
+use crate::identity::stamp::{FirstBatch, Landmarks, Stamp};
 use crate::message::FetchResponse;
 use crate::mutant::Mutant;
-use crate::progress::Progress;
 use crate::raft::{Raft, State};
-use crate::stamp::{FirstBatch, Landmarks, Stamp};
+use crate::replication::progress::Progress;
 use crate::types::{Epoch, Instant, Offset};
 
 /// The committed offset is written at most this often, and a full disk is tried again.

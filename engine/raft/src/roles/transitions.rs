@@ -3,8 +3,8 @@
 //! Kafka `QuorumState`, transitions; the rows are in the order of its state diagram. Adding a vote
 //! in the same epoch is not a change of state here.
 
-use crate::gap::Gap;
-use crate::gap_clock::start_of_epoch;
+use crate::identity::gap::Gap;
+use crate::identity::gap_clock::start_of_epoch;
 use crate::output::Role;
 use crate::types::Epoch;
 

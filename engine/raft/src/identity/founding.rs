@@ -11,15 +11,15 @@
 //! between leaves either a log that names the voters, or newcomers that vote again. A newcomer may
 //! also be a copy from before the founding, so its vote counts only if all voters agree.
 
-use crate::gap::Gap;
 use crate::identity::Holder;
+use crate::identity::gap::Gap;
+use crate::identity::stamp::Stamp;
 use crate::message::VoteRequest;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
-use crate::progress::Progress;
-use crate::quorum::Tally;
 use crate::raft::{Raft, State};
-use crate::stamp::Stamp;
+use crate::replication::progress::Progress;
+use crate::replication::quorum::Tally;
 use crate::types::{DirectoryId, Epoch, Instant, NodeId, Offset, Voter, VoterSet};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

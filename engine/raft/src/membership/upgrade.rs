@@ -1,11 +1,11 @@
 //! Moves the voters from the configuration into the log, after which they can change.
 
-use crate::formats::VOTERS_IN_LOG;
 use crate::membership::VoterChangeError;
+use crate::membership::formats::VOTERS_IN_LOG;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
-use crate::progress::Progress;
 use crate::raft::{Raft, State};
+use crate::replication::progress::Progress;
 use crate::types::{DirectoryId, Instant, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 use alloc::vec::Vec;
 

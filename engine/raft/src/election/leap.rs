@@ -3,8 +3,8 @@
 //! Epochs are 31 bits, and a replica never goes back to an older one. One flipped bit in a message
 //! could therefore use up all epochs, and no election would be possible after it.
 
-use crate::gap::Gap;
-use crate::gap_clock::start_of_epoch;
+use crate::identity::gap::Gap;
+use crate::identity::gap_clock::start_of_epoch;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{EPOCH_LIMIT, Raft, State};

@@ -2,13 +2,13 @@
 //! one. What is known of them, and why that matters, is in `identity`.
 
 use crate::error_code::ErrorCode;
+use crate::identity::stamp::Stamp;
 use crate::identity::{Held, Holder, Introduction, RefusalReason, are_on_other_disks, names_disk};
 use crate::message::{FetchSnapshotResponse, Request, Response, VoteResponse};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken};
-use crate::progress::Progress;
 use crate::raft::{Raft, State};
-use crate::stamp::Stamp;
+use crate::replication::progress::Progress;
 use crate::types::{DirectoryId, Endpoint, Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
 

@@ -10,16 +10,16 @@
 //!
 //! Nothing here is active before [`Raft::identify`].
 
-use crate::addresses::Found;
 use crate::error_code::ErrorCode;
-use crate::founding::Founding;
+use crate::handover::trouble::DiskTrouble;
 use crate::identity::Introduction;
+use crate::identity::founding::Founding;
+use crate::membership::addresses::Found;
 use crate::message::{FetchRequest, LeaderInfo, Request};
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, Shutdown, State};
 use crate::requests::RequestKind;
-use crate::trouble::DiskTrouble;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, Peer};
 use alloc::vec::Vec;
 

@@ -6,8 +6,8 @@
 
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Outputs};
-use crate::quorum::Tally;
 use crate::raft::{Raft, State};
+use crate::replication::quorum::Tally;
 use crate::requests::backoff_ms;
 use crate::types::{Instant, NodeId};
 use alloc::vec::Vec;

@@ -5,11 +5,11 @@
 //! quorum without a stored name takes one when all its voters have it in their configurations. The
 //! stored name counts from then on. Older releases say no name, and nobody checks them.
 
-use crate::founding::Founding;
+use crate::identity::founding::Founding;
+use crate::identity::stamp::Stamp;
 use crate::mutant::Mutant;
-use crate::progress::Progress;
 use crate::raft::{Raft, State};
-use crate::stamp::Stamp;
+use crate::replication::progress::Progress;
 
 /// Stands for the configuration of a node that has no name.
 const UNNAMED: u64 = 1;

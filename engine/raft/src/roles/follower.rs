@@ -4,17 +4,17 @@
 //! The next Fetch acknowledges, so it leaves only when the log is flushed (see `sends`). Whatever a
 //! leader responds, nothing below the known high watermark is ever cut.
 
-use crate::early::Early;
+use crate::election::early::Early;
+use crate::election::silence::Watch;
 use crate::error_code::ErrorCode;
-use crate::log_view::LogView;
+use crate::identity::stamp::Mismatch;
 use crate::message::{BatchMeta, CleanupProgress, FetchResponse, Lag};
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs};
-use crate::pipeline::Following as Session;
 use crate::raft::{Raft, State};
-use crate::silence::Watch;
-use crate::snapshot::Loading;
-use crate::stamp::Mismatch;
+use crate::replication::log_view::LogView;
+use crate::replication::pipeline::Following as Session;
+use crate::replication::snapshot::Loading;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 /// One batch holds at most as many records as an int32 delta can number.

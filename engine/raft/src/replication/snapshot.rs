@@ -9,17 +9,17 @@
 //! has none makes one. Kafka's nodes and release 0.2.0 respond that they have no such snapshot.
 
 use crate::error_code::ErrorCode;
-use crate::log_view::LogView;
 use crate::membership::VoterChangeError;
+use crate::membership::voters::VotersRecord;
 use crate::message::{
     FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Request, Response,
 };
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken};
 use crate::raft::{Raft, State};
+use crate::replication::log_view::LogView;
 use crate::requests::RequestKind;
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Peer};
-use crate::voters::VotersRecord;
 use alloc::vec::Vec;
 
 /// No log reaches it.

@@ -4,22 +4,22 @@
 //! It counts flushed offsets only, its own included, and commits only over a record of its own
 //! epoch. What it serves is what it has appended, flushed or not, so that the disks work at once.
 
-use crate::change_check::Check;
 use crate::config::{Appended, NotLeader};
-use crate::confirm::Rounds;
 use crate::error_code::ErrorCode;
-use crate::gap::Gap;
 use crate::handover::Transfer;
-use crate::log_view::FetchPosition;
+use crate::handover::slow_disk::FlushRace;
+use crate::identity::gap::Gap;
+use crate::membership::change_check::Check;
 use crate::message::{FetchRequest, FetchResponse, Lag};
 use crate::mutant::Mutant;
 use crate::node_map::NodeMap;
 use crate::output::{ElectionState, Output, Outputs, RequestId, RequestToken};
-use crate::pipeline::Serving;
-use crate::progress::{Observers, Progress};
-use crate::quorum::majority_offset;
 use crate::raft::{Raft, State};
-use crate::slow_disk::FlushRace;
+use crate::replication::confirm::Rounds;
+use crate::replication::log_view::FetchPosition;
+use crate::replication::pipeline::Serving;
+use crate::replication::progress::{Observers, Progress};
+use crate::replication::quorum::majority_offset;
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 use alloc::vec::Vec;
 

@@ -8,9 +8,9 @@
 //! pre-votes of a majority, and whoever still hears the leader refuses. The follower then goes back
 //! to what it was, with what is left of its fetch timer.
 
+use crate::election::silence::Watch;
 use crate::raft::{Raft, State};
 use crate::requests::backoff_ms;
-use crate::silence::Watch;
 use crate::types::{Instant, NodeId};
 
 const NANOS_PER_MS: u64 = 1_000_000;

@@ -6,9 +6,9 @@
 //! that what is committed can be read.
 
 use crate::handover::Cause;
+use crate::handover::trouble::Severity;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
-use crate::trouble::Severity;
 use crate::types::Instant;
 use core::cmp::Reverse;
 use core::mem::replace;

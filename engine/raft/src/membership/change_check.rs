@@ -7,11 +7,11 @@
 //!
 //! The first attempt at a change begins its round, and a later attempt finds the result.
 
-use crate::confirm::Round;
 use crate::membership::VoterChangeError;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
+use crate::replication::confirm::Round;
 use crate::types::{Instant, NodeId, ReplicaKey, Voter, VoterSet};
 use alloc::vec::Vec;
 

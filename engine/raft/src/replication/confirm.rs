@@ -17,8 +17,8 @@
 use crate::message::{BeginQuorumEpochRequest, Request};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestId};
-use crate::progress::Progress;
 use crate::raft::{Raft, State};
+use crate::replication::progress::Progress;
 use crate::requests::RequestKind;
 use crate::types::{Epoch, Instant, Offset, Peer, ReplicaKey, Voter};
 use alloc::vec::Vec;

@@ -16,13 +16,13 @@
 //! far as itself. But one with an open gap takes the agreed epoch from any stamp of its backup,
 //! unless it is the only voter.
 
-use crate::gap_clock::{ms_until_after, start_by_clock, start_of_epoch};
+use crate::identity::gap_clock::{ms_until_after, start_by_clock, start_of_epoch};
+use crate::identity::stamp::Stamp;
+use crate::membership::voters::VotersRecord;
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs};
 use crate::raft::{Raft, State};
-use crate::stamp::Stamp;
 use crate::types::{Epoch, Instant, NodeId, OffsetAndEpoch};
-use crate::voters::VotersRecord;
 
 const NO_NUMBERS: &str = "too few offsets or epochs are left after the backup, or the clock is \
     after the year 2079. Set the clock, or restore with --offset-gap";

@@ -1,10 +1,10 @@
 //! What a leader knows of the replicas that fetch from it.
 
-use crate::arrival::Arrival;
+use crate::handover::trouble::DiskTrouble;
+use crate::identity::stamp::Stamp;
 use crate::message::{CleanupReport, FetchRequest};
-use crate::pipeline::Serving;
-use crate::stamp::Stamp;
-use crate::trouble::DiskTrouble;
+use crate::replication::arrival::Arrival;
+use crate::replication::pipeline::Serving;
 use crate::types::{Endpoint, Instant, Offset, ReplicaKey};
 use alloc::collections::BTreeMap;
 

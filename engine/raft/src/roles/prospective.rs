@@ -4,11 +4,11 @@
 //! Nothing is written on entry. The leader and the vote of the epoch are kept, for the replica may
 //! well go back to following.
 
-use crate::early::WayBack;
+use crate::election::early::WayBack;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
-use crate::quorum::Tally;
 use crate::raft::{Raft, State};
+use crate::replication::quorum::Tally;
 use crate::types::{Instant, NodeId};
 use alloc::vec::Vec;
 

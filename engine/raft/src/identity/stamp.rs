@@ -6,16 +6,16 @@
 //! switch to a new format. Nothing here is active before [`Raft::know_history`].
 
 use crate::config::RequestFailure;
-use crate::gap::Gap;
-use crate::history::HistoryId;
+use crate::identity::gap::Gap;
+use crate::identity::history::HistoryId;
+use crate::identity::name::Names;
 use crate::identity::{Introduction, RefusalReason};
+use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, Request, Response};
 use crate::mutant::Mutant;
-use crate::name::Names;
 use crate::output::{Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset};
-use crate::voters::VotersRecord;
 use alloc::vec::Vec;
 
 /// Rejected processes that are remembered.
