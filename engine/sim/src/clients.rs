@@ -4,13 +4,28 @@
 //! What they send arrives at once, and so does the response: the way there and back is part of the
 //! pause before they send again.
 
+pub(crate) mod calls;
+pub(crate) mod change;
+pub(crate) mod idempotent;
+pub(crate) mod key_clients;
+pub(crate) mod key_steps;
+pub(crate) mod latest;
+pub(crate) mod member;
+pub(crate) mod member_steps;
+pub(crate) mod operator;
+pub(crate) mod produce_request;
+pub(crate) mod program;
+pub(crate) mod readers;
+pub(crate) mod slow_reader;
+pub(crate) mod workload;
+
 use crate::checkers::OpId;
-use crate::clocks::true_wall_ms;
-use crate::node::Input;
-use crate::queue::{MS, Nanos, S};
+use crate::clients::workload::{Client, Idempotent, Pace, Produced, Told};
 use crate::rng::Rng;
-use crate::service::PRODUCERS;
-use crate::workload::{Client, Idempotent, Pace, Produced, Told};
+use crate::world::clocks::true_wall_ms;
+use crate::world::node::Input;
+use crate::world::queue::{MS, Nanos, S};
+use crate::world::service::PRODUCERS;
 use crate::world::{Event, World};
 use quorate_raft::NodeId;
 use quorate_storage::BATCHES_KEPT;

@@ -1,14 +1,28 @@
 //! Lets the faults of the plan happen. Whom one hits and how long it lasts is decided by its own
 //! seed and by how things stand.
 
-use crate::disk::{arm_crash, arm_failure};
-use crate::network::NOBODY;
-use crate::node::{Input, Outage};
-use crate::plan::{Fault, Phase, Planned, WAITING_INTERVAL};
-use crate::queue::{MS, Nanos, S};
+pub(crate) mod addresses;
+pub(crate) mod damage;
+pub(crate) mod founding;
+pub(crate) mod lulls;
+pub(crate) mod outages;
+pub(crate) mod plan;
+pub(crate) mod policies;
+pub(crate) mod releases;
+pub(crate) mod sequels;
+pub(crate) mod strays;
+pub(crate) mod thin_links;
+pub(crate) mod voters;
+pub(crate) mod wipes;
+
+use crate::faults::plan::{Fault, Phase, Planned, WAITING_INTERVAL};
 use crate::rng::Rng;
-use crate::setup::id_of;
 use crate::trace::Who;
+use crate::world::disk::{arm_crash, arm_failure};
+use crate::world::network::NOBODY;
+use crate::world::node::{Input, Outage};
+use crate::world::queue::{MS, Nanos, S};
+use crate::world::setup::id_of;
 use crate::world::{Event, Sequel, World};
 use quorate_raft::{
     EndQuorumEpochRequest, Epoch, Offset, OffsetAndEpoch, ReplicaKey, Request, VoteRequest,

@@ -1,8 +1,8 @@
 //! One seed from beginning to end.
 
 use crate::checkers::Violation;
+use crate::clients::program::Program;
 use crate::machines::{Chain, Latest, command};
-use crate::program::Program;
 use crate::scenario::Scenario;
 use crate::stats::Stats;
 use crate::subject::{Subject, Typed};

@@ -1,10 +1,10 @@
 //! What a seed decides before the run begins: the quorum, its timeouts, its network, its disks, its
 //! load, and what goes wrong. And how a run is made smaller than its seed has it.
 
+use crate::faults::plan::{Planned, plan};
 use crate::mutant::Mutant;
-use crate::plan::{Planned, plan};
-use crate::queue::{MS, Nanos, S, US};
 use crate::rng::Rng;
+use crate::world::queue::{MS, Nanos, S, US};
 use quorate_raft::{Founding, HandOver, NodeId, SlowDisk};
 use std::fmt;
 

@@ -2,9 +2,9 @@
 //! less time. What is left is what the failure needs, and can be read.
 
 use crate::checkers::Violation;
-use crate::queue::MS;
 use crate::run::run;
 use crate::scenario::{Cut, Scenario};
+use crate::world::queue::MS;
 use std::mem::discriminant;
 
 /// Runs that are tried at most: some seconds.

@@ -1,6 +1,6 @@
 //! Counts of what happened, to see that the seeds try what they should.
 
-use crate::queue::{Nanos, S};
+use crate::world::queue::{Nanos, S};
 use std::fmt;
 use std::ops::AddAssign;
 

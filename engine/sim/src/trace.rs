@@ -1,6 +1,6 @@
 //! The story of a run: always hashed, so that two runs of a seed can be compared; told on request.
 
-use crate::queue::{MS, Nanos, US};
+use crate::world::queue::{MS, Nanos, US};
 use std::fmt;
 
 /// Who did something.

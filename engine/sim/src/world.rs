@@ -5,27 +5,42 @@
 //! each other `messages.rs`, what their disks do `disk_io.rs`, what clients do `clients.rs`, what
 //! goes wrong `faults.rs`, and what has to become of it in the end `phases.rs`.
 
+pub(crate) mod clocks;
+pub(crate) mod disk;
+pub(crate) mod disk_io;
+pub(crate) mod lives;
+pub(crate) mod messages;
+pub(crate) mod network;
+pub(crate) mod node;
+pub(crate) mod phases;
+pub(crate) mod queue;
+pub(crate) mod service;
+pub(crate) mod setup;
+pub(crate) mod snapshots;
+pub(crate) mod turn;
+pub(crate) mod voter_sets;
+
 use crate::beginnings;
-use crate::change::Change;
 use crate::checkers::{
     Acknowledged, Committed, Contents, DurableLog, History, Kept, Keys, Leaders, Leaderships, OpId,
     Reads, States, Violation, Votes,
 };
-use crate::clocks::Clocks;
-use crate::key_clients::KeyClients;
+use crate::clients::change::Change;
+use crate::clients::key_clients::KeyClients;
+use crate::clients::program::Program;
+use crate::clients::workload::{Batches, Client, Idempotent, Pass, Reader};
+use crate::faults::plan::{Phase, Planned};
 use crate::mutant::Mutant;
-use crate::network::{ExchangeId, Network};
-use crate::node::{GroupStep, Input, Node};
-use crate::plan::{Phase, Planned};
-use crate::program::Program;
-use crate::queue::{MS, Nanos, Queue, S};
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
-use crate::setup::{Claim, first_voters, formatted_disk, id_of};
 use crate::stats::Stats;
 use crate::trace::Trace;
-use crate::voter_sets::VoterSets;
-use crate::workload::{Batches, Client, Idempotent, Pass, Reader};
+use crate::world::clocks::Clocks;
+use crate::world::network::{ExchangeId, Network};
+use crate::world::node::{GroupStep, Input, Node};
+use crate::world::queue::{MS, Nanos, Queue, S};
+use crate::world::setup::{Claim, first_voters, formatted_disk, id_of};
+use crate::world::voter_sets::VoterSets;
 use quorate_raft::{ReplicaKey, RequestFailure, Role};
 use std::collections::BTreeMap;
 
@@ -154,7 +169,7 @@ pub(crate) struct World {
     /// Requests of readers and of the operator so far.
     pub(crate) questions: u64,
     pub(crate) key_clients: KeyClients,
-    pub(crate) member: crate::member::GroupMember,
+    pub(crate) member: crate::clients::member::GroupMember,
     /// The newest batch that a client knows to be committed.
     pub(crate) newest_acknowledged: Option<OpId>,
     /// The leader is to hang when it has added this node to the voters.

@@ -3,11 +3,11 @@
 
 use super::site::Site;
 use crate::checkers::Violation;
-use crate::queue::{MS, S};
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
-use crate::setup::{Claim, empty_disk, id_of};
 use crate::trace::Trace;
+use crate::world::queue::{MS, S};
+use crate::world::setup::{Claim, empty_disk, id_of};
 
 /// The site checks that no commit gives up an earlier one. The quorum must go on in the end.
 pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Result<(), Violation> {

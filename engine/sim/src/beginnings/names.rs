@@ -2,11 +2,11 @@
 
 use super::site::Site;
 use crate::checkers::Violation;
-use crate::queue::{MS, S};
 use crate::rng::Rng;
 use crate::scenario::Scenario;
-use crate::setup::{Claim, empty_disk, endpoint, id_of};
 use crate::trace::Trace;
+use crate::world::queue::{MS, S};
+use crate::world::setup::{Claim, empty_disk, endpoint, id_of};
 use quorate_raft::hash_of_name;
 
 /// The ports of the copy are so much higher.

@@ -2,12 +2,12 @@
 
 use super::site::Site;
 use crate::checkers::Violation;
-use crate::queue::{MS, S};
+use crate::clients::workload::Batches;
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
-use crate::setup::{Claim, empty_disk, first_voters, log_dir, logged_voters, voter_ids};
 use crate::trace::Trace;
-use crate::workload::Batches;
+use crate::world::queue::{MS, S};
+use crate::world::setup::{Claim, empty_disk, first_voters, log_dir, logged_voters, voter_ids};
 use quorate_format::{BatchHeader, LoggedVoters, stamp};
 use quorate_raft::{Epoch, Gap, Offset, OffsetAndEpoch, Role, ms_until_after};
 use quorate_storage::sim_disk::SimDisk;

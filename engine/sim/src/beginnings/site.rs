@@ -1,15 +1,15 @@
 //! Some hosts and the network between them. `site_turn.rs` is what a running node does there.
 
 use crate::checkers::Violation;
-use crate::clocks::Clocks;
-use crate::disk::{arm_crash, cut_power, disarm};
-use crate::node::{Node, StartError};
-use crate::queue::{MS, Nanos, Queue, S};
+use crate::clients::workload::Batches;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
-use crate::setup::Claim;
 use crate::trace::Trace;
-use crate::workload::Batches;
+use crate::world::clocks::Clocks;
+use crate::world::disk::{arm_crash, cut_power, disarm};
+use crate::world::node::{Node, StartError};
+use crate::world::queue::{MS, Nanos, Queue, S};
+use crate::world::setup::Claim;
 use bytes::Bytes;
 use quorate_raft::{
     Introduction, NodeId, OffsetAndEpoch, Raft, Request, RequestFailure, RequestId, Response, Stamp,

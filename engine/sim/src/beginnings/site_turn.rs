@@ -2,9 +2,9 @@
 
 use super::site::{Asker, Site, Step};
 use crate::checkers::Violation;
-use crate::node::{Running, Task};
-use crate::queue::{MS, Nanos};
-use crate::setup::{Claim, log_dir};
+use crate::world::node::{Running, Task};
+use crate::world::queue::{MS, Nanos};
+use crate::world::setup::{Claim, log_dir};
 use bytes::Bytes;
 use quorate_raft::{
     Offset, OffsetAndEpoch, Peer, Raft, Request, RequestFailure, RequestId, RequestToken, Response,

@@ -7,7 +7,7 @@
 //! before one that stands in front of it was even sent.
 
 use super::{LogCopy, SameMap, Violation};
-use crate::queue::Nanos;
+use crate::world::queue::Nanos;
 use quorate_raft::Offset;
 
 /// When clients did and learnt what.

@@ -6,7 +6,7 @@
 
 use super::states::records_of;
 use super::{States, Violation};
-use crate::queue::{MS, Nanos};
+use crate::world::queue::{MS, Nanos};
 use quorate_raft::Offset;
 use std::collections::BTreeMap;
 

@@ -1,0 +1,380 @@
+//! The run with a state machine: programs propose and read on all nodes, agents speak over the
+//! faulty network, and states apply at their own pace.
+
+use crate::checkers::Violation;
+use crate::clients::program::{AgentInput, Embedded, Open, Program};
+use crate::faults::addresses::Reach;
+use crate::faults::plan::Phase;
+use crate::world::disk::disarm;
+use crate::world::network::Crossing;
+use crate::world::node::{Input, Running};
+use crate::world::queue::{MS, Nanos, S};
+use crate::world::setup::{id_of, origin};
+use crate::world::{Event, World};
+use quorate_format::BatchHeader;
+use quorate_replica::client_service::{Forward, Lane, Reply};
+use quorate_replica::member::Stage;
+use quorate_state::driver::{Agent, Limits, Report};
+use quorate_state::{Error, Pending};
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+/// Small ones, so that requests are split and leaders push back.
+const LIMITS: Limits = Limits {
+    frame_bytes_max: 2048,
+    unflushed_bytes_max: 8 * 1024,
+};
+/// This many of 1000 turns of a state come up to some seconds late.
+const STALLS_PER_MILLE: u64 = 1;
+
+fn result_of<T>(pending: &mut Pending<T>) -> Option<Result<T, Error>> {
+    match Pin::new(pending).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(result) => Some(result),
+        Poll::Pending => None,
+    }
+}
+
+fn at_node(node: usize) -> impl Fn(String) -> Violation {
+    move |text| Violation::State(format!("node {}: {text}", id_of(node)))
+}
+
+impl World {
+    fn program(&mut self) -> &mut Program {
+        self.program.as_mut().expect("the run has a state machine")
+    }
+
+    /// Gives a node that has just started its state and its agent.
+    pub(crate) fn embed(&mut self, node: usize) {
+        let (Some(program), Some(running)) = (&mut self.program, &mut self.nodes[node].running)
+        else {
+            return;
+        };
+        let (spec, progress) = (program.subject.spec(), program.subject.start(node));
+        let agent = Agent::new(
+            &mut running.member.replica,
+            spec,
+            LIMITS,
+            progress.clone(),
+            self.rng.next_u64(),
+        );
+        running.embedded = Some(Embedded {
+            agent,
+            progress,
+            orders: Default::default(),
+            senders: Default::default(),
+        });
+    }
+
+    /// The program of one node makes some calls.
+    pub(crate) fn call(&mut self) -> Result<(), Violation> {
+        let (node, pause) = (
+            self.rng.index(self.scenario.nodes()),
+            self.rng.below(50 * MS),
+        );
+        self.queue.push(self.now + pause, Event::Call);
+        if matches!(self.phase, Phase::Settling { .. }) || self.nodes[node].running.is_none() {
+            return self.take_results();
+        }
+        (0..self.rng.between(1, 3)).for_each(|_| self.propose(node));
+        let (kind, program) = (self.rng.below(4), self.program());
+        let known = program.subject.newest_applied();
+        let made = match kind {
+            0 => program
+                .calls
+                .ask(&[])
+                .map(|(call, open)| (call, Open::Request(known, open))),
+            1 => program
+                .subject
+                .read(&program.calls)
+                .map(|(call, open)| (call, Open::Read(known, open))),
+            _ => return self.take_results(),
+        };
+        let (call, open) = made.expect("there is no limit");
+        program.open.push(open);
+        self.give(node, Input::Agent(Box::new(AgentInput::Call(call))));
+        self.take_results()
+    }
+
+    pub(crate) fn propose(&mut self, node: usize) {
+        let Some(running) = &self.nodes[node].running else {
+            return;
+        };
+        let (epoch, now_ms) = (running.member.replica.raft().epoch(), self.wall_ms());
+        let program = self.program.as_mut().expect("the run has a state machine");
+        let mut proposal = program.subject.command(self.rng.next_u64());
+        proposal.only_in_epoch = self.rng.chance(100).then_some(epoch.0.cast_unsigned());
+        // Without faults it must get a result by itself, or the run does not settle.
+        proposal.timeout = Duration::from_millis(match self.phase {
+            Phase::Faults => self.rng.pick(&[5, 300, 3_000, 3_600_000, 3_600_000]),
+            _ => 3_600_000,
+        });
+        let time = program
+            .proposals
+            .on_proposed(node, proposal.only_in_epoch, now_ms);
+        let made = program.subject.propose(&program.calls, &proposal, time);
+        let (call, open) = made.unwrap_or_else(|error| panic!("a command is invalid: {error}"));
+        program.open.push(Open::Proposal(time, open));
+        self.give(node, Input::Agent(Box::new(AgentInput::Call(call))));
+    }
+
+    fn take_results(&mut self) -> Result<(), Violation> {
+        self.follow_reference()?;
+        for mut open in std::mem::take(&mut self.program().open) {
+            let done = match &mut open {
+                Open::Proposal(time, open) => result_of(open)
+                    .map(|result| self.on_outcome(*time, &result.map(|applied| applied.offset))),
+                Open::Read(known, open) => {
+                    result_of(open).map(|end| self.on_read(*known, end.ok()))
+                }
+                Open::Request(known, open) => result_of(open).map(|bytes| {
+                    let end = bytes.map(|bytes| bytes.try_into().expect("an offset"));
+                    self.on_read(*known, end.ok().map(u64::from_be_bytes))
+                }),
+            };
+            match done {
+                Some(checked) => checked.map_err(Violation::State)?,
+                None => self.program().open.push(open),
+            }
+        }
+        Ok(())
+    }
+
+    fn on_outcome(&mut self, time: i64, result: &Result<u64, Error>) -> Result<(), String> {
+        *match result {
+            Ok(_) => &mut self.stats.proposals,
+            Err(Error::Unknown(_)) => &mut self.stats.unknown_proposals,
+            Err(_) => &mut self.stats.refused_proposals,
+        } += 1;
+        self.stats.acknowledged = self.stats.proposals;
+        if let (Ok(_), Phase::Lull { since, first }) = (result, self.phase)
+            && time > crate::world::clocks::true_wall_ms(since)
+        {
+            self.newest_acknowledged = Some(first);
+        }
+        self.program().proposals.on_result(time, result)
+    }
+
+    fn on_read(&mut self, known: u64, end: Option<u64>) -> Result<(), String> {
+        self.stats.state_reads += u64::from(end.is_some());
+        match end.filter(|end| *end < known) {
+            Some(end) => Err(format!(
+                "a read saw the state at offset {end}, after a node had applied up to {known}"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    fn follow_reference(&mut self) -> Result<(), Violation> {
+        let Program {
+            subject,
+            proposals,
+            batches,
+            followed,
+            ..
+        } = self.program.as_mut().expect("the run has a state machine");
+        for entry in self.checkers.committed.log().from(*followed) {
+            let batch = &batches[&(entry.epoch, entry.base)];
+            let header = BatchHeader::parse(batch).expect("it was appended");
+            if !entry.is_control {
+                let (offset, epoch) = (entry.base.0.cast_unsigned(), entry.epoch.0.cast_unsigned());
+                proposals
+                    .on_committed(header.max_timestamp, offset, epoch)
+                    .map_err(Violation::State)?;
+            }
+            subject.follow(&header, batch).map_err(Violation::State)?;
+            *followed = entry.end;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn take_agent_input(
+        &mut self,
+        node: usize,
+        running: &mut Running,
+        input: AgentInput,
+    ) {
+        // A stray has no agent.
+        let Some(Embedded { agent, senders, .. }) = &mut running.embedded else {
+            return;
+        };
+        let (now, replica) = (
+            self.nodes[node].clocks(self.now),
+            &mut running.member.replica,
+        );
+        match input {
+            AgentInput::Call(call) => agent.on_call(now, replica, call),
+            AgentInput::Request(sender, request) => {
+                self.questions += 1;
+                senders.insert(self.questions, sender);
+                let origin = origin(self.questions, request.api(), 0, now);
+                agent.on_request(now, replica, (Lane::Controllers, origin), request, true);
+            }
+            AgentInput::Response(id, response) => agent.on_response(now, replica, id, response),
+            AgentInput::Reports(all) => all
+                .into_iter()
+                .for_each(|one| agent.on_report(now, replica, one)),
+        }
+    }
+
+    /// The agent's part of a turn.
+    pub(crate) fn turn_agent(
+        &mut self,
+        node: usize,
+        running: &mut Running,
+    ) -> Result<(), Violation> {
+        let Some(Embedded {
+            agent,
+            orders,
+            senders,
+            ..
+        }) = &mut running.embedded
+        else {
+            return Ok(());
+        };
+        let is_leaving = running.member.stage() != Stage::Running;
+        agent.turn(
+            self.nodes[node].clocks(self.now),
+            &mut running.member.replica,
+            is_leaving,
+        );
+        if let Some(reason) = agent.closed() {
+            return Err(at_node(node)(reason.to_owned()));
+        }
+        if orders.is_empty() && !agent.out.orders.is_empty() {
+            let stalls = self.phase == Phase::Faults && self.rng.chance(STALLS_PER_MILLE);
+            let delay = if stalls {
+                self.rng.below(2 * S)
+            } else {
+                self.scenario.turn.next(&mut self.rng)
+            };
+            self.queue
+                .push(self.now + delay, Event::Apply(node, self.nodes[node].life));
+        }
+        orders.extend(agent.out.orders.drain(..));
+        agent
+            .out
+            .forwards
+            .drain(..)
+            .for_each(|(forward, _)| self.forward(node, forward));
+        for answer in agent.out.answers.drain(..) {
+            let (to, life, id) = senders
+                .remove(&answer.origin.connection.number())
+                .expect("a request has one response");
+            let Reply::Response(response) = answer.reply else {
+                unreachable!("an agent responds")
+            };
+            match self.network.cross_back(self.now, node, to) {
+                Crossing::Arrives(at) => {
+                    self.arrive(at, (to, life), AgentInput::Response(id, Some(response)))
+                }
+                Crossing::Breaks(at) => self.arrive(at, (to, life), AgentInput::Response(id, None)),
+                Crossing::Vanishes => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn arrive(&mut self, at: Nanos, (node, life): (usize, u64), input: AgentInput) {
+        self.queue.push(
+            at,
+            Event::Arrives {
+                node,
+                life: Some(life),
+                input: Input::Agent(Box::new(input)),
+            },
+        );
+    }
+
+    fn forward(&mut self, node: usize, forward: Forward) {
+        let (to, life, id) = (
+            self.place_of(&forward.leader.endpoint),
+            self.nodes[node].life,
+            forward.id,
+        );
+        let is_there = self.reach(to, &forward.leader.endpoint) == Reach::Node
+            && self.nodes[to].running.is_some()
+            && self.nodes[to].refuses_until <= self.now;
+        match self.network.cross(self.now, node, to) {
+            Crossing::Arrives(at) if is_there => {
+                let last = self.program().arrivals.entry((node, to)).or_default();
+                *last = at.max(*last + 1);
+                // A copy stands for a request on a connection that its sender has given up.
+                for at in [Some(*last), self.network.copy_of_session(at)]
+                    .into_iter()
+                    .flatten()
+                {
+                    self.arrive(
+                        at,
+                        (to, self.nodes[to].life),
+                        AgentInput::Request((node, life, id), forward.request.clone()),
+                    );
+                }
+            }
+            Crossing::Arrives(at) | Crossing::Breaks(at) => {
+                self.arrive(at, (node, life), AgentInput::Response(id, None))
+            }
+            Crossing::Vanishes => {}
+        }
+    }
+
+    /// The state of a node takes the orders that wait.
+    pub(crate) fn run_state(&mut self, node: usize, life: u64) -> Result<(), Violation> {
+        self.follow_reference()?;
+        let place = &mut self.nodes[node];
+        let running = place.running.as_mut().filter(|_| place.life == life);
+        let Some(embedded) = running.and_then(|running| running.embedded.as_mut()) else {
+            return Ok(());
+        };
+        let (subject, mut reports) = (
+            &mut self.program.as_mut().expect("it has a state").subject,
+            Vec::new(),
+        );
+        for order in embedded.orders.drain(..) {
+            // A disk that fails in the middle of a restore would look like a fault of the state.
+            let image = order.is_load().then(|| place.disk.duplicate());
+            image.iter().for_each(|image| {
+                image.revive();
+                disarm(image);
+            });
+            let report = subject
+                .carry_out(node, order, image.as_ref().unwrap_or(&place.disk))
+                .map_err(at_node(node))?;
+            self.stats.state_restores += u64::from(matches!(report, Some(Report::Loaded(_))));
+            reports.extend(report);
+        }
+        if !reports.is_empty() {
+            self.give(node, Input::Agent(Box::new(AgentInput::Reports(reports))));
+        }
+        Ok(())
+    }
+
+    /// Whether all proposals have their results, and all states have the whole log.
+    pub(crate) fn are_states_settled(&self) -> bool {
+        let Some(program) = &self.program else {
+            return true;
+        };
+        let end = self.checkers.committed.log().end().0.cast_unsigned();
+        let mut all = self
+            .own_nodes()
+            .iter()
+            .flat_map(|node| &node.running)
+            .flat_map(|running| &running.embedded);
+        !program
+            .open
+            .iter()
+            .any(|open| matches!(open, Open::Proposal(..)))
+            && all.all(|one| one.progress.status().applied == end)
+    }
+
+    pub(crate) fn check_final_states(&mut self) -> Result<(), Violation> {
+        self.take_results()?;
+        let end = self.checkers.committed.log().end();
+        (0..self.scenario.nodes()).try_for_each(|node| {
+            self.program()
+                .subject
+                .check_final(node, end)
+                .map_err(at_node(node))
+        })
+    }
+}

@@ -1,0 +1,144 @@
+//! The changes that the operator can ask for, as requests and responses of the client service.
+
+use crate::world::setup::TOPIC;
+use quorate_format::{Cleanup, CleanupPolicy};
+use quorate_raft::{NodeId, ReplicaKey};
+use quorate_wire::add_raft_voter::AddRaftVoterRequest;
+use quorate_wire::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, ReassignedPartition, ReassignedTopic,
+};
+use quorate_wire::describe_configs::TOPIC_RESOURCE;
+use quorate_wire::incremental_alter_configs::{
+    AlteredConfig, AlteredResource, IncrementalAlterConfigsRequest,
+};
+use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
+use quorate_wire::update_features::{FeatureUpdate, UpdateFeaturesRequest};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse, KRAFT_VERSION_FEATURE};
+
+/// How long the leader may hold a request that has a timeout.
+const TIMEOUT_MS: i32 = 2_000;
+
+/// A change that the operator asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    /// Moves the voters into the log.
+    Upgrade,
+    Add(ReplicaKey),
+    Remove(ReplicaKey),
+    Reassign(Vec<NodeId>),
+    Cancel,
+    Policy(CleanupPolicy),
+    /// Switches conditions on, perhaps together with compaction.
+    Conditions {
+        compacts: bool,
+    },
+}
+
+impl Change {
+    pub(crate) fn changes_voters(&self) -> bool {
+        !matches!(self, Self::Policy(_) | Self::Conditions { .. })
+    }
+
+    pub(crate) fn request(&self) -> (ApiKey, ApiRequest) {
+        match self {
+            Self::Upgrade => {
+                let update = FeatureUpdate {
+                    feature: KRAFT_VERSION_FEATURE.to_owned(),
+                    max_version_level: 1,
+                    ..Default::default()
+                };
+                let request = UpdateFeaturesRequest {
+                    timeout_ms: TIMEOUT_MS,
+                    feature_updates: vec![update],
+                    ..Default::default()
+                };
+                (ApiKey::UpdateFeatures, request.into())
+            }
+            Self::Add(key) => {
+                let request = AddRaftVoterRequest {
+                    timeout_ms: TIMEOUT_MS,
+                    voter_id: key.id,
+                    voter_directory_id: key.directory_id,
+                    ..Default::default()
+                };
+                (ApiKey::AddRaftVoter, request.into())
+            }
+            Self::Remove(key) => {
+                let request = RemoveRaftVoterRequest {
+                    voter_id: key.id,
+                    voter_directory_id: key.directory_id,
+                    ..Default::default()
+                };
+                (ApiKey::RemoveRaftVoter, request.into())
+            }
+            Self::Reassign(target) => reassignment(Some(target.clone())),
+            Self::Cancel => reassignment(None),
+            Self::Policy(policy) => {
+                let off =
+                    (policy.cleanup == Cleanup::Delete).then(|| ("conditions", "off".to_owned()));
+                settings(policy.settings().into_iter().chain(off))
+            }
+            Self::Conditions { compacts } => {
+                let policy = compacts.then(|| ("cleanup.policy", "compact".to_owned()));
+                settings([("conditions", "on".to_owned())].into_iter().chain(policy))
+            }
+        }
+    }
+}
+
+fn settings(all: impl Iterator<Item = (&'static str, String)>) -> (ApiKey, ApiRequest) {
+    let config = |(name, value): (&str, String)| AlteredConfig {
+        name: name.to_owned(),
+        value: Some(value),
+        ..Default::default()
+    };
+    let resource = AlteredResource {
+        resource_type: TOPIC_RESOURCE,
+        resource_name: TOPIC.to_owned(),
+        configs: all.map(config).collect(),
+    };
+    let request = IncrementalAlterConfigsRequest {
+        sender: Vec::new(),
+        resources: vec![resource],
+        validate_only: false,
+    };
+    (ApiKey::IncrementalAlterConfigs, request.into())
+}
+
+fn reassignment(replicas: Option<Vec<NodeId>>) -> (ApiKey, ApiRequest) {
+    let partition = ReassignedPartition {
+        partition_index: 0,
+        replicas,
+    };
+    let topic = ReassignedTopic {
+        name: TOPIC.to_owned(),
+        partitions: vec![partition],
+    };
+    let request = AlterPartitionReassignmentsRequest {
+        timeout_ms: TIMEOUT_MS,
+        topics: vec![topic],
+        ..Default::default()
+    };
+    (ApiKey::AlterPartitionReassignments, request.into())
+}
+
+/// Why the leader refused a change. `None`: it is done.
+pub(crate) fn refusal_in(response: &ApiResponse) -> Option<&str> {
+    let (error, message) = match response {
+        ApiResponse::UpdateFeatures(all) => (all.error_code, &all.error_message),
+        ApiResponse::AddRaftVoter(all) => (all.error_code, &all.error_message),
+        ApiResponse::RemoveRaftVoter(all) => (all.error_code, &all.error_message),
+        ApiResponse::AlterPartitionReassignments(all) if !all.error_code.is_none() => {
+            (all.error_code, &all.error_message)
+        }
+        ApiResponse::AlterPartitionReassignments(all) => {
+            let partition = &all.responses[0].partitions[0];
+            (partition.error_code, &partition.error_message)
+        }
+        ApiResponse::IncrementalAlterConfigs(all) => {
+            (all.responses[0].error_code, &all.responses[0].error_message)
+        }
+        response => unreachable!("never asked for: {response:?}"),
+    };
+    (!error.is_none()).then(|| message.as_deref().unwrap_or_default())
+}

@@ -1,0 +1,134 @@
+//! Idempotent producers that send blindly: up to five batches under way, in an order that the
+//! network does not keep, and all of them again, to whomever, whenever one is refused or no
+//! response comes. Each must be in the log once, in the order in which they were made.
+
+use crate::checkers::OpId;
+use crate::clients::workload::Idempotent;
+use crate::clients::workload::{Pace, Told};
+use crate::mutant::Mutant;
+use crate::world::node::Input;
+use crate::world::queue::{MS, Nanos};
+use crate::world::{Event, World};
+use quorate_storage::{BATCHES_KEPT, sequence_after};
+use std::collections::VecDeque;
+
+/// How long it waits for responses before it sends everything again.
+const PATIENCE: Nanos = 300 * MS;
+/// Of 1000 times that it sends, those when the network changes the order.
+const SHUFFLED_PER_MILLE: u64 = 50;
+/// Before it sends again what was refused.
+const RETRY: (Nanos, Nanos) = (2 * MS, 100 * MS);
+
+impl World {
+    pub(crate) fn begin_idempotent(&mut self) {
+        for index in 0..self.scenario.idempotent_clients {
+            let wakes_at = self.rng.between(MS, 500 * MS);
+            let target = self.rng.index(self.scenario.nodes());
+            self.idempotent.push(Idempotent {
+                target,
+                producer_id: 7_000 + i64::try_from(index).unwrap_or(0),
+                producer_epoch: 0,
+                next_sequence: 0,
+                under_way: VecDeque::new(),
+                asked_at: 0,
+                is_waking: true,
+                pace: Pace::new(self.pace_of_all(), wakes_at),
+                is_done: false,
+            });
+            let client = self.clients.len() + index;
+            self.queue.push(wakes_at, Event::Client(client));
+        }
+    }
+
+    fn wake_idempotent(&mut self, index: usize, after: Nanos) {
+        if !std::mem::replace(&mut self.idempotent[index].is_waking, true) {
+            let client = self.clients.len() + index;
+            self.queue.push(self.now + after, Event::Client(client));
+        }
+    }
+
+    pub(crate) fn sweep_idempotent(&mut self) {
+        for index in 0..self.idempotent.len() {
+            let producer = &self.idempotent[index];
+            if !producer.is_at_rest() && self.now >= producer.asked_at + PATIENCE {
+                self.wake_idempotent(index, 0);
+            }
+        }
+    }
+
+    pub(crate) fn on_idempotent_timer(&mut self, index: usize) {
+        self.idempotent[index].is_waking = false;
+        self.idempotent[index].asked_at = self.now;
+        let begins_anew = self.rng.chance(20);
+        let fresh = self.rng.index(BATCHES_KEPT) + 1;
+        let producer = &mut self.idempotent[index];
+        if begins_anew && producer.under_way.is_empty() {
+            producer.producer_epoch += 1;
+            producer.next_sequence = 0;
+        }
+        if !producer.is_done {
+            for _ in producer.under_way.len()..fresh {
+                self.make_numbered(index);
+            }
+        }
+        let mut batches: Vec<_> = self.idempotent[index].under_way.iter().cloned().collect();
+        if self.rng.chance(SHUFFLED_PER_MILLE) && !batches.is_empty() {
+            let first = self.rng.index(batches.len());
+            batches.rotate_left(first);
+        }
+        let node = self.idempotent[index].target;
+        for produced in batches {
+            if self.nodes[node].running.is_some() {
+                self.give(node, Input::Produce(produced));
+            } else {
+                self.tell_idempotent(index, produced.op, Told::NotLeader(None));
+            }
+        }
+    }
+
+    fn make_numbered(&mut self, index: usize) {
+        let client = self.clients.len() + index;
+        let timestamp = self.wall_ms();
+        let producer = &mut self.idempotent[index];
+        let numbers = (
+            producer.producer_id,
+            producer.producer_epoch,
+            producer.next_sequence,
+        );
+        let produced = match self.scenario.mutant {
+            // As if the leader did not look at the numbers.
+            Some(Mutant::SequencesIgnored) => self.batches.next(client, timestamp),
+            _ => self.batches.next_numbered(client, timestamp, numbers),
+        };
+        let count = i32::try_from(produced.records).expect("few records");
+        producer.next_sequence = sequence_after(producer.next_sequence, count);
+        let acknowledged = &mut self.checkers.acknowledged;
+        acknowledged.on_sent_in_order(produced.op, produced.content, client);
+        let states = &mut self.checkers.states;
+        states.on_sent(produced.content, &produced.batch);
+        self.checkers.history.on_sent(self.now, produced.content);
+        producer.under_way.push_back(produced);
+    }
+
+    pub(crate) fn tell_idempotent(&mut self, index: usize, op: OpId, told: Told) {
+        let under_way = &mut self.idempotent[index].under_way;
+        let Some(place) = under_way.iter().position(|produced| produced.op == op) else {
+            return;
+        };
+        match told {
+            Told::Committed => {
+                under_way.remove(place);
+                if self.idempotent[index].is_at_rest() {
+                    let pause = self.idempotent[index].pace.next(self.now, &mut self.rng);
+                    self.wake_idempotent(index, pause);
+                }
+                return;
+            }
+            Told::Again => {}
+            Told::Unknown => self.idempotent[index].target = self.next_target(None),
+            Told::NotLeader(leader) => self.idempotent[index].target = self.next_target(leader),
+        }
+        let pause = self.rng.between(RETRY.0, RETRY.1);
+        self.wake_idempotent(index, pause);
+    }
+}

@@ -1,0 +1,237 @@
+//! Takes the requests of the clients in `key_clients.rs` to a node, and checks the responses.
+
+use crate::checkers::{KeyAt, Keys, Violation};
+use crate::clients::change::Change;
+use crate::clients::key_clients::{KeyRequest, KeyWrite, WRITERS};
+use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
+use crate::mutant::Mutant;
+use crate::world::World;
+use crate::world::node::Running;
+use crate::world::queue::S;
+use crate::world::setup::{TOPIC, id_of, origin};
+use bytes::Bytes;
+use quorate_format::{Cleanup, FailedCondition};
+use quorate_raft::{ErrorCode, Offset};
+use quorate_replica::client_service::Lane;
+use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
+use quorate_wire::produce::ProducePartitionResponse;
+use quorate_wire::{ApiRequest, ApiResponse};
+
+/// Their connections, one for each request.
+pub(crate) const KEY_CLIENTS: Lane = Lane::Loop(2);
+
+/// Other producers have lower ids.
+const FIRST_PRODUCER_ID: i64 = 1 << 30;
+
+impl World {
+    /// The operator switches conditions on, in some runs late, and again after `delete`.
+    pub(crate) fn ask_for_conditions(&mut self) {
+        let Some(leader) = self.leader().map(|leader| &self.nodes[leader]) else {
+            return;
+        };
+        let running = leader.running.as_ref().expect("it leads");
+        let replica = &running.member.replica;
+        let deletes = replica.cleanup_policy().cleanup == Cleanup::Delete;
+        let is_due = self.now >= self.scenario.seed % 5 * 10 * S && replica.key_report().is_none();
+        let may_ask = leader.older_release.is_none()
+            && running.changes.is_empty()
+            && !self.are_clients_done();
+        if is_due && may_ask && self.rng.chance(if deletes { 8 } else { 200 }) {
+            self.ask(Change::Conditions { compacts: deletes });
+        }
+    }
+
+    fn are_clients_done(&self) -> bool {
+        self.clients.iter().all(|client| client.is_done)
+    }
+
+    /// One of the clients sends a request to this node.
+    pub(crate) fn step_keys(&mut self, node: usize, running: &mut Running) {
+        if self.are_clients_done() || running.member.replica.key_report().is_none() {
+            return;
+        }
+        let (request, version, awaited): (ApiRequest, _, _) =
+            match self.key_clients.seen.filter(|_| self.rng.chance(600)) {
+                Some(seen) => {
+                    let (batch, awaited) = self.next_key_write(seen);
+                    (produce_request(batch), PRODUCE_VERSION, awaited)
+                }
+                None => {
+                    let key = self.batches.some_key();
+                    let request = GetKeyRequest {
+                        topic: TOPIC.to_owned(),
+                        key: Some(key.to_vec().into()),
+                    };
+                    (
+                        request.into(),
+                        0,
+                        Some(KeyRequest::Get(key, self.checkers.committed.log().end())),
+                    )
+                }
+            };
+        self.questions += 1;
+        self.key_clients
+            .requests
+            .extend(awaited.map(|awaited| (self.questions, awaited)));
+        let now = self.nodes[node].clocks(self.now);
+        let origin = origin(self.questions, request.api(), version, now);
+        running
+            .member
+            .on_client_request(now, KEY_CLIENTS, origin, request);
+    }
+
+    fn next_key_write(&mut self, expected: KeyAt) -> (Bytes, Option<KeyRequest>) {
+        let number = self.rng.index(WRITERS);
+        let writer = &mut self.key_clients.writers[number];
+        if let Some(late) = writer.finished.as_ref().filter(|_| self.rng.chance(250)) {
+            return (late.produced.batch.clone(), None);
+        }
+        if writer.open.is_none() {
+            writer.epoch += 1;
+            let producer = (FIRST_PRODUCER_ID + number as i64, writer.epoch);
+            let is_checked = self.scenario.mutant != Some(Mutant::ConditionsIgnored);
+            let produced = self.batches.next_conditional(
+                self.nobody(),
+                self.wall_ms(),
+                producer,
+                expected,
+                is_checked,
+            );
+            self.on_sent(&produced);
+            self.checkers.keys.on_sent(produced.content, expected);
+            let since = self.checkers.committed.log().end();
+            self.key_clients.writers[number].open = Some(KeyWrite {
+                produced,
+                expected,
+                since,
+            });
+        }
+        let writer = &self.key_clients.writers[number];
+        let batch = writer
+            .open
+            .as_ref()
+            .expect("it was made")
+            .produced
+            .batch
+            .clone();
+        (
+            batch,
+            self.rng
+                .chance(700)
+                .then_some(KeyRequest::Write(number, writer.epoch)),
+        )
+    }
+
+    pub(crate) fn on_key_response(
+        &mut self,
+        node: usize,
+        number: u64,
+        response: ApiResponse,
+    ) -> Result<(), Violation> {
+        self.checkers.states.follow(self.checkers.committed.log());
+        match (self.key_clients.requests.remove(&number), response) {
+            (Some(KeyRequest::Get(key, since)), ApiResponse::GetKey(found))
+                if found.error_code.is_none() =>
+            {
+                self.on_key_read(key, since, &found)
+            }
+            (Some(KeyRequest::Write(writer, epoch)), ApiResponse::Produce(response))
+                if self.key_clients.writers[writer].epoch == epoch =>
+            {
+                self.on_key_written(node, writer, &response.responses[0].partition_responses[0])
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn on_key_read(
+        &mut self,
+        key: [u8; 8],
+        since: Offset,
+        response: &GetKeyResponse,
+    ) -> Result<(), Violation> {
+        self.stats.key_reads += 1;
+        let found = response.value.as_ref().map(|_| response.offset);
+        // The range is empty unless the end of the response lies within the request.
+        let (from, to) = (
+            since.max(response.end),
+            response.end.min(self.checkers.committed.log().end()),
+        );
+        if !self
+            .checkers
+            .states
+            .has_value(response.offset, response.value.as_deref())
+        {
+            return Err(Violation::WrongKey { found, from, to });
+        }
+        self.see_key((key, found), from, to)
+    }
+
+    fn on_key_written(
+        &mut self,
+        node: usize,
+        number: usize,
+        response: &ProducePartitionResponse,
+    ) -> Result<(), Violation> {
+        let Some(KeyWrite {
+            produced,
+            expected,
+            since,
+        }) = self.key_clients.writers[number].open.clone()
+        else {
+            return Ok(());
+        };
+        let (committed, acknowledged) = (
+            self.checkers.committed.log(),
+            &mut self.checkers.acknowledged,
+        );
+        let failed = response
+            .error_message
+            .as_deref()
+            .and_then(FailedCondition::from_message);
+        match (response.error_code, failed) {
+            (ErrorCode::NONE, _) => {
+                self.stats.conditions_met += 1;
+                acknowledged.on_acknowledged(
+                    produced.op,
+                    produced.content,
+                    response.base_offset,
+                    committed,
+                )?;
+            }
+            (ErrorCode::OFFSET_OUT_OF_RANGE, Some(failed)) if failed.actual != expected.1 => {
+                self.stats.conditions_failed += 1;
+                acknowledged.on_refused(produced.op, produced.content);
+                self.see_key((expected.0, failed.actual), since, committed.end())?;
+            }
+            // Conditions were switched off. An earlier attempt may be in the log.
+            (ErrorCode::POLICY_VIOLATION, _) => {}
+            (
+                ErrorCode::NOT_LEADER_OR_FOLLOWER
+                | ErrorCode::REQUEST_TIMED_OUT
+                | ErrorCode::NOT_ENOUGH_REPLICAS
+                | ErrorCode::KAFKA_STORAGE_ERROR,
+                _,
+            ) => return Ok(()),
+            (error, _) => {
+                return Err(Violation::WronglyRefused {
+                    node: id_of(node),
+                    error,
+                });
+            }
+        }
+        let writer = &mut self.key_clients.writers[number];
+        writer.finished = writer.open.take();
+        Ok(())
+    }
+
+    fn see_key(&mut self, state: KeyAt, from: Offset, to: Offset) -> Result<(), Violation> {
+        self.key_clients.seen = Some(state);
+        Keys::check(
+            state,
+            from..=to,
+            &self.checkers.states,
+            self.checkers.kept.removable(),
+        )
+    }
+}

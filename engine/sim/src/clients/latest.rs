@@ -1,0 +1,88 @@
+//! A client that asks for the latest offset with ListOffsets. It asks every node that claims to
+//! lead, so a replaced leader gets requests for as long as it believes in its leadership.
+
+use crate::checkers::Violation;
+use crate::world::World;
+use crate::world::node::{Input, Running};
+use crate::world::service::CONSUMERS;
+use crate::world::setup::{TOPIC, id_of, origin};
+use quorate_raft::{ErrorCode, Role};
+use quorate_wire::list_offsets::{
+    LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse,
+    ListOffsetsTopic,
+};
+
+/// Of 1000 sweeps, those with a request to the newest leader, and to a node that does not lead.
+const LEADER_PER_MILLE: u64 = 300;
+const OTHER_PER_MILLE: u64 = 10;
+
+const VERSION: i16 = 9;
+
+impl World {
+    /// Sends the requests of one sweep.
+    pub(crate) fn ask_for_latest(&mut self) {
+        let newest = self.leader();
+        for node in 0..self.scenario.nodes() {
+            let Some(running) = &mut self.nodes[node].running else {
+                continue;
+            };
+            let per_mille = match running.member.replica.raft().role() {
+                Role::Leader if newest == Some(node) => LEADER_PER_MILLE,
+                Role::Leader => 1000,
+                _ => OTHER_PER_MILLE,
+            };
+            if self.rng.chance(per_mille) {
+                self.questions += 1;
+                let (question, known) = (self.questions, self.checkers.reads.known());
+                running.latest.insert(question, known);
+                self.give(node, Input::Latest(question));
+            }
+        }
+    }
+
+    /// A node takes such a request.
+    pub(crate) fn list_latest(&mut self, node: usize, running: &mut Running, question: u64) {
+        let partition = ListOffsetsPartition {
+            timestamp: LATEST_TIMESTAMP,
+            ..Default::default()
+        };
+        let topic = ListOffsetsTopic {
+            name: TOPIC.to_owned(),
+            partitions: vec![partition],
+        };
+        let request = ListOffsetsRequest {
+            replica_id: -1,
+            topics: vec![topic],
+            ..Default::default()
+        };
+        let now = self.nodes[node].clocks(self.now);
+        let origin = origin(question, quorate_wire::ApiKey::ListOffsets, VERSION, now);
+        let member = &mut running.member;
+        member.on_client_request(now, CONSUMERS, origin, request.into());
+    }
+
+    pub(crate) fn on_latest_response(
+        &mut self,
+        node: usize,
+        running: &mut Running,
+        question: u64,
+        response: &ListOffsetsResponse,
+    ) -> Result<(), Violation> {
+        let known = running.latest.remove(&question);
+        let known = known.expect("a request has one response");
+        let (listed, id) = (&response.topics[0].partitions[0], id_of(node));
+        match listed.error_code {
+            ErrorCode::NONE => {}
+            ErrorCode::NOT_LEADER_OR_FOLLOWER
+            | ErrorCode::OFFSET_NOT_AVAILABLE
+            | ErrorCode::REQUEST_TIMED_OUT => return Ok(()),
+            error => return Err(Violation::WronglyRefused { node: id, error }),
+        }
+        let (what, end) = ("reports the latest offset {a}", listed.offset);
+        self.trace
+            .note(self.now, node, what, end.0.unsigned_abs(), 0);
+        self.stats.latest_offsets += 1;
+        let committed = self.checkers.committed.log();
+        self.checkers.reads.on_latest(id, known, end, committed)
+    }
+}

@@ -1,0 +1,122 @@
+//! A consumer that joins a group, commits, and leaves it again, while an outsider tries to delete
+//! the group. Once it has its assignment, no leader may forget it.
+//!
+//! Each life of the consumer has a group of its own, so a lost response causes no rebalance.
+
+use crate::world::setup::TOPIC;
+use bytes::Bytes;
+use quorate_raft::{Epoch, Offset};
+use quorate_wire::ApiRequest;
+use quorate_wire::delete_groups::DeleteGroupsRequest;
+use quorate_wire::heartbeat::HeartbeatRequest;
+use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupRequest};
+use quorate_wire::leave_group::LeaveGroupRequest;
+use quorate_wire::offset_commit::{OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic};
+use quorate_wire::sync_group::{MemberAssignment, SyncGroupRequest};
+
+/// Only a long jump of a clock lets such a session end.
+const SESSION_MS: i32 = 1_800_000;
+
+/// Requests of one life of the consumer.
+const LIFE_REQUESTS: u64 = 48;
+
+/// The consumer.
+#[derive(Debug, Default)]
+pub(crate) struct GroupMember {
+    /// Counts its requests. Only the response to the last one matters.
+    pub(crate) requests: u64,
+    group: String,
+    /// Its id and generation.
+    pub(crate) joined: Option<(String, i32)>,
+    /// The epoch of the leader that gave it its assignment.
+    pub(crate) assigned_in: Option<Epoch>,
+}
+
+impl GroupMember {
+    /// A monotonic clock jumps ahead. If that may end the session, the next life begins.
+    pub(crate) fn on_clock_jump(&mut self, ms: i64) {
+        if ms > i64::from(SESSION_MS) / 100 {
+            self.requests += 1;
+            (self.joined, self.assigned_in) = (None, None);
+        }
+    }
+
+    pub(crate) fn next_request(&mut self, position: Offset) -> ApiRequest {
+        self.requests += 1;
+        let Some((member_id, generation_id)) = self.joined.clone() else {
+            self.group = format!("member-{}", self.requests);
+            return self.join();
+        };
+        let group_id = self.group.clone();
+        if self.requests.is_multiple_of(LIFE_REQUESTS) {
+            (self.joined, self.assigned_in) = (None, None);
+            return LeaveGroupRequest {
+                group_id,
+                member_id,
+                ..Default::default()
+            }
+            .into();
+        }
+        if self.assigned_in.is_none() {
+            let assignments = vec![MemberAssignment {
+                member_id: member_id.clone(),
+                assignment: Some(Bytes::from_static(b"all")),
+            }];
+            return SyncGroupRequest {
+                group_id,
+                generation_id,
+                member_id,
+                assignments,
+                ..Default::default()
+            }
+            .into();
+        }
+        match self.requests % 3 {
+            0 => HeartbeatRequest {
+                group_id,
+                generation_id,
+                member_id,
+                ..Default::default()
+            }
+            .into(),
+            1 => DeleteGroupsRequest {
+                groups_names: vec![group_id],
+            }
+            .into(),
+            _ => commit(group_id, (member_id, generation_id), position),
+        }
+    }
+
+    fn join(&self) -> ApiRequest {
+        JoinGroupRequest {
+            group_id: self.group.clone(),
+            session_timeout_ms: SESSION_MS,
+            rebalance_timeout_ms: SESSION_MS,
+            protocol_type: "consumer".to_owned(),
+            protocols: vec![JoinGroupProtocol {
+                name: "range".to_owned(),
+                metadata: Some(Bytes::new()),
+            }],
+            ..Default::default()
+        }
+        .into()
+    }
+}
+
+fn commit(group_id: String, (member_id, generation): (String, i32), offset: Offset) -> ApiRequest {
+    let partition = OffsetCommitPartition {
+        committed_offset: offset,
+        ..Default::default()
+    };
+    OffsetCommitRequest {
+        group_id,
+        generation_id_or_member_epoch: generation,
+        member_id,
+        topics: vec![OffsetCommitTopic {
+            name: TOPIC.to_owned(),
+            partitions: vec![partition],
+        }],
+        ..Default::default()
+    }
+    .into()
+}

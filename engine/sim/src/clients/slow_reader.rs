@@ -1,0 +1,77 @@
+//! A slow reader of a compacted log. It reads the beginning of the log, stalls, and then hurries to
+//! the end. There its map is checked, and it begins again.
+
+use crate::checkers::{ReaderMap, Violation};
+use crate::clients::workload::Pass;
+use crate::world::World;
+use crate::world::queue::{MS, Nanos, S};
+use quorate_format::batches;
+use quorate_raft::Offset;
+
+/// Index of the slow reader among the readers.
+pub(crate) const SLOW_READER: usize = 0;
+
+/// Bytes of a Fetch after the stall.
+const HURRIED_BYTES: i32 = 64 * 1024;
+
+impl World {
+    /// The slow reader forgets its map and begins at `start`.
+    pub(crate) fn begin_pass(&mut self, start: Offset) {
+        self.readers[SLOW_READER].position = start;
+        self.pass = self.checkers.kept.is_compacted().then(|| Pass {
+            map: ReaderMap::new(start),
+            before_stall: self.rng.between(1, 12),
+            must_reach: Offset(0),
+        });
+    }
+
+    /// Bytes that the slow reader asks for, if it hurries.
+    pub(crate) fn hurried_bytes(&self, reader: usize) -> Option<i32> {
+        let pass = self.pass.as_ref().filter(|_| reader == SLOW_READER)?;
+        (pass.before_stall == 0).then_some(HURRIED_BYTES)
+    }
+
+    /// The slow reader applies the records from `from` to `end`. Returns its pause.
+    pub(crate) fn apply(&mut self, from: Offset, end: Offset, records: &[u8]) -> Option<Nanos> {
+        let pass = self.pass.as_mut()?;
+        let asked_at = self.readers[SLOW_READER].asked_at?;
+        let mut offsets = 0;
+        for (header, range) in batches(records).map_while(Result::ok) {
+            offsets += i64::from(header.count);
+            if !header.is_control() {
+                pass.map.on_batch(asked_at, from, &records[range]);
+            }
+        }
+        if offsets != end.0 - from.0 {
+            pass.must_reach = self.checkers.committed.log().end();
+        }
+        let stalls = pass.before_stall == 1;
+        pass.before_stall = pass.before_stall.saturating_sub(1);
+        let longest = self.scenario.tombstones_ms.unsigned_abs() * MS;
+        Some(match stalls {
+            true => self.rng.below(longest.clamp(S, 5 * S)),
+            false => self.rng.between(MS, 20 * MS),
+        })
+    }
+
+    /// A response says that the log ends at `end`. The slow reader has finished if it is there.
+    pub(crate) fn maybe_finish_pass(&mut self, end: Offset) -> Result<(), Violation> {
+        let position = self.readers[SLOW_READER].position;
+        let Some(pass) = &self.pass else {
+            if self.checkers.kept.is_compacted() {
+                self.begin_pass(Offset(0));
+            }
+            return Ok(());
+        };
+        if pass.before_stall > 0 || position < end.max(pass.must_reach) {
+            return Ok(());
+        }
+        self.checkers.states.follow(self.checkers.committed.log());
+        let promised = self.scenario.promised_tombstones_ms().unsigned_abs() * MS;
+        let states = &self.checkers.states;
+        pass.map.on_finished(self.now, position, states, promised)?;
+        self.stats.maps += 1;
+        self.begin_pass(Offset(0));
+        Ok(())
+    }
+}

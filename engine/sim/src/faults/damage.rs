@@ -1,0 +1,190 @@
+//! Records that a disk loses while nobody looks, and their repair with those of other nodes.
+
+use crate::checkers::{Violation, entries_in};
+use crate::mutant::Mutant;
+use crate::rng::Rng;
+use crate::world::World;
+use crate::world::node::{Flipped, Input, Loss, Node};
+use crate::world::setup::{id_of, log_dir};
+use bytes::Bytes;
+use quorate_format::{BatchHeader, batches, crc32c, stamp};
+use quorate_raft::Offset;
+use quorate_storage::sim_disk::SimDisk;
+use quorate_storage::{Disk, SegmentRepair, open_snapshot};
+use std::path::PathBuf;
+
+const MASK: u8 = 0x10;
+
+impl World {
+    /// A byte of an old segment of a node changes. One node has such damage at a time, so that the
+    /// others have its records.
+    pub(crate) fn damage(&mut self, node: usize, rng: &mut Rng) {
+        let is_out = |other: &Node| other.outage.is_some() || other.loss != Loss::Nothing;
+        if self
+            .own_nodes()
+            .iter()
+            .any(|other| other.is_damaged() || is_out(other))
+        {
+            return;
+        }
+        let disk = self.nodes[node].disk.clone();
+        let names = disk.list(&log_dir()).unwrap_or_default();
+        let segments = names.iter().filter(|name| name.ends_with(".log"));
+        let mut segments: Vec<&String> = segments.collect();
+        // A start reads the newest ones, and refuses to go on.
+        segments.truncate(segments.len().saturating_sub(3));
+        let Some(name) = (!segments.is_empty()).then(|| segments[rng.index(segments.len())]) else {
+            return;
+        };
+        self.stats.damaged += u64::from(self.flip(node, log_dir().join(name), rng));
+    }
+
+    /// A byte of the newest snapshot of a node changes, if a majority is sound without this node.
+    pub(crate) fn damage_snapshot(&mut self, node: usize, rng: &mut Rng) -> bool {
+        let Some(path) = self.nodes[node].snapshot_path() else {
+            return false;
+        };
+        let is_damaged = !self.own_nodes().iter().any(Node::is_damaged)
+            && self.are_voters_settled()
+            && self.can_do_without(node)
+            && self.flip(node, path, rng);
+        self.stats.damaged_snapshots += u64::from(is_damaged);
+        is_damaged
+    }
+
+    /// Changes a byte of a file, unless the file is empty or the node is down.
+    fn flip(&mut self, node: usize, path: PathBuf, rng: &mut Rng) -> bool {
+        let disk = self.nodes[node].disk.clone();
+        let bytes = disk.content(&path).map_or(0, |content| content.len());
+        if bytes == 0 || self.nodes[node].running.is_none() {
+            return false;
+        }
+        let position = rng.index(bytes);
+        disk.flip(&path, position, MASK);
+        let checksum = crc32c(&disk.content(&path).unwrap_or_default());
+        self.trace.say(
+            self.now,
+            node,
+            format_args!("byte {position} of {} changes", path.display()),
+        );
+        self.nodes[node].flipped = Some(Flipped {
+            path,
+            position,
+            checksum,
+        });
+        true
+    }
+
+    /// A node stopped before its damage was repaired. Somebody puts the file back if the start
+    /// could find the damage: the repair at a start needs sockets, so only real nodes have it.
+    pub(crate) fn undo_damage(&mut self, node: usize) {
+        let place = &mut self.nodes[node];
+        let is_found = |flipped: &mut Flipped| {
+            let image = place.disk.duplicate();
+            image.revive();
+            !flipped.is_in_snapshot() || open_snapshot(&image, &flipped.path).is_err()
+        };
+        if let Some(flipped) = place.flipped.take_if(is_found) {
+            flipped.undo_on(&place.disk);
+        }
+    }
+
+    pub(crate) fn carry_out_repair(
+        &mut self,
+        node: usize,
+        repair: SegmentRepair,
+    ) -> Result<Input, Violation> {
+        const READ_BYTES: usize = 16 * 1024;
+        let fetch_from = |other: usize, from: Offset| {
+            let running = self.nodes[other].running.as_ref()?;
+            let plan = running.member.replica.plan_repair_read(from, READ_BYTES)?;
+            let records = plan.run(&self.nodes[other].disk).ok()?;
+            match self.scenario.mutant == Some(Mutant::RepairedUncommitted) {
+                true => self.uncommitted_instead(other, &records).or(Some(records)),
+                false => Some(records),
+            }
+        };
+        let others = (0..self.scenario.nodes()).filter(|other| *other != node);
+        let disk = &self.nodes[node].disk;
+        let result = repair.run(disk, &mut |from| {
+            let mut others = others.clone();
+            others.find_map(|other| fetch_from(other, from))
+        });
+        if let Ok(quorate_storage::Repaired::Whole { batches }) = &result {
+            self.stats.repairs += u64::from(*batches > 0);
+            let path = log_dir().join(format!("{:020}.log", repair.base().0));
+            let flipped = &mut self.nodes[node].flipped;
+            flipped.take_if(|flipped| flipped.path == path);
+            // What was repaired is what was there before.
+            let content = self.nodes[node]
+                .disk
+                .content(&path)
+                .filter(|_| *batches > 0);
+            for entry in entries_in(&content.unwrap_or_default()).map_while(Result::ok) {
+                self.checkers.contents.on_batch(id_of(node), entry)?;
+            }
+        }
+        Ok(Input::Repaired(Box::new((repair, result))))
+    }
+
+    /// The mistake [`Mutant::RepairedUncommitted`]: the first of `records`, but with the content of
+    /// one of the newest batches of `node` that takes as many bytes.
+    fn uncommitted_instead(&self, node: usize, records: &Bytes) -> Option<Bytes> {
+        let (wanted, _) = batches(records).next()?.ok()?;
+        let disk = &self.nodes[node].disk;
+        let names = disk.list(&log_dir()).ok()?;
+        let newest = names.iter().rfind(|name| name.ends_with(".log"))?;
+        let content = disk.content(&log_dir().join(newest))?;
+        let fits = |header: &BatchHeader| {
+            header.size == wanted.size
+                && header.count == wanted.count
+                && header.is_control() == wanted.is_control()
+        };
+        let found = batches(&content).map_while(Result::ok);
+        let (_, range) = found.filter(|(header, _)| fits(header)).last()?;
+        let mut batch = content[range].to_vec();
+        stamp(&mut batch, wanted.base_offset, wanted.epoch);
+        Some(batch.into())
+    }
+}
+
+impl Node {
+    fn snapshot_path(&self) -> Option<PathBuf> {
+        let newest = self.running.as_ref()?.member.replica.snapshot()?;
+        Some(newest.path(&log_dir()))
+    }
+
+    /// Whether a file that the node needs has a changed byte.
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.flipped.as_ref().is_some_and(|flipped| {
+            let is_replaced = self
+                .snapshot_path()
+                .is_some_and(|path| path != flipped.path);
+            !(flipped.is_in_snapshot() && is_replaced) && flipped.is_on(&self.disk)
+        })
+    }
+
+    pub(crate) fn has_damaged_snapshot(&self) -> bool {
+        self.flipped.as_ref().is_some_and(Flipped::is_in_snapshot) && self.is_damaged()
+    }
+}
+
+impl Flipped {
+    fn is_in_snapshot(&self) -> bool {
+        self.path.extension().is_some_and(|end| end == "checkpoint")
+    }
+
+    /// Whether `disk` still has the changed byte. A snapshot of another node may have taken the
+    /// name of the file, so the other bytes count too.
+    fn is_on(&self, disk: &SimDisk) -> bool {
+        let found = disk.content(&self.path);
+        found.is_some_and(|content| crc32c(&content) == self.checksum)
+    }
+
+    /// Puts the byte back on `disk`, unless a repair has done so.
+    pub(crate) fn undo_on(&self, disk: &SimDisk) {
+        if self.is_on(disk) {
+            disk.flip(&self.path, self.position, MASK);
+        }
+    }
+}

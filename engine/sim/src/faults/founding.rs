@@ -1,0 +1,116 @@
+//! The founding of `quorate start`: crashes in the middle of it, and lost disks before and after.
+//!
+//! The founding lasts some milliseconds, so the faults of the plan would seldom hit it. And no
+//! planned fault takes a majority of the disks, because no quorum could go on after that.
+
+use crate::checkers::Violation;
+use crate::faults::plan::{Fault, Phase};
+use crate::scenario::FirstCommand;
+use crate::world::World;
+use crate::world::node::Loss;
+use crate::world::queue::MS;
+use crate::world::setup::id_of;
+use quorate_raft::Role;
+
+/// Faults in one founding, at most.
+const DISTURBANCES_MAX: u64 = 6;
+
+impl World {
+    fn is_founding(&self) -> bool {
+        self.scenario.first_command() == FirstCommand::Start && !self.voters.are_logged
+    }
+
+    /// Whether a fault must wait: it lasts until others have committed, or it needs a quorum.
+    pub(crate) fn waits_for_founding(&self, fault: Fault) -> bool {
+        use Fault::{
+            BreakConnections, Crash, CrashAll, CrashInDiskOperation, CutLink, Pause, Split,
+        };
+        let passes = [
+            Crash,
+            CrashAll,
+            CrashInDiskOperation,
+            BreakConnections,
+            CutLink,
+            Pause,
+            Split,
+        ];
+        self.is_founding() && !passes.contains(&fault)
+    }
+
+    /// Called after each event. Between the first candidacy and the commit of the voters, nodes
+    /// crash. One may lose its disk, as long as no candidate has its vote.
+    pub(crate) fn disturb_founding(&mut self) -> Result<(), Violation> {
+        let is_due = self.is_founding()
+            && self.phase == Phase::Faults
+            && !self.scenario.faults.is_empty()
+            && self.stats.founding_faults < DISTURBANCES_MAX;
+        if !is_due {
+            return Ok(());
+        }
+        let (node, rng) = (self.rng.index(self.scenario.voters), &mut self.rng.fork());
+        let is_voting = (0..self.scenario.voters)
+            .any(|node| matches!(self.role_of(node), Some(Role::Candidate | Role::Leader)));
+        if is_voting && rng.chance(30) {
+            self.stats.founding_faults += 1;
+            let all = rng.chance(300);
+            for other in (0..self.scenario.voters).filter(|other| all || *other == node) {
+                self.crash_and_restart(other, rng);
+            }
+        } else if self.stats.founding_faults == 0 && self.is_before_votes() && rng.chance(1) {
+            self.stats.founding_faults += 1;
+            self.empty(node)?;
+        }
+        Ok(())
+    }
+
+    fn role_of(&self, node: usize) -> Option<Role> {
+        let running = self.nodes[node].running.as_ref()?;
+        Some(running.member.replica.raft().role())
+    }
+
+    fn is_before_votes(&self) -> bool {
+        self.own_nodes().iter().all(|node| {
+            let running = node.running.as_ref();
+            running.is_some_and(|running| running.member.replica.raft().epoch().0 == 0)
+        })
+    }
+
+    /// The node starts at once on an empty disk, and no operator helps it.
+    fn empty(&mut self, node: usize) -> Result<(), Violation> {
+        self.take_disk(node);
+        self.replace_disk(node)?;
+        self.nodes[node].loss = Loss::Nothing;
+        Ok(())
+    }
+
+    /// After the run, all listed voters but one lose their disks. First the other nodes are down,
+    /// then they return. No emptied node may lead at any time.
+    pub(crate) fn empty_all_but_one(&mut self) -> Result<(), Violation> {
+        let (voters, nodes) = (self.scenario.voters, self.scenario.nodes());
+        if self.scenario.first_command() != FirstCommand::Start || voters < 2 {
+            return Ok(());
+        }
+        (0..nodes).for_each(|node| self.stop(node));
+        let survivor = self.rng.index(voters);
+        let is_emptied = move |node: &usize| *node < voters && *node != survivor;
+        for node in (0..nodes).filter(is_emptied) {
+            self.empty(node)?;
+            // Without a majority of the disks, nobody knows which epochs are over.
+            self.checkers.votes.on_directory_reused(id_of(node));
+        }
+        self.stats.majorities_emptied += 1;
+        let check = |world: &Self| {
+            let mut emptied = (0..nodes).filter(is_emptied);
+            match emptied.find(|node| world.role_of(*node) == Some(Role::Leader)) {
+                Some(node) => Err(Violation::SecondQuorum { node: id_of(node) }),
+                None => Ok(()),
+            }
+        };
+        let time = 5 * self.scenario.fetch_timeout_ms() * MS;
+        self.run_for(time, check)?;
+        for node in 0..nodes {
+            self.start(node)?;
+        }
+        self.run_for(time, check)
+    }
+}

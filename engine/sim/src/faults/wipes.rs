@@ -1,0 +1,124 @@
+//! Somebody empties the disk of a node, runs its first command again and starts it at once.
+//!
+//! With fixed voters the node returns with a new directory id, and with `--initial-controllers`
+//! with its old one. If the command names no other voter, the node begins a second history at its
+//! old address. That process is a stray: the checkers accept nothing from it.
+
+use crate::checkers::Violation;
+use crate::faults::voters::place_of_id;
+use crate::rng::Rng;
+use crate::scenario::FirstCommand;
+use crate::world::node::{Loss, Node};
+use crate::world::queue::{MS, S};
+use crate::world::setup::{Claim, formatted_disk, id_of, log_dir};
+use crate::world::{Sequel, World};
+use quorate_raft::DirectoryId;
+use quorate_storage::{read_history, read_voter_holders};
+
+impl World {
+    /// Picks one of the first voters for a wipe. Before it, another node may lose its link to the
+    /// leader: that one lags, and an empty voter could elect it.
+    pub(crate) fn prepare_wipe(&mut self, lagging: usize, rng: &mut Rng) -> bool {
+        let node = place_of_id(rng.pick(&self.voters.first).id);
+        if !self.may_wipe(node) {
+            return false;
+        }
+        if let Some(leader) = self.leader().filter(|_| lagging != node) {
+            let until = self.now + 3 * self.scenario.fetch_timeout_ms() * MS;
+            self.network.cut(leader, lagging, until);
+        }
+        self.later(rng.below(300 * MS), Sequel::Wipe(node));
+        true
+    }
+
+    /// A node can refuse an emptied voter only if it has met that voter, and another history only
+    /// if it has one itself.
+    fn may_wipe(&self, node: usize) -> bool {
+        let has_history = |other: &Node| {
+            let stored = read_history(&other.disk.durable_only(), &log_dir());
+            other.loss == Loss::Nothing
+                && other.older_release.is_none()
+                && stored.is_ok_and(|stored| stored.history.id != 0)
+        };
+        self.nodes[self.scenario.nodes()].running.is_none()
+            && !self.scenario.has_nameless_processes()
+            && self.nodes[node].outage.is_none()
+            && self.nodes[node].is_up()
+            && self.can_do_without(node)
+            && self.own_nodes().iter().all(has_history)
+            && self.is_met_by_voters(node)
+    }
+
+    /// Whether all other voters have met `node`, if it is a voter and processes have names.
+    pub(crate) fn is_met_by_voters(&self, node: usize) -> bool {
+        let voters = self.voters_of_leader();
+        let mut others = voters.iter().map(|id| place_of_id(*id));
+        self.scenario.has_nameless_processes()
+            || !voters.contains(&id_of(node))
+            || others.all(|other| other == node || self.has_met(other, node))
+    }
+
+    /// Whether `other` has stored the data directory of `node`, and its current start.
+    fn has_met(&self, other: usize, node: usize) -> bool {
+        let (disk, own) = (&self.nodes[other].disk, self.nodes[other].claim.replica);
+        let holders = read_voter_holders(&disk.durable_only(), &log_dir(), own.directory_id);
+        let process = &self.nodes[node].process;
+        let held = (process.replica.directory_id, process.start);
+        let mut holders = holders.unwrap_or_default().into_iter();
+        holders.any(|holder| (holder.directory_id, holder.start) == held)
+    }
+
+    pub(crate) fn wipe(&mut self, node: usize, rng: &mut Rng) -> Result<(), Violation> {
+        if !self.may_wipe(node) {
+            return Ok(());
+        }
+        self.take_disk(node);
+        let command = self.scenario.first_command();
+        let text = format_args!("is formatted again: {command:?}");
+        self.trace.say(self.now, node, text);
+        let mut claim = Claim::rightful(&self.scenario, id_of(node), self.nodes[node].disks + 1);
+        match command {
+            FirstCommand::FixedVoters => self.stats.wipes_fixed += 1,
+            FirstCommand::Start => self.stats.wipes_start += 1,
+            FirstCommand::Standalone => self.stats.wipes_standalone += 1,
+            FirstCommand::InitialControllers => {
+                self.stats.wipes_initial += 1;
+                claim = Claim::rightful(&self.scenario, id_of(node), 0);
+            }
+        }
+        self.later(rng.between(S, 5 * S), Sequel::Lull);
+        if self.voters.first.len() == 1 {
+            self.begin_second_history(node, claim, rng);
+            return Ok(());
+        }
+        let disk = formatted_disk(&self.scenario, &claim);
+        self.insert_disk(node, claim, disk)
+    }
+
+    fn begin_second_history(&mut self, node: usize, mut claim: Claim, rng: &mut Rng) {
+        if self.scenario.first_command() != FirstCommand::InitialControllers {
+            claim.replica.directory_id = DirectoryId(std::array::from_fn(|_| rng.next_u64() as u8));
+        }
+        let place = self.scenario.nodes();
+        self.nodes[place].id = id_of(node);
+        self.nodes[place].address = self.nodes[node].address.clone();
+        self.nodes[place].disk = formatted_disk(&self.scenario, &claim);
+        self.make_unique(&self.nodes[place].disk);
+        self.nodes[place].flipped = None;
+        self.nodes[place].claim = claim;
+        self.has_second_history = self.begin_stray(rng.next_u64());
+        // A node that restarts must know its history from its disk alone.
+        for other in 0..self.scenario.nodes() {
+            if rng.chance(500) {
+                self.crash_and_restart(other, rng);
+            }
+        }
+    }
+
+    /// The operator notices the mistake and stops the second history. A proper format follows.
+    pub(crate) fn end_second_history(&mut self) {
+        if std::mem::take(&mut self.has_second_history) {
+            self.stop_stray();
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! The simulated disk as faults use it: power cuts in the middle of an operation, failing writes
+//! and flushes. And what its files hold, seen without the storage code.
+
+use crate::rng::Rng;
+use crate::world::setup::log_dir;
+use quorate_raft::Offset;
+use quorate_storage::sim_disk::SimDisk;
+use quorate_storage::{BLOCK_BYTES, Disk};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Power fails before the `operations`-th operation from now is done.
+pub(crate) fn arm_crash(disk: &SimDisk, operations: u64) {
+    disk.crash_after(disk.operations() + operations - 1);
+}
+
+/// A write or a flush among the next `operations` fails.
+pub(crate) fn arm_failure(disk: &SimDisk, operations: u64, rng: &mut Rng) {
+    if rng.chance(500) {
+        disk.fail_flush(operations);
+    } else {
+        disk.fail_write(operations, io::ErrorKind::Other);
+    }
+}
+
+/// Nothing that was armed happens any more.
+pub(crate) fn disarm(disk: &SimDisk) {
+    const NEVER: u64 = u64::MAX / 2;
+    if !disk.is_crashed() {
+        disk.crash_after(NEVER);
+    }
+    // Counted from now on, so far away that it never comes.
+    disk.fail_flush(NEVER);
+    disk.fail_write(NEVER, io::ErrorKind::Other);
+    disk.limit_room(None);
+}
+
+/// Power fails and comes back.
+pub(crate) fn cut_power(disk: &SimDisk, rng: &mut Rng) {
+    disk.crash(&mut || rng.next_u64());
+}
+
+/// How a mark of the log writer begins; the last blocks of a segment are theirs.
+const MARK: &[u8] = b"QRTMARK";
+
+/// The last segment: the offset in its name, and where it is.
+pub(crate) fn newest_segment(disk: &SimDisk) -> Option<(Offset, PathBuf)> {
+    let dir = log_dir();
+    let names = disk.list(&dir).ok()?;
+    let name = names.iter().rfind(|name| name.ends_with(".log"))?;
+    let base = name.split('.').next()?.parse().ok()?;
+    Some((Offset(base), dir.join(name)))
+}
+
+/// Whether a segment holds nothing but marks.
+pub(crate) fn is_blank(content: &[u8]) -> bool {
+    let mut blocks = content.chunks(BLOCK_BYTES);
+    blocks.all(|block| block.starts_with(MARK) || block.iter().all(|byte| *byte == 0))
+}
+
+/// Fills a segment with what was in the one before it, as if the file had been used again.
+pub(crate) fn recycle(disk: &SimDisk, before: &Path, segment: &Path) {
+    let old = disk.content(before).unwrap_or_default();
+    disk.edit(segment, |content| {
+        let blocks = content.chunks_mut(BLOCK_BYTES).zip(old.chunks(BLOCK_BYTES));
+        for (block, old) in blocks.filter(|(block, _)| !block.starts_with(MARK)) {
+            let bytes = block.len().min(old.len());
+            block[..bytes].copy_from_slice(&old[..bytes]);
+        }
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_storage::{DiskFile, OpenMode};
+
+    #[test]
+    fn armed_crash_lets_exactly_the_operations_before_it_through() {
+        let disk = SimDisk::new();
+        let dir = Path::new("/d");
+        disk.create_dir_all(dir).unwrap();
+        let file = disk.open(&dir.join("f"), OpenMode::Create).unwrap();
+        arm_crash(&disk, 2);
+        assert!(file.write_at(b"a", 0).is_ok());
+        assert!(file.write_at(b"b", 1).is_err());
+        assert!(disk.is_crashed());
+        cut_power(&disk, &mut Rng::new(1));
+        assert!(!disk.is_crashed());
+    }
+
+    #[test]
+    fn disarmed_disk_works_on() {
+        let disk = SimDisk::new();
+        let dir = Path::new("/d");
+        disk.create_dir_all(dir).unwrap();
+        let file = disk.open(&dir.join("f"), OpenMode::Create).unwrap();
+        arm_crash(&disk, 1);
+        arm_failure(&disk, 1, &mut Rng::new(1));
+        disarm(&disk);
+        assert!(file.write_at(b"a", 0).is_ok());
+        assert!(file.sync_data().is_ok());
+    }
+}

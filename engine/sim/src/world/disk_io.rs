@@ -1,0 +1,417 @@
+//! Carries the log writer's I/O out on the simulated disk, as the ring and the background thread of
+//! a node do: both writes of a group in any order, then one flush; blocking work one by one, beside
+//! it. Each step takes its time, and the node may be gone before the next.
+
+use crate::checkers::Violation;
+use crate::faults::plan::Phase;
+use crate::mutant::Mutant;
+use crate::world::disk::{is_blank, newest_segment, recycle};
+use crate::world::node::GroupStep;
+use crate::world::node::{GroupInFlight, Input, ROLL, Running, Task};
+use crate::world::queue::{MS, Nanos};
+use crate::world::setup::{id_of, log_dir};
+use crate::world::{Event, World};
+use quorate_replica::replica::FULL_DISK_RETRY_MS;
+use quorate_storage::sim_disk::SimDisk;
+use quorate_storage::{
+    DiskFile, GroupIo, Io, write_history, write_quorum_state, write_quorum_state_without_voters,
+    write_voter_holders,
+};
+use std::io;
+use std::path::Path;
+
+/// Of 1000 groups, those whose writes and flush are done one after the other, so that something can
+/// happen in between. The others are done, or lost, as a whole.
+const STEPWISE_PER_MILLE: u64 = 150;
+/// The writes, the flush and the report.
+const GROUP_STEPS: u64 = 4;
+/// A slow disk takes so many times as long.
+const SLOW_FACTOR: u64 = 20;
+/// Between two steps of preparing a segment.
+const PREPARE_PAUSE: Nanos = 2 * MS;
+
+impl Running {
+    /// Where the group is that takes this step.
+    fn group_at(&mut self, step: GroupStep) -> &mut Option<Box<GroupInFlight>> {
+        match step {
+            GroupStep::Flush | GroupStep::Report => &mut self.flushing,
+            GroupStep::All | GroupStep::FirstWrite | GroupStep::SecondWrite => &mut self.group,
+        }
+    }
+}
+
+impl World {
+    fn disk_delay(&mut self, node: usize) -> Nanos {
+        let delay = match self.phase {
+            Phase::Faults => self.scenario.disk.next(&mut self.rng),
+            _ => self.scenario.disk.healthy().next(&mut self.rng),
+        };
+        let disk = &mut self.nodes[node];
+        if disk.slow_until <= self.now {
+            return delay;
+        }
+        let delay = delay * SLOW_FACTOR;
+        disk.slow_ends = disk.slow_ends.max(self.now + GROUP_STEPS / 2 * delay);
+        delay
+    }
+
+    /// Starts what the writer wants to be done next.
+    pub(crate) fn start_io(&mut self, node: usize, running: &mut Running) {
+        self.wait_for_room(running);
+        let life = self.nodes[node].life;
+        while let Some(io) = running.writer.poll() {
+            match io {
+                Io::Group(io) => {
+                    assert!(running.group.is_none(), "one group is written at a time");
+                    // Only in steps can one be written while the one before is flushed.
+                    let overlaps = running.flushing.is_some();
+                    self.stats.overlaps += u64::from(overlaps);
+                    let is_full = io.data.len() >= self.scenario.group_bytes_max;
+                    running.group = Some(Box::new(GroupInFlight {
+                        io,
+                        mark_first: self.rng.chance(500),
+                        is_written: false,
+                    }));
+                    let is_stepwise = self.rng.chance(STEPWISE_PER_MILLE);
+                    let (step, steps) = if is_stepwise || overlaps || is_full {
+                        (GroupStep::FirstWrite, 1)
+                    } else {
+                        (GroupStep::All, GROUP_STEPS)
+                    };
+                    let at = self.now + self.disk_delay(node) * steps / 2;
+                    self.queue.push(at, Event::Group { node, life, step });
+                }
+                Io::Job(job) if job.is_prepare() => running.background.prepare.push_back(job),
+                Io::Job(job) => running.background.tasks.push_back(Task::Storage(job)),
+            }
+        }
+        // A loop may be too busy to copy ahead.
+        if self.rng.chance(700) {
+            running.writer.fill_next_group();
+        }
+        self.start_background(node, running);
+    }
+
+    fn wait_for_room(&mut self, running: &mut Running) {
+        if !running.writer.waits_for_room() {
+            running.room_again_at = None;
+        } else if running.room_again_at.is_some_and(|at| at <= self.now) {
+            running.room_again_at = None;
+            running.writer.try_again();
+        } else if running.room_again_at.is_none() {
+            running.room_again_at = Some(self.now + FULL_DISK_RETRY_MS * MS);
+        }
+    }
+
+    /// Lets the background thread begin its next task, if it has one and is idle.
+    fn start_background(&mut self, node: usize, running: &mut Running) {
+        if running.background.is_busy() {
+            return;
+        }
+        let mut at = self.now + self.disk_delay(node);
+        let mut next = running.background.tasks.pop_front();
+        if next.is_none() {
+            next = running.background.prepare.pop_front().map(Task::Storage);
+            at += PREPARE_PAUSE;
+        }
+        // The mistake shows only where votes are slow.
+        let has_slow_votes =
+            self.scenario.has_slow_votes || self.scenario.mutant == Some(Mutant::SlowVotesIgnored);
+        if matches!(next, Some(Task::PersistElection { .. })) && has_slow_votes {
+            let timeout = self.scenario.election_timeout_ms * MS;
+            at += self.rng.between(timeout / 10, timeout / 2);
+        }
+        if next.is_some() {
+            running.background.current = next;
+            let life = self.nodes[node].life;
+            self.queue.push(
+                at,
+                Event::Background {
+                    node,
+                    life,
+                    is_done: false,
+                },
+            );
+        }
+    }
+
+    pub(crate) fn on_group_step(
+        &mut self,
+        node: usize,
+        life: u64,
+        step: GroupStep,
+    ) -> Result<(), Violation> {
+        if self.nodes[node].life != life {
+            return Ok(());
+        }
+        let Some(running) = &mut self.nodes[node].running else {
+            return Ok(());
+        };
+        // Nothing goes on once the disk failed.
+        let Some(mut group) = running.group_at(step).take() else {
+            return Ok(());
+        };
+        let mark_first = group.mark_first;
+        let done = match step {
+            GroupStep::All => {
+                let written = write(&group.io, false).and_then(|()| write(&group.io, true));
+                match written {
+                    Ok(()) => self.flush(node, &group.io)?.map(|()| None),
+                    Err(error) => Err(error),
+                }
+            }
+            GroupStep::FirstWrite => {
+                write(&group.io, mark_first).map(|()| Some(GroupStep::SecondWrite))
+            }
+            GroupStep::SecondWrite => {
+                write(&group.io, !mark_first).map(|()| Some(GroupStep::Flush))
+            }
+            GroupStep::Flush => self
+                .flush(node, &group.io)?
+                .map(|()| Some(GroupStep::Report)),
+            GroupStep::Report => Ok(None),
+        };
+        let running = self.nodes[node].running.as_mut().expect("it still runs");
+        match done {
+            Ok(Some(GroupStep::Flush)) => {
+                group.is_written = true;
+                running.group = Some(group);
+                self.flush_next(node);
+            }
+            Ok(Some(step)) => {
+                *running.group_at(step) = Some(group);
+                self.next_step(node, step);
+            }
+            Ok(None) => {
+                let result = Ok(());
+                self.give(node, Input::GroupDone { group, result });
+            }
+            Err(error) => {
+                (running.group, running.flushing) = (None, None);
+                let result = Err(error);
+                self.on_disk_error(node, Input::GroupDone { group, result });
+            }
+        }
+        Ok(())
+    }
+
+    fn next_step(&mut self, node: usize, step: GroupStep) {
+        let life = self.nodes[node].life;
+        let at = self.now + self.disk_delay(node) / 2;
+        self.queue.push(at, Event::Group { node, life, step });
+    }
+
+    /// Begins to flush the group that is written, unless the one before it is being flushed. The
+    /// writer may give the next one meanwhile.
+    fn flush_next(&mut self, node: usize) {
+        let Some(mut running) = self.nodes[node].running.take() else {
+            return;
+        };
+        if self.begin_flush(node, &mut running) && running.goes_on() {
+            self.start_io(node, &mut running);
+        }
+        self.nodes[node].running = Some(running);
+    }
+
+    /// The same, for a turn, which starts what comes next itself.
+    pub(crate) fn begin_flush(&mut self, node: usize, running: &mut Running) -> bool {
+        if running.flushing.is_none()
+            && let Some(group) = running.group.take_if(|group| group.is_written)
+        {
+            running.flushing = Some(group);
+            self.next_step(node, GroupStep::Flush);
+        }
+        let is_written = running.group.is_none();
+        if is_written {
+            running.writer.on_group_written();
+        }
+        is_written
+    }
+
+    fn flush(&mut self, node: usize, io: &GroupIo<SimDisk>) -> Result<io::Result<()>, Violation> {
+        let is_skipped = self.scenario.mutant == Some(Mutant::FlushSkipped);
+        let result = if is_skipped {
+            Ok(())
+        } else {
+            io.file.sync_data()
+        };
+        if result.is_ok() {
+            let running = self.nodes[node].running.as_mut();
+            let background = running.map(|running| &mut running.background);
+            match background.filter(|background| background.is_naming()) {
+                Some(background) => background.unnamed = Some(io.data.to_vec()),
+                None => self.checkers.logs[node].on_flush(&io.data)?,
+            }
+        }
+        self.trace.note(
+            self.now,
+            node,
+            "has flushed its segment from byte {a} on",
+            io.data_position,
+            u64::from(result.is_ok()),
+        );
+        Ok(result)
+    }
+
+    pub(crate) fn on_background(
+        &mut self,
+        node: usize,
+        life: u64,
+        is_done: bool,
+    ) -> Result<(), Violation> {
+        if self.nodes[node].life != life {
+            return Ok(());
+        }
+        let Some(mut running) = self.nodes[node].running.take() else {
+            return Ok(());
+        };
+        if is_done {
+            let result = running.background.result.take().expect("a task is done");
+            self.start_background(node, &mut running);
+            self.nodes[node].running = Some(running);
+            self.give(node, result);
+            return Ok(());
+        }
+        let task = running.background.current.take().expect("a task is begun");
+        let is_roll = matches!(&task, Task::Storage(job) if job.name() == ROLL);
+        let result = self.carry_out_task(node, task)?;
+        let is_done = matches!(&result, Input::JobDone(done) if done.is_ok());
+        running.background.has_naming_failed |= is_roll && !is_done;
+        if is_roll
+            && is_done
+            && let Some(data) = running.background.unnamed.take()
+        {
+            self.checkers.logs[node].on_flush(&data)?;
+        }
+        running.background.result = Some(result);
+        self.nodes[node].running = Some(running);
+        if self.nodes[node].disk.is_crashed() {
+            self.crash_of_disk(node);
+            return Ok(());
+        }
+        let at = self.now + self.disk_delay(node) / 4;
+        self.queue.push(
+            at,
+            Event::Background {
+                node,
+                life,
+                is_done: true,
+            },
+        );
+        Ok(())
+    }
+
+    fn carry_out_task(&mut self, node: usize, task: Task) -> Result<Input, Violation> {
+        let disk = &self.nodes[node].disk;
+        Ok(match task {
+            Task::Storage(job) => {
+                self.trace
+                    .say(self.now, node, format_args!("disk: {}", job.name()));
+                let is_cut = job.name() == "truncate";
+                let before = is_cut.then(|| newest_segment(disk)).flatten();
+                let done = job.run();
+                if let Some((_, before)) = before {
+                    self.check_cut(node, &before)?;
+                }
+                Input::JobDone(Box::new(done))
+            }
+            Task::Read { id, plan } => {
+                self.stats.disk_reads += 1;
+                Input::ReadDone {
+                    id,
+                    result: plan.run(disk),
+                }
+            }
+            Task::ReadSnapshot { id, read } => Input::ReadDone {
+                id,
+                result: read.run(disk),
+            },
+            Task::Snapshot(task) => self.carry_out_snapshot(node, task)?,
+            Task::Repair(repair) => self.carry_out_repair(node, repair)?,
+            Task::WriteHistory(write) => {
+                Input::HistoryWritten(write_history(disk, &log_dir(), &write))
+            }
+            Task::StoreHolders { version, holders } => {
+                let own = self.nodes[node].claim.replica.directory_id;
+                Input::HoldersStored {
+                    version,
+                    result: write_voter_holders(disk, &log_dir(), own, &holders),
+                }
+            }
+            Task::PersistElection {
+                seq,
+                election,
+                are_voters_logged,
+            } => {
+                let result = if self.scenario.mutant == Some(Mutant::VoteNotPersisted) {
+                    Ok(())
+                } else if are_voters_logged {
+                    write_quorum_state_without_voters(disk, &log_dir(), &election)
+                } else {
+                    write_quorum_state(disk, &log_dir(), &election, &self.nodes[node].claim.voters)
+                };
+                let is_ok = u64::from(result.is_ok());
+                let epoch = u64::from(election.epoch.0.unsigned_abs());
+                self.trace.note(
+                    self.now,
+                    node,
+                    "persists its election of epoch {a}",
+                    epoch,
+                    is_ok,
+                );
+                if self.is_stray(node) && self.voters.are_logged {
+                    self.checkers.votes.on_candidate(election.epoch);
+                }
+                if result.is_ok() && !self.is_stray(node) {
+                    self.checkers.votes.on_persisted(id_of(node), election)?;
+                }
+                Input::Persisted { seq, result }
+            }
+        })
+    }
+
+    /// After a truncation the new segment holds nothing that was there before.
+    fn check_cut(&self, node: usize, before: &Path) -> Result<(), Violation> {
+        let disk = &self.nodes[node].disk;
+        let Some((base, path)) = newest_segment(disk) else {
+            return Ok(());
+        };
+        let end = self.checkers.logs[node].flushed().end();
+        if base != end {
+            return Ok(());
+        }
+        if self.scenario.mutant == Some(Mutant::CutWithoutZeroing) {
+            recycle(disk, before, &path);
+        }
+        if disk
+            .content(&path)
+            .is_some_and(|content| is_blank(&content))
+        {
+            return Ok(());
+        }
+        let node = id_of(node);
+        Err(Violation::NotZeroed { node, end })
+    }
+
+    /// A disk operation failed: the machine is gone, or the node is told.
+    fn on_disk_error(&mut self, node: usize, input: Input) {
+        if self.nodes[node].disk.is_crashed() {
+            self.crash_of_disk(node);
+        } else {
+            self.give(node, input);
+        }
+    }
+}
+
+fn write(io: &GroupIo<SimDisk>, is_mark: bool) -> io::Result<()> {
+    let (buf, position) = if is_mark {
+        (&io.mark, io.mark_position)
+    } else {
+        (&io.data, io.data_position)
+    };
+    // A short write of the simulated disk would be written again by the ring's driver.
+    match io.file.write_at(buf, position)? {
+        written if written == buf.len() => Ok(()),
+        _ => Err(io::Error::from(io::ErrorKind::WriteZero)),
+    }
+}

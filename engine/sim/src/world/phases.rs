@@ -1,0 +1,379 @@
+//! The course of a run: faults, healing, recovery, a calm time, and the end, when all nodes must
+//! have the same log. Says when the quorum takes too long in good conditions.
+
+use crate::checkers::{LogCopy, Violation};
+use crate::clients::workload::Idempotent;
+use crate::faults::plan::Phase;
+use crate::scenario::{COMMITS_PER_S_MIN, LEADER_CHANGES_MIN};
+use crate::trace::Who;
+use crate::world::disk::cut_power;
+use crate::world::node::{Loss, Node};
+use crate::world::queue::{MS, Nanos, S};
+use crate::world::setup::id_of;
+use crate::world::{Event, World};
+use quorate_raft::{Epoch, Role};
+use quorate_storage::DerivedState;
+
+/// How often the quorum is looked at after the last fault.
+const WATCH_INTERVAL: Nanos = 20 * MS;
+/// A graceful shutdown takes at most so long, and the restart after it.
+const RECOVERY_MAX: Nanos = 10 * S;
+/// Within so many election timeouts after the last fault a leader has to commit, and within so many
+/// again every node has to catch up.
+const PATIENCE_ELECTION_TIMEOUTS: u64 = 10;
+/// A leader holds a request of the operator at most so long.
+const CHANGE_MAX: Nanos = 10 * S;
+/// A node checks a small snapshot every 25 s, and retries a repair every 10 s.
+const REPAIR_MAX: Nanos = 40 * S;
+/// How much longer than the run should last clients may take to get enough done.
+const CALM_MAX: Nanos = 120 * S;
+
+impl World {
+    /// The time for faults is over. A last lull comes before everything heals.
+    pub(crate) fn end_faults(&mut self) {
+        let is_sick = !self.scenario.faults.is_empty() && self.scenario.ends_at > 0;
+        if self.phase != Phase::Faults {
+            self.queue.push(self.now + 100 * MS, Event::Heal);
+            return;
+        }
+        if is_sick && self.stats.leader_changes <= LEADER_CHANGES_MIN {
+            // Too quiet: one more leader goes.
+            if let Some(leader) = self.leader() {
+                let rng = &mut self.rng.fork();
+                self.crash_and_restart(leader, rng);
+            }
+            let later = self.now + 4 * self.scenario.fetch_timeout_ms() * MS;
+            self.queue.push(later, Event::Heal);
+            return;
+        }
+        self.is_last_lull = true;
+        self.begin_lull();
+    }
+
+    pub(crate) fn heal(&mut self) {
+        self.trace
+            .note(self.now, Who::World, "everything heals", 0, 0);
+        self.phase = Phase::Recovering { since: self.now };
+        (0..self.scenario.nodes()).for_each(|node| self.install_new_release(node));
+        self.end_passing_faults();
+        self.queue.push(self.now + WATCH_INTERVAL, Event::Watch);
+    }
+
+    pub(crate) fn watch(&mut self) -> Result<(), Violation> {
+        self.reset_histories_of_observers();
+        match self.phase {
+            Phase::Recovering { since } => {
+                let now = self.now;
+                if self
+                    .own_nodes()
+                    .iter()
+                    .all(|node| is_back(node) && node.slow_ends <= now)
+                {
+                    let acknowledged = self.stats.acknowledged;
+                    self.phase = Phase::Healed {
+                        since: self.now,
+                        acknowledged,
+                    };
+                } else if self.now > since + RECOVERY_MAX {
+                    return Err(self.stuck(since, "not all nodes started again"));
+                }
+            }
+            Phase::Healed {
+                since,
+                acknowledged,
+            } => match self.epoch_of_leader() {
+                // A hand-over that was asked for before takes an election timeout at most.
+                Some(_) if self.now <= since + self.scenario.election_timeout_ms * MS => {}
+                Some(epoch)
+                    if self.stats.acknowledged > acknowledged
+                        && self.is_established()
+                        && self.are_voters_settled()
+                        && !self.has_damaged_snapshot()
+                        && !self.own_nodes().iter().any(waits_for_room) =>
+                {
+                    self.trace.note(self.now, Who::World, "all is well", 0, 0);
+                    self.phase = Phase::Calm {
+                        since: self.now,
+                        epoch,
+                        is_preferred: self.is_preferred_leading(),
+                    };
+                }
+                _ if self.stats.acknowledged == acknowledged => {
+                    self.check_patience(since, 0, "no batch of any client was committed")?;
+                }
+                _ if self.has_damaged_snapshot() => {
+                    self.changed_at = self.now;
+                    let what = "a damaged snapshot was not repaired";
+                    self.check_patience(since, REPAIR_MAX, what)?;
+                }
+                // Each voter may need a step, and the leader a successor.
+                Some(_) if !self.are_voters_settled() => {
+                    self.changed_at = self.now;
+                    let steps = self.scenario.nodes() as u64;
+                    let more = steps * self.patience() + CHANGE_MAX;
+                    self.check_patience(since, more, "a change of the voters did not end")?;
+                }
+                _ => {
+                    let since = since.max(self.changed_at);
+                    self.check_patience(since, 0, "not all voters follow one leader")?;
+                }
+            },
+            Phase::Calm {
+                since,
+                epoch,
+                is_preferred: true,
+            } if !self.is_preferred_waiting() && !self.has_just_found_damage() => {
+                self.watch_calm(since, epoch)?
+            }
+            Phase::Calm { since, .. } => {
+                let epoch = self.epoch_of_leader().unwrap_or_default();
+                self.phase = Phase::Calm {
+                    since,
+                    epoch,
+                    is_preferred: self.is_preferred_leading(),
+                };
+                self.watch_calm(since, self.newest_epoch())?;
+            }
+            Phase::Settling { since } => {
+                if self.is_settled() {
+                    self.phase = Phase::Over;
+                } else {
+                    self.check_patience(since, 0, "not all nodes caught up")?;
+                }
+            }
+            Phase::Faults | Phase::Lull { .. } | Phase::Over => {}
+        }
+        self.queue.push(self.now + WATCH_INTERVAL, Event::Watch);
+        Ok(())
+    }
+
+    /// A leader hands over when it finds damage, which may be long after the fault.
+    fn has_just_found_damage(&self) -> bool {
+        (self.read_fault_at).is_some_and(|at| self.now < at + self.patience())
+    }
+
+    /// The calm time lasts until the run was long enough and had enough commits.
+    fn watch_calm(&mut self, since: Nanos, epoch: Epoch) -> Result<(), Violation> {
+        let to = self.newest_epoch();
+        if to > epoch {
+            return Err(Violation::Restless { from: epoch, to });
+        }
+        let commits_wanted = COMMITS_PER_S_MIN * self.now / S;
+        let is_short = self.now < self.scenario.ends_at;
+        // Only a shortened run ends before the operator has switched conditions on.
+        // A node without peers gets no repair, so damage stops its index.
+        let lacks_keys = self.program.is_none()
+            && self.scenario.ends_at >= 60 * S
+            && !matches!(self.own_nodes(), [only] if only.is_damaged())
+            && self.stats.conditions_failed.min(self.stats.conditions_met) == 0;
+        let is_idle =
+            self.scenario.ends_at > 0 && (self.stats.acknowledged < commits_wanted || lacks_keys);
+        if is_short || is_idle {
+            if self.now > since.max(self.scenario.ends_at) + CALM_MAX {
+                return Err(self.stuck(since, "clients make too little progress"));
+            }
+            return Ok(());
+        }
+        if self
+            .own_nodes()
+            .iter()
+            .any(|node| node.loss != Loss::Nothing)
+        {
+            // A new directory counts only after its predecessor was silent for as long as that.
+            let silence = self.patience();
+            return self.check_patience(since, silence, "a lost disk could not be replaced");
+        }
+        self.stop_clients();
+        self.phase = Phase::Settling { since: self.now };
+        Ok(())
+    }
+
+    fn has_damaged_snapshot(&self) -> bool {
+        self.own_nodes().iter().any(Node::has_damaged_snapshot)
+    }
+
+    fn newest_epoch(&self) -> Epoch {
+        let epochs = self.own_nodes().iter().filter_map(epoch_of);
+        epochs.max().unwrap_or_default()
+    }
+
+    /// Whether no voter is there that is preferred to the leader, and all voters follow that one.
+    fn is_preferred_leading(&self) -> bool {
+        !self.is_preferred_waiting() && self.is_established()
+    }
+
+    /// Whether a voter is preferred to the leader. It may have become a voter only now.
+    fn is_preferred_waiting(&self) -> bool {
+        let voters = self.voters_of_leader();
+        let preferred = self.scenario.preferred_voter();
+        let preferred = preferred.filter(|id| voters.contains(id));
+        let leader = self.leader().map(id_of);
+        preferred
+            .zip(leader)
+            .is_some_and(|(preferred, leader)| preferred != leader)
+    }
+
+    /// Whether the leader has committed in its epoch, and every voter has fetched from it. Before
+    /// that a voter may stand that has not heard of it.
+    fn is_established(&self) -> bool {
+        let has_joined = |node: &Node| {
+            let running = node.running.as_ref();
+            node.loss != Loss::Nothing
+                || running.is_some_and(|running| {
+                    let raft = running.member.replica.raft();
+                    let follows = raft.following().is_some_and(|leader| leader.has_fetched);
+                    follows || raft.role() == Role::Leader && raft.high_watermark().is_some()
+                })
+        };
+        let voters = self.voters_of_leader();
+        let mut voters = self
+            .own_nodes()
+            .iter()
+            .filter(|node| voters.contains(&node.id));
+        // A removed voter may have stood for election alone, until the leader begins a newer epoch.
+        let is_newest = self.epoch_of_leader() == Some(self.newest_epoch());
+        is_newest && voters.all(has_joined)
+    }
+
+    fn epoch_of_leader(&self) -> Option<Epoch> {
+        epoch_of(&self.nodes[self.leader()?])
+    }
+
+    fn patience(&self) -> Nanos {
+        PATIENCE_ELECTION_TIMEOUTS * self.scenario.election_timeout_ms * MS
+    }
+
+    /// Fails when the usual time and `more` have passed.
+    fn check_patience(&self, since: Nanos, more: Nanos, what: &str) -> Result<(), Violation> {
+        if self.now <= since + self.patience() + more {
+            Ok(())
+        } else {
+            Err(self.stuck(since, what))
+        }
+    }
+
+    fn stuck(&self, since: Nanos, what: &str) -> Violation {
+        let waited_ms = self.now.saturating_sub(since) / MS;
+        Violation::Stuck {
+            waited_ms,
+            what: format!("{what}; {}", self.describe_nodes()),
+        }
+    }
+
+    pub(crate) fn describe_nodes(&self) -> String {
+        let nodes: Vec<String> = self.own_nodes().iter().map(describe).collect();
+        nodes.join("; ")
+    }
+
+    /// Whether all nodes have the same log and know that it is committed.
+    fn is_settled(&self) -> bool {
+        let end = self.checkers.committed.log().end();
+        self.leader().is_some()
+            && self.are_states_settled()
+            && self.clients.iter().all(|client| client.waits_for.is_none())
+            && self.idempotent.iter().all(Idempotent::is_at_rest)
+            && self.own_nodes().iter().all(|node| {
+                let running = node.running.as_ref();
+                running.is_some_and(|running| {
+                    let raft = running.member.replica.raft();
+                    running.member.replica.derived_state().is_some()
+                        && raft.log_end_offset() == end
+                        && raft.flushed_offset() == end
+                        && raft.high_watermark() == Some(end)
+                })
+            })
+    }
+
+    /// After everything: what do the disks say?
+    pub(crate) fn check_final_logs(&mut self) -> Result<(), Violation> {
+        let is_plain = self.program.is_none();
+        if !is_plain {
+            self.check_final_states()?;
+        }
+        let checkers = &mut self.checkers;
+        checkers.states.follow(checkers.committed.log());
+        checkers.keys.on_final(
+            checkers.committed.log(),
+            &checkers.states,
+            checkers.kept.removable(),
+        )?;
+        for node in 0..self.scenario.nodes() {
+            let running = self.nodes[node].running.as_ref();
+            let producers =
+                running.and_then(|running| running.member.replica.derived_state().cloned());
+            self.stop(node);
+            cut_power(&self.nodes[node].disk, &mut self.rng);
+            let nothing = LogCopy::default();
+            let committed = self.checkers.committed.log();
+            match self.nodes[node].start(self.now, &self.scenario, 0, nothing, committed) {
+                Ok(found) => {
+                    if is_plain {
+                        self.check_final_state(node)?;
+                    }
+                    self.check_producers(node, producers.as_ref())?;
+                    self.checkers.committed.on_final(id_of(node), &found.log)?;
+                    self.checkers.logs[node].on_recovered(found.log)?;
+                }
+                Err(error) => return Err(error.into_violation(id_of(node))),
+            }
+        }
+        let log = self.checkers.committed.log();
+        if is_plain {
+            self.checkers.acknowledged.on_final(log)?;
+        }
+        self.checkers.history.on_final(log)
+    }
+
+    /// What a replica learned batch by batch, what it read again after a truncation and what
+    /// recovery finds must be the same.
+    fn check_producers(&self, node: usize, known: Option<&DerivedState>) -> Result<(), Violation> {
+        let running = self.nodes[node].running.as_ref();
+        let found = running.and_then(|running| running.member.replica.derived_state());
+        let groups = self
+            .checkers
+            .states
+            .groups_of(self.checkers.committed.log());
+        match (known, found) {
+            (Some(known), Some(found)) if known.is_same(found) && known.group_offsets == groups => {
+                Ok(())
+            }
+            _ => Err(Violation::ProducersDiffer { node: id_of(node) }),
+        }
+    }
+}
+
+/// Whether a node runs and is not about to stop, or waits for the operator.
+fn is_back(node: &Node) -> bool {
+    node.is_up() || node.loss == Loss::Disk
+}
+
+/// Whether a node has not noticed yet that its disk has room again.
+fn waits_for_room(node: &Node) -> bool {
+    let running = node.running.as_ref();
+    running.is_some_and(|running| running.writer.waits_for_room())
+}
+
+fn epoch_of(node: &Node) -> Option<Epoch> {
+    let running = node.running.as_ref();
+    running.map(|running| running.member.replica.raft().epoch())
+}
+
+fn describe(node: &Node) -> String {
+    if let Some(outage) = node.outage {
+        return format!("{} is {outage:?}", node.id);
+    }
+    let Some(running) = &node.running else {
+        return format!("{} is down", node.id);
+    };
+    let raft = running.member.replica.raft();
+    let (role, epoch) = (raft.role(), raft.epoch());
+    let (end, flushed) = (raft.log_end_offset(), raft.flushed_offset());
+    let known = raft.high_watermark().map_or(-1, |offset| offset.0);
+    let voters = raft.voters().voters().iter();
+    let voters: Vec<String> = voters.map(|voter| voter.key.id.to_string()).collect();
+    format!(
+        "{} {role:?} in epoch {epoch}, end {end}, flushed {flushed}, committed {known}, voters {}",
+        node.id,
+        voters.join(" ")
+    )
+}

@@ -1,0 +1,135 @@
+//! Snapshots of the simulated nodes: made and stored by the background thread, and checked against
+//! the whole committed log as soon as they are there.
+
+use crate::checkers::{States, Violation};
+use crate::mutant::Mutant;
+use crate::world::World;
+use crate::world::clocks::true_wall_ms;
+use crate::world::node::Input;
+use crate::world::setup::{id_of, log_dir};
+use quorate_raft::Offset;
+use quorate_replica::replica::{SnapshotDone, SnapshotTask};
+use quorate_storage::{SnapshotInfo, SnapshotRead};
+
+impl World {
+    pub(crate) fn carry_out_snapshot(
+        &mut self,
+        node: usize,
+        mut task: SnapshotTask,
+    ) -> Result<Input, Violation> {
+        if let SnapshotTask::Make { plan, .. } = &mut task
+            && let Some(mutant) = self.scenario.mutant.and_then(Mutant::in_snapshots)
+        {
+            plan.make_mistake(mutant);
+        }
+        let is_made = matches!(task, SnapshotTask::Make { .. });
+        let made_ms = true_wall_ms(self.now);
+        let disk = &self.nodes[node].disk;
+        let done = task.run(disk, &mut |_| true);
+        let whole = match &done {
+            SnapshotDone::Made(Ok(Some(whole))) => Some(whole),
+            SnapshotDone::Stored {
+                result: Ok(Some(whole)),
+                ..
+            } => Some(whole),
+            _ => None,
+        };
+        if let Some(whole) = whole
+            && !self.is_stray(node)
+        {
+            let info = whole.info.clone();
+            let what = match is_made {
+                true => "has made a snapshot that ends at {a}",
+                false => "has loaded a snapshot that ends at {a}",
+            };
+            let end = info.id.offset.0.unsigned_abs();
+            self.trace.note(self.now, node, what, end, info.bytes);
+            if self.program.is_some() {
+                // The states that restore it are checked.
+                return Ok(Input::SnapshotDone(Box::new(done)));
+            }
+            self.checkers.states.follow(self.checkers.committed.log());
+            if is_made {
+                self.stats.snapshots += 1;
+                // Its log may have grown since the last commit.
+                self.follow_policy(node);
+                let disk = &self.nodes[node].disk;
+                let bytes = disk.content(&info.path(&log_dir())).unwrap_or_default();
+                let states = &mut self.checkers.states;
+                states.on_made(id_of(node), info.id, made_ms, &bytes)?;
+            } else {
+                self.stats.loaded_snapshots += 1;
+                self.checkers.states.forget_files(id_of(node));
+            }
+            let states = &self.checkers.states;
+            states.check_producers(id_of(node), info.id.offset, &whole.producers)?;
+            let (kept, end) = (&self.checkers.kept, info.id.offset);
+            let expired = kept.on_snapshot(id_of(node), end, end);
+            // A snapshot without records may also be the compacted form of control records.
+            if info.has_records() || expired.is_err() {
+                kept.on_snapshot(id_of(node), info.readable_from.unwrap_or(end), end)?;
+            }
+            self.stats.expiries += u64::from(is_made && info.earliest_offset() == Some(end));
+            self.check_snapshot(node, &info, made_ms)?;
+        }
+        Ok(Input::SnapshotDone(Box::new(done)))
+    }
+
+    fn check_snapshot(
+        &self,
+        node: usize,
+        info: &SnapshotInfo,
+        made_ms: i64,
+    ) -> Result<(), Violation> {
+        let disk = &self.nodes[node].disk;
+        let end = info.id.offset;
+        let read = SnapshotRead::records(&log_dir(), info, Offset(0), end, usize::MAX / 2);
+        let Ok(bytes) = read.run(disk) else {
+            // Its disk failed.
+            return Ok(());
+        };
+        let found = States::state_in(&bytes);
+        let (id, tombstones_ms) = (id_of(node), self.scenario.promised_tombstones_ms());
+        let states = &self.checkers.states;
+        let first = info.readable_from.unwrap_or(end);
+        states.check_snapshot(id, (first, end), &found, made_ms, tombstones_ms)
+    }
+
+    /// What a node has in the end: its snapshot and its log stand for what all records do.
+    pub(crate) fn check_final_state(&mut self, node: usize) -> Result<(), Violation> {
+        self.checkers.states.follow(self.checkers.committed.log());
+        let Some(running) = &self.nodes[node].running else {
+            return Ok(());
+        };
+        let replica = &running.member.replica;
+        let mut found = States::state_in(&[]);
+        if let Some(info) = replica.snapshot() {
+            let end = info.id.offset;
+            let read = SnapshotRead::records(&log_dir(), info, Offset(0), end, usize::MAX / 2);
+            found = States::state_in(&read.run(&self.nodes[node].disk).unwrap_or_default());
+        }
+        // The log itself was compared batch by batch.
+        let end = self.checkers.committed.log().end();
+        let start = replica
+            .raft()
+            .log_start_offset()
+            .max(replica.earliest_offset());
+        found.extend(self.checkers.states.state_between(start, end));
+        let mut expected = self
+            .checkers
+            .states
+            .state_between(replica.earliest_offset(), end);
+        for state in [&mut found, &mut expected] {
+            state.retain(|_, (_, value)| value.is_some());
+        }
+        match found == expected {
+            true => Ok(()),
+            false => Err(Violation::WrongSnapshot {
+                node: id_of(node),
+                end,
+                expected: None,
+                found: None,
+            }),
+        }
+    }
+}
