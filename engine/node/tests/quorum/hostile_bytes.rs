@@ -2,7 +2,8 @@
 //! and nobody else anything.
 //!
 //! What each request and version withstands in detail, ten thousand damaged frames each among
-//! others, is tested without sockets (`engine/sim/fuzz/targets/tests`, `net/wire/src/tests/hostile.rs`).
+//! others, is tested without sockets (`engine/sim/fuzz/targets/tests`,
+//! `net/wire/src/tests/hostile.rs`).
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
