@@ -137,7 +137,7 @@ impl<T> Context<T> for io::Result<T> {
 
 /// What to do about a damaged log.
 const ADVICE: &str = "Restore the undamaged file, or format this voter again if all other voters \
-                      run and are in sync (see \"Damage\" in docs/operations.md)";
+                      run and are in sync (see \"Damage\" in docs/repair.md)";
 
 /// Why the log was not opened. Unless it is `Storage`, nothing on the disk was changed.
 #[derive(Debug, thiserror::Error)]
@@ -223,7 +223,7 @@ pub enum RecoveryError {
     #[error(
         "{} has records of epoch {log_epoch}, but its quorum-state file ends at epoch \
          {quorum_epoch}. Restore the newest quorum-state file, or format this voter again (see \
-         \"Damage\" in docs/operations.md)",
+         \"Damage\" in docs/repair.md)",
         dir.display()
     )]
     EpochAhead {
@@ -238,7 +238,7 @@ pub enum RecoveryError {
     #[error(
         "{} has epoch {quorum_epoch}, but the log beside it ends at epoch {log_epoch}. No quorum \
          has that many elections, so the file is damaged. Format this voter again (see \"Damage\" \
-         in docs/operations.md)",
+         in docs/repair.md)",
         path.display()
     )]
     EpochLeap {
@@ -309,7 +309,7 @@ pub enum StateFileError {
     /// It must be there and is not.
     #[error(
         "{} is missing, although the log was in use. Without the file, this node would forget its \
-         votes. Restore it, or format this voter again (see \"Damage\" in docs/operations.md)",
+         votes. Restore it, or format this voter again (see \"Damage\" in docs/repair.md)",
         path.display()
     )]
     Missing {

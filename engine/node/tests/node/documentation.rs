@@ -247,18 +247,18 @@ fn limits_and_defaults_on_the_pages_are_those_of_the_program() {
             ),
         ),
         (
-            "docs/operations.md",
+            "docs/retention.md",
             format!("takes the bytes of its records and {BATCH_HEADER_BYTES} more"),
         ),
         (
-            "docs/operations.md",
+            "docs/repair.md",
             format!(
                 "three fetch timeouts ({} s by default)",
                 3 * fetch_timeout_ms / 1000
             ),
         ),
         (
-            "docs/operations.md",
+            "docs/maintenance.md",
             format!(
                 "`{}` ({} s by default)",
                 keys::FETCH_TIMEOUT.name,

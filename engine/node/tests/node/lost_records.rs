@@ -63,7 +63,7 @@ impl Killed {
     fn assert_refused(&self, what: &str, file: &Path, words: &[&str]) {
         let before = contents(&self.voter.data_dir(1));
         let file = file.to_string_lossy();
-        let mut expected = vec![&*file, "docs/operations.md"];
+        let mut expected = vec![&*file, "docs/repair.md"];
         expected.extend(words);
         assert_refused(&server(self.voter.config(1)), &expected);
         let verified = quorate(

@@ -31,20 +31,20 @@ const RUN: &[(&str, &str)] = &[
     ("README.md", "Run"),
     ("docs/keys.md", "Switch conditions on"),
     ("docs/keys.md", "Commands"),
-    ("docs/operations.md", "Set up a quorum"),
-    ("docs/operations.md", "Add a node"),
-    ("docs/operations.md", "Set up a quorum from files"),
-    ("docs/operations.md", "Set up fixed voters"),
-    ("docs/operations.md", "Change the voters"),
-    ("docs/operations.md", "Grow to five voters"),
-    ("docs/operations.md", "Replace a dead machine"),
-    ("docs/operations.md", "Move to new hosts"),
-    ("docs/operations.md", "If the majority is lost for good"),
-    ("docs/operations.md", "Formatting: when it is safe"),
-    ("docs/operations.md", "Restart and upgrade"),
-    ("docs/operations.md", "Move the leader"),
-    ("docs/operations.md", "Backup and restore"),
-    ("docs/operations.md", "Disk space"),
+    ("docs/setup.md", "Set up a quorum"),
+    ("docs/setup.md", "Add a node"),
+    ("docs/setup.md", "Set up a quorum from files"),
+    ("docs/setup.md", "Set up fixed voters"),
+    ("docs/voters.md", "Change the voters"),
+    ("docs/voters.md", "Grow to five voters"),
+    ("docs/voters.md", "Replace a dead machine"),
+    ("docs/voters.md", "Move to new hosts"),
+    ("docs/repair.md", "If the majority is lost for good"),
+    ("docs/repair.md", "Formatting: when it is safe"),
+    ("docs/maintenance.md", "Restart and upgrade"),
+    ("docs/maintenance.md", "Move the leader"),
+    ("docs/backup.md", "Backup and restore"),
+    ("docs/retention.md", "Disk space"),
     ("docs/security.md", "Set up a secured quorum"),
     ("docs/security.md", "Secure a running quorum"),
     ("docs/security.md", "A missing file, and a new disk"),
@@ -310,7 +310,10 @@ fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
     let [use_it, kill, start_again, real] = &blocks("README.md", "Run")[..] else {
         panic!("a quorum is used, a voter is killed and started again, and a real node starts");
     };
-    assert_eq!(real.code, blocks(PAGE, "Set up a quorum")[0].code);
+    assert_eq!(
+        real.code,
+        blocks("docs/setup.md", "Set up a quorum")[0].code
+    );
     machine.run(&format!("quorate dev --base-port {base}"));
     machine.run_until_done("quorate quorum describe");
     let printed = machine.run(&use_it.code);
@@ -391,8 +394,6 @@ fn run_on_all(machines: &mut [Machine], code: &str) {
     });
 }
 
-const PAGE: &str = "docs/operations.md";
-
 /// Writes the configuration of a machine.
 fn configure(machine: &Machine, config: &Block) {
     let admin = "\nadmin.listener=127.0.0.1:9644\n";
@@ -413,11 +414,11 @@ fn the_operations_page_sets_up_restores_and_repairs_a_quorum() -> TestResult {
     let mut machines = machines(dir.path(), ports.base(), 3);
     let describe = set_up_fixed(&mut machines);
 
-    let [ready] = &blocks(PAGE, "Restart and upgrade")[..] else {
+    let [ready] = &blocks("docs/maintenance.md", "Restart and upgrade")[..] else {
         panic!("a wait until the node is ready");
     };
     run_on_all(&mut machines, &ready.code);
-    let [transfer] = &blocks(PAGE, "Move the leader")[..] else {
+    let [transfer] = &blocks("docs/maintenance.md", "Move the leader")[..] else {
         panic!("a transfer");
     };
     machines[0].run_until_done(&transfer.code);
@@ -436,7 +437,7 @@ fn the_operations_page_sets_up_restores_and_repairs_a_quorum() -> TestResult {
         voters.all(has_all).then_some(())
     });
 
-    let [back_up, restore, _] = &blocks(PAGE, "Backup and restore")[..] else {
+    let [back_up, restore, _] = &blocks("docs/backup.md", "Backup and restore")[..] else {
         panic!("a backup and a restore");
     };
     let printed = machines[0].run(&back_up.code);
@@ -448,7 +449,7 @@ fn the_operations_page_sets_up_restores_and_repairs_a_quorum() -> TestResult {
     assert_eq!(read_all(&bootstrap), before);
     quorate(&append, "one more\n", s(30)).expect_success();
 
-    let [format_again] = &blocks(PAGE, "Formatting: when it is safe")[..] else {
+    let [format_again] = &blocks("docs/repair.md", "Formatting: when it is safe")[..] else {
         panic!("a voter that is formatted again");
     };
     machines[2].stop();
@@ -488,7 +489,7 @@ fn the_operations_page_changes_the_voters() -> TestResult {
     let lines: String = (0..100).map(|n| format!("record {n}\n")).collect();
     quorate(&append, &lines, s(30)).expect_success();
 
-    let [upgrade, servers] = &blocks(PAGE, "Change the voters")[..] else {
+    let [upgrade, servers] = &blocks("docs/voters.md", "Change the voters")[..] else {
         panic!("an upgrade, and the line that replaces the list of voters");
     };
     assert_eq!(machines[0].run_until_done(&upgrade.code), "voters 1,2,3\n");
@@ -505,7 +506,7 @@ fn the_operations_page_changes_the_voters() -> TestResult {
     machines[1].stop();
     machines[1].run(SERVE);
 
-    let [config, join, grow] = &blocks(PAGE, "Grow to five voters")[..] else {
+    let [config, join, grow] = &blocks("docs/voters.md", "Grow to five voters")[..] else {
         panic!("a configuration, a node that joins, and a reassignment");
     };
     for machine in &machines[3..] {
@@ -526,7 +527,7 @@ fn the_operations_page_changes_the_voters() -> TestResult {
         "{printed}"
     );
 
-    let [replace] = &blocks(PAGE, "Replace a dead machine")[..] else {
+    let [replace] = &blocks("docs/voters.md", "Replace a dead machine")[..] else {
         panic!("a reassignment");
     };
     machines[2].lose_disk();
@@ -548,7 +549,7 @@ fn the_operations_page_changes_the_voters() -> TestResult {
         "{printed}"
     );
 
-    let [leave] = &blocks(PAGE, "Move to new hosts")[..] else {
+    let [leave] = &blocks("docs/voters.md", "Move to new hosts")[..] else {
         panic!("a reassignment");
     };
     let printed = machines[0].run(&leave.code);
@@ -562,7 +563,7 @@ fn the_operations_page_changes_the_voters() -> TestResult {
     let before = read_all(&address(4));
     assert_eq!(before.len(), 101);
 
-    let [recover] = &blocks(PAGE, "If the majority is lost for good")[..] else {
+    let [recover] = &blocks("docs/repair.md", "If the majority is lost for good")[..] else {
         panic!("a recovery");
     };
     wait_for("4 has all records", s(30), || {
@@ -596,13 +597,13 @@ fn the_operations_page_changes_the_voters() -> TestResult {
     assert_eq!(machines[3].run(&add), "voters 4,5\n");
     assert_eq!(read_all(&address(4)), before);
 
-    let [policy] = &blocks(PAGE, "Disk space")[..] else {
+    let [policy] = &blocks("docs/retention.md", "Disk space")[..] else {
         panic!("a policy");
     };
     let of_four = |code: &str| code.replace("one.example", "four.example");
     let printed = machines[3].run(&of_four(&policy.code));
     assert!(printed.contains("cleanup.policy=compact"), "{printed}");
-    let [back_up, _, begin] = &blocks(PAGE, "Backup and restore")[..] else {
+    let [back_up, _, begin] = &blocks("docs/backup.md", "Backup and restore")[..] else {
         panic!("a backup, and two ways to restore it");
     };
     machines[3].run(&of_four(&back_up.code));

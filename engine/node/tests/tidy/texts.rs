@@ -138,7 +138,7 @@ fn messages_begin_with_their_subject_and_use_the_usual_terms() {
 }
 
 /// The pages that a text names, each with the section that it names before it, as in
-/// `"Damage" in docs/operations.md`.
+/// `"Damage" in docs/repair.md`.
 fn named_pages(text: &str) -> Vec<(&str, Option<&str>)> {
     let pages = text.match_indices("docs/").filter_map(|(at, _)| {
         let (before, rest) = text.split_at(at);
@@ -171,8 +171,9 @@ fn pages_and_sections_that_messages_name_exist() {
 
 /// An operator searches the page for the words of a message.
 #[test]
-fn messages_that_the_operations_page_explains_exist() {
-    let page = fs::read_to_string(root().join("docs/operations.md")).expect("the page");
+fn messages_that_the_manual_explains_exist() {
+    let read = |name| fs::read_to_string(root().join(name)).expect("the page");
+    let page = read("docs/errors.md") + &read("docs/repair.md");
     let rows = page
         .lines()
         .skip_while(|line| !line.starts_with("| message contains |"))
@@ -189,7 +190,7 @@ fn messages_that_the_operations_page_explains_exist() {
         for words in cell.split('`').skip(1).step_by(2) {
             assert!(
                 texts.iter().any(|(_, text)| text.contains(words)),
-                "docs/operations.md explains {words:?}, which no message contains"
+                "the manual explains {words:?}, which no message contains"
             );
             explained += 1;
         }

@@ -6,7 +6,7 @@ use quorate_raft::{HistoryId, Mismatch, Rejected};
 
 const ADVICE: &str = "Both logs stay as they are. Find out which one has your records. Stop the \
                       nodes of the other one, and format them as new nodes (see \"Two \
-                      histories\" in docs/operations.md)";
+                      histories\" in docs/repair.md)";
 
 /// The name of a history, as operators see it.
 #[must_use]

@@ -34,7 +34,7 @@ impl DiskProblems {
         let needed = room_needed(replica.batch_bytes(), replica.log_keeping().snapshot_bytes);
         if free_bytes.is_some_and(|free| free + replica.snapshot_room() < needed) {
             let text = "the log will soon have filled its disk. Free disk space, or keep fewer \
-                        records (see \"Disk space\" in docs/operations.md)";
+                        records (see \"Disk space\" in docs/retention.md)";
             let id = raft.node_id();
             let problem = Problem::new(ProblemKind::FillingDisk, id, address_of(raft, id), text);
             self.problems.report(now, problem);
@@ -77,7 +77,7 @@ impl DiskProblems {
             address_of(raft, id),
             format!(
                 "cannot read offsets {first} to {last} from its disk. {follows} \"Damage\" in \
-                 docs/operations.md"
+                 docs/repair.md"
             ),
         );
         self.problems.report(now, problem);

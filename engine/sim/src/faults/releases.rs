@@ -92,7 +92,7 @@ impl World {
 
     /// All voters may have run an older release for as long as the history had an id. They then
     /// draw another one, and the operator removes `quorate-history` of each observer that has the
-    /// first one (docs/operations.md, "Two histories").
+    /// first one (docs/repair.md, "Two histories").
     pub(crate) fn reset_histories_of_observers(&mut self) {
         let Some(leader) = self
             .leading_core()

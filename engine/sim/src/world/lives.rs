@@ -222,7 +222,7 @@ impl World {
     }
 
     /// The operator looks at a node that lost its disk: formats a new one as soon as all other
-    /// voters are up and in sync (docs/operations.md, "Formatting"), so that whatever the lost one
+    /// voters are up and in sync (docs/repair.md, "Formatting"), so that whatever the lost one
     /// had promised is known to all of them; and notes when it has caught up.
     pub(crate) fn operate(&mut self, node: usize) -> Result<(), Violation> {
         let is_voter = node < self.scenario.voters;

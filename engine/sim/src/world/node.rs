@@ -506,7 +506,7 @@ impl Node {
                 state.first_batch = first.map(|first| (first.epoch, first.crc));
             }
             Some(version) => {
-                // One id in 65,536 names a disk by chance: docs/operations.md has that limit.
+                // One id in 65,536 names a disk by chance: docs/repair.md has that limit.
                 process = claim.introduction(seed | 1 << 63);
                 (process.kraft_version, process.loads_snapshots) = (version.into(), version > 0);
             }

@@ -128,7 +128,7 @@ fn wait(raft: &Raft, now: Instant, awaited: &[(NodeId, Awaited)]) -> Option<Stri
             false => "this directory is new, but its quorum exists already. The node waits for a \
                       leader, and does not vote. If the others have restored a backup, restore it \
                       here too. If a majority has lost its disks, see \"If the majority is lost \
-                      for good\" in docs/operations.md"
+                      for good\" in docs/repair.md"
                 .to_owned(),
         });
     }

@@ -14,7 +14,7 @@ const ADDRESS_REPORT_MS: u64 = 1_000;
 
 const OTHER_CLUSTER: &str = "it belongs to another cluster. Compare cluster.id in the \
                              meta.properties of both nodes. If one of them was formatted again, \
-                             see \"Two histories\" in docs/operations.md";
+                             see \"Two histories\" in docs/repair.md";
 
 /// The voter that a candidate or a leader wants to reach with this request.
 pub(super) fn called_voter(request: &ApiRequest) -> Option<NodeId> {

@@ -101,7 +101,7 @@ fn the_security_page_secures_a_running_quorum() -> TestResult {
     let [controllers, clients, rule, rights] = &section[..] else {
         panic!("two kinds of listeners, a rule, and rights");
     };
-    let [ready] = &blocks(PAGE, "Restart and upgrade")[..] else {
+    let [ready] = &blocks("docs/maintenance.md", "Restart and upgrade")[..] else {
         panic!("a wait until the node is ready");
     };
     let append = "quorate append --bootstrap-server one.example";

@@ -1,16 +1,17 @@
-//! The ways to set up a quorum that docs/operations.md shows.
+//! The ways to set up a quorum that docs/setup.md shows.
 
 use super::*;
 
 /// The configuration of "Set up a quorum from files".
 pub(super) fn first_config() -> Block {
-    blocks(PAGE, "Set up a quorum from files").remove(0)
+    blocks("docs/setup.md", "Set up a quorum from files").remove(0)
 }
 
 /// Runs the commands of "Set up a quorum from files" on three configured machines. `options` go to
 /// each command that asks the quorum. The command that describes it.
 pub(super) fn set_up(machines: &mut [Machine], options: &str) -> String {
-    let [_, begin, join, describe, reassign] = &blocks(PAGE, "Set up a quorum from files")[..]
+    let [_, begin, join, describe, reassign] =
+        &blocks("docs/setup.md", "Set up a quorum from files")[..]
     else {
         panic!("a configuration, a first node, two that join, a description, and a reassignment");
     };
@@ -33,7 +34,7 @@ pub(super) fn set_up(machines: &mut [Machine], options: &str) -> String {
 
 /// Does what "Set up fixed voters" says. The command that describes the quorum.
 pub(super) fn set_up_fixed(machines: &mut [Machine]) -> String {
-    let [voters, new_id, begin] = &blocks(PAGE, "Set up fixed voters")[..] else {
+    let [voters, new_id, begin] = &blocks("docs/setup.md", "Set up fixed voters")[..] else {
         panic!("a list of voters, a cluster id, and a start");
     };
     let mut config = first_config();
@@ -46,7 +47,9 @@ pub(super) fn set_up_fixed(machines: &mut [Machine]) -> String {
         machine.here.push((" ID\n".to_owned(), format!(" {id}")));
     }
     run_on_all(machines, &begin.code);
-    let describe = blocks(PAGE, "Set up a quorum from files").remove(3).code;
+    let describe = blocks("docs/setup.md", "Set up a quorum from files")
+        .remove(3)
+        .code;
     let printed = machines[0].run_until_done(&describe);
     assert!(printed.contains("leader"), "{printed}");
     describe
@@ -81,8 +84,8 @@ fn the_operations_page_starts_three_voters_and_adds_a_fourth() -> TestResult {
     );
     let mut machines = machines(dir.path(), ports.base(), 4);
     let ([start, use_it], [join, add]) = (
-        &blocks(PAGE, "Set up a quorum")[..],
-        &blocks(PAGE, "Add a node")[..],
+        &blocks("docs/setup.md", "Set up a quorum")[..],
+        &blocks("docs/setup.md", "Add a node")[..],
     ) else {
         panic!("a start and its use; a node that joins, and its vote");
     };
