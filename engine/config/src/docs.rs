@@ -6,10 +6,12 @@ use std::fmt::Write as _;
 const HEAD: &str = "\
 # Configuration
 
-`quorate start` takes a key from `--set KEY=VALUE`, else from a variable, else from the file of
-`--config`. The variable `QUORATE_LOG_MAX_BYTES` sets `log.max.bytes`, and `QUORATE_CORES` sets
-`quorate.cores`. In its name, `__` stands for `_` and `___` for `-`. Other users of the machine can
-read a command line, so keep passwords out of `--set`.
+This page lists all configuration keys of a node, and the ways to set them.
+
+`quorate start` takes a key from `--set KEY=VALUE`, else from an environment variable, else from the
+file of `--config`. The variable `QUORATE_LOG_MAX_BYTES` sets `log.max.bytes`, and `QUORATE_CORES`
+sets `quorate.cores`. In a variable's name, `__` stands for `_` and `___` for `-`. Other users of
+the machine can read a command line, so keep passwords out of `--set`.
 
 | flag of `quorate start` | its variable | the keys that it stands for |
 |---|---|---|
@@ -30,10 +32,10 @@ UTF-8, in Latin-1, or in UTF-16 with a byte-order mark. Keys that Kafka has too 
 meaning, unless their row says otherwise. All other keys are Quorate's own.
 
 A node refuses to start with an unknown key or an invalid value. One message lists the faults of
-the file with their lines. For a file of Kafka, it lists the keys to remove, such as
+the file with their lines. For a file from Kafka, it lists the keys to remove, such as
 `num.network.threads`.
 
-- An empty value counts as absent. Quotes and a `#` behind a value are part of the value.
+- An empty value counts as absent. Quotes and a `#` after a value are part of the value.
 - A path may begin with `~/` for `$HOME`.
 - A relative path begins in the working directory, as in Kafka. The node warns of it.
 

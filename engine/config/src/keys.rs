@@ -146,18 +146,17 @@ keys! {
              and SASL_SSL",
         ),
         Derived("PLAINTEXT for every name that is not itself a protocol"),
-        "The security protocol of each listener: SSL encrypts it, and SASL asks for a login \
-         ([security.md](security.md)). If the map leaves out a listener, it may name no \
-         other one, except those that are named like a protocol.";
+        "The security protocol of each listener: SSL encrypts it, and SASL requires authentication \
+         ([security.md](security.md)). A map that leaves out a listener must not contain unknown \
+         listener names, except protocol names such as SSL.";
     SSL_KEYSTORE_TYPE = "ssl.keystore.type", Kind::OneOf(&["PEM"]), Value("PEM"),
         "The type of the key store. For a JKS or PKCS12 store, the node prints the command that \
-         converts it. This key, and each one below that begins with `ssl.` or `sasl.`, may also \
-         stand behind `listener.name.NAME.`, in small letters, and then counts for that listener \
-         only.";
+         converts it. To set an `ssl.` or `sasl.` key for one listener only, prefix it with \
+         `listener.name.NAME.`, with the name in lower case.";
     SSL_KEYSTORE_LOCATION = "ssl.keystore.location", Kind::Text("the path of a PEM file"),
         Derived("none"),
-        "The certificate of this node, those that signed it, and the private key, in one file. \
-         The node loads a changed file by itself.";
+        "The certificate chain of this node and its private key, in one file. The node reloads the \
+         file when it changes.";
     SSL_KEYSTORE_PASSWORD = "ssl.keystore.password", Kind::Text("nothing"), Derived("none"),
         "Refused, as in Kafka: a PEM store has no password. See `ssl.key.password`.";
     SSL_KEYSTORE_CHAIN = "ssl.keystore.certificate.chain", Kind::Text("PEM text"), Derived("none"),
@@ -170,8 +169,8 @@ keys! {
         "The type of the trust store.";
     SSL_TRUSTSTORE_LOCATION = "ssl.truststore.location", Kind::Text("the path of a PEM file"),
         Derived("none"),
-        "The certificates of those who sign clients and other nodes. The node loads a changed file \
-         by itself.";
+        "The CA certificates that verify clients and other nodes. The node reloads the file when \
+         it changes.";
     SSL_TRUSTSTORE_PASSWORD = "ssl.truststore.password", Kind::Text("nothing"), Derived("none"),
         "Refused, as in Kafka: a PEM store has no password.";
     SSL_TRUSTSTORE_CERTIFICATES = "ssl.truststore.certificates", Kind::Text("PEM text"),
@@ -179,7 +178,7 @@ keys! {
         "The trusted certificates themselves, instead of a file.";
     SSL_CLIENT_AUTH = "ssl.client.auth", Kind::OneOf(&["required", "requested", "none"]),
         Value("none"),
-        "Whether clients need a certificate. With requested, a client may come without one.";
+        "Whether clients need a certificate. With requested, a client may connect without one.";
     SSL_IDENTIFICATION = "ssl.endpoint.identification.algorithm", Kind::Text("https, or nothing"),
         Value("https"),
         "Whether the certificate of another node must name the host that this node connects to. An \
@@ -188,15 +187,15 @@ keys! {
         Kind::Text("TLSv1.2 and TLSv1.3, separated by commas"), Value("TLSv1.2,TLSv1.3"),
         "The versions of TLS.";
     SSL_PRINCIPAL_RULES = "ssl.principal.mapping.rules",
-        Kind::Text("RULE:PATTERN/NAME/ with L or U behind it, or DEFAULT, separated by commas"),
+        Kind::Text("RULE:PATTERN/NAME/ with an optional L or U, or DEFAULT, separated by commas"),
         Value("DEFAULT"),
-        "The user name for the owner of a certificate. DEFAULT takes the whole name, such as \
-         `CN=node-1,O=Example`.";
+        "The rules that map a certificate's subject to a user name. DEFAULT takes the whole \
+         distinguished name, such as `CN=node-1,O=Example`.";
     SASL_MECHANISMS = "sasl.enabled.mechanisms",
         Kind::Text("SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN, separated by commas"),
         Value("SCRAM-SHA-256,SCRAM-SHA-512"),
-        "The mechanisms of logins. With PLAIN, a client sends its password, so encrypt the \
-         listener.";
+        "The SASL mechanisms that a listener accepts. With PLAIN, a client sends its password, so \
+         encrypt the listener.";
     SASL_CONTROLLER_MECHANISM = "sasl.mechanism.controller.protocol",
         Kind::OneOf(&["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]),
         Derived("must be given if the voters' listener asks for a login"),
@@ -208,18 +207,19 @@ keys! {
     MAX_REAUTH = "connections.max.reauth.ms", ms(0), Value("0"),
         "The time after which a client must log in again. 0 turns this off.";
     PLAINTEXT_PEERS = "quorate.plaintext.peers", Kind::Bool, Value("false"),
-        "Set it only while a quorum gets encrypted controller listeners, node by node. The node \
-         then also takes connections without encryption there, and reaches nodes that have none.";
+        "Set it only during the rolling restart that turns on TLS for the controller listeners. \
+         The node then also accepts plaintext connections there, and connects to nodes that have \
+         no TLS yet.";
     USERS_FILE = "quorate.users.file", Kind::Text("the path of a file"),
         Derived("`users.txt` in the data directory"),
         "The users that can log in. `quorate user` changes the files of all nodes.";
     AUTHORIZER = "authorizer.class.name",
         Kind::OneOf(&["org.apache.kafka.metadata.authorizer.StandardAuthorizer"]),
         Derived("each user may do everything"),
-        "If it is set, access rules count. Each request then needs a right.";
+        "Turns on access control lists (ACLs). Each request then needs a permission.";
     ACLS_FILE = "quorate.acls.file", Kind::Text("the path of a file"),
         Derived("`acls.txt` in the data directory"),
-        "The access rules. `quorate acl` changes the files of all nodes.";
+        "The access rules (ACLs). `quorate acl` changes the files of all nodes.";
     SUPER_USERS = "super.users", Kind::Text("User:NAME, separated by semicolons"), Derived("none"),
         "The users that may do everything.";
     ALLOW_EVERYONE = "allow.everyone.if.no.acl.found", Kind::Bool, Value("false"),
@@ -241,9 +241,9 @@ keys! {
         Derived("must be given unless controller.quorum.bootstrap.servers is"),
         "Fixed voters, with the same ids on every node. The ids cannot change after the first \
          election; addresses can. Nodes find a voter without an address through \
-         `controller.quorum.bootstrap.servers`. A node whose id is not in the list is an observer: \
-         it replicates the log and does not vote. After `quorate quorum upgrade` the log names the \
-         voters, and this key has no effect.";
+         `controller.quorum.bootstrap.servers`. A node whose id is not in the list is an observer \
+         (a learner): it replicates the log and does not vote. After `quorate quorum upgrade` the \
+         log names the voters, and this key has no effect.";
     BOOTSTRAP_SERVERS = "controller.quorum.bootstrap.servers" also "bootstrap.servers",
         Kind::Text("host:port, separated by commas"),
         Derived("the voters"),
@@ -253,13 +253,14 @@ keys! {
          also asks the voters that it knows.";
     FOUNDING = "quorum.founding", Kind::OneOf(&["majority", "all"]), Value("majority"),
         "The voters that must run, with empty directories, for a new quorum to begin. With all, \
-         the first leader writes their directory ids into the log, and a later empty directory \
-         only observes. Set the same value on all first voters. `quorate start` always uses all.";
+         the first leader writes their directory ids into the log, and a node that later starts \
+         with an empty directory is only an observer. Set the same value on all initial voters. \
+         `quorate start` always uses all.";
     QUORUM_NAME = "quorum.name", Kind::Text("any text"), Derived("none"),
-        "Keeps two quorums apart whose lists of voters share an address. An empty node of \
-         `quorate start` or of a program follows only a quorum with its own name. The quorum \
-         stores the name when it begins, or when all its voters have it. Later values do not \
-         count.";
+        "Keeps two quorums apart whose lists of voters share an address. With `quorate start` or \
+         in an embedded node, a node with an empty directory joins only a quorum of the same name. \
+         The quorum stores the name when it begins, or when all its voters have it. Later changes \
+         have no effect.";
     ELECTION_TIMEOUT = "controller.quorum.election.timeout.ms" also "quorum.election.timeout.ms",
         ms(1),
         Value("1000"),
@@ -274,8 +275,8 @@ keys! {
         "The time without a response from the leader after which a voter starts an election. \
          Without this key it is only the upper bound: voters wait 350 ms, and longer after late \
          responses. With it they wait exactly this long. Lower values also replace a leader that \
-         only had a short stall. A large response counts as long as it arrives at 1 Mbit/s or \
-         faster.";
+         only had a short stall. The timeout does not expire while a large response arrives at 1 \
+         Mbit/s or faster.";
     PROGRESS_TIMEOUT = "controller.quorum.progress.timeout.ms" also "quorum.progress.timeout.ms",
         ms(1),
         Derived("1.5 x `controller.quorum.fetch.timeout.ms`"),
@@ -297,8 +298,9 @@ keys! {
         "The longest random wait before a follower asks for an election when the leader's process \
          has died. The follower knows this when its connection breaks and the leader's port \
          refuses a new one. Voters that still reach the leader refuse the election. If a firewall \
-         refuses the connections instead, a running leader may be replaced. It may then serve \
-         stale reads for up to one fetch timeout.";
+         refuses the connections instead, a running leader may be replaced. It may then answer \
+         Fetch requests with stale data for up to one fetch timeout. Reads by key and the latest \
+         offset stay current, because a majority confirms them.";
     LEADER_PRIORITIES = "quorum.leader.priorities",
         Kind::Text("ID:PRIORITY, separated by commas; priorities from 0 to 1000"),
         Derived("all have 0"),
@@ -360,11 +362,11 @@ keys! {
     SEGMENT_BYTES = "metadata.log.segment.bytes",
         bytes(BATCH_BYTES_MAX, i32::MAX as i64),
         Value("67108864"),
-        "The size of a segment file. The node writes each segment full of zeros before its first \
-         use. Larger segments therefore need more free disk space in advance, and smaller ones \
-         cause more rolls. The node rounds the size down to a multiple of 4,096. Above 1 GiB, \
-         which is Kafka's default, it uses 1 GiB and logs a warning. Without this key, a segment \
-         takes at most a sixteenth of its file system.";
+        "The size of a segment file. The node preallocates each segment. It also fills the segment \
+         with zeros, unless appends arrive in groups of 256 KiB or more. Larger segments need more \
+         free disk space in advance, and smaller ones cause more rolls. The node rounds the size \
+         down to a multiple of 4,096. Above 1 GiB, which is Kafka's default, it uses 1 GiB and \
+         logs a warning. Without this key, a segment takes at most a sixteenth of its file system.";
     INTERNAL_SEGMENT_BYTES = "internal.metadata.log.segment.bytes",
         bytes(65536, i32::MAX as i64),
         Derived("as `metadata.log.segment.bytes`"),
@@ -386,20 +388,19 @@ keys! {
          at once.";
     SNAPSHOT_INTERVAL = "metadata.log.max.record.bytes.between.snapshots",
         bytes(65_536, i64::MAX), Value("20971520"),
-        "The amount of new records after which a node makes a snapshot, if the log is compacted \
-         or has a state machine. \
-         With a state that is more than twice as large, the node waits for half the state's size. \
-         Lower values keep the log smaller and read and write more. Kafka's key.";
+        "The amount of new records after which a node makes a snapshot, if the log is compacted or \
+         has a state machine. With a state that is more than twice as large, the node waits for \
+         half the state's size. Lower values keep the log smaller and cause more disk I/O.";
     GROUP_BYTES_MAX = "log.group.max.bytes", bytes(4096, BATCH_BYTES_MAX), Value("1048576"),
         "The largest group of appends that is written and fsynced together. A single larger batch \
          forms a group alone. Higher values need fewer fsyncs under full load, but each commit \
          then waits for a larger write.";
     FLUSH_METHOD = "log.flush.method",
         Kind::OneOf(&["auto", "parallel", "linked", "dsync", "thread"]), Value("auto"),
-        "The way in which a group becomes durable. parallel: writes side by side, then an \
-         fdatasync. linked: another name of parallel. dsync: synchronous writes. \
-         thread: plain system calls on a thread. auto: the method that `quorate format` measured \
-         as best on this disk and stored in the file `flush-method`, else parallel.";
+        "The method that makes a group of appends durable. parallel: concurrent writes, then an \
+         fdatasync. linked: another name of parallel. dsync: synchronous writes. thread: plain \
+         system calls on a thread. auto: the method that `quorate format` measured as best on this \
+         disk and stored in the file `flush-method`, else parallel.";
     UNFLUSHED_BYTES_MAX = "log.unflushed.max.bytes", bytes(MIB, 1024 * MIB), Value("16777216"),
         "The amount of appended data without an fsync above which a leader reads no further \
          client requests. Higher values use more memory and make commits wait longer under \
@@ -407,8 +408,8 @@ keys! {
     LOG_BYTES_MAX = "log.max.bytes", bytes(-1, i64::MAX), Value("-1"),
         "The log size at which a leader starts to refuse appends of clients, with \
          POLICY_VIOLATION. At 90 % of it, the node raises an alarm. Replication and the leader's \
-         own records continue. The batches and the newest snapshot count. A segment holds at most \
-         an eighth of this size. -1 means no limit.";
+         own records continue. The size includes the batches and the newest snapshot. A segment \
+         holds at most an eighth of this size. -1 means no limit.";
     CATCH_UP_BYTES = "fetch.catch.up.bytes.per.s", bytes(MIB, 1024 * 1024 * MIB),
         Value("33554432"),
         "The amount of data per second that a leader reads from disk for lagging replicas while \
@@ -481,9 +482,9 @@ keys! {
         "The memory for client requests that are arriving or have no response yet, without the \
          first 64 KiB of each connection. When it is full, the node reads no further from \
          connections that need more. While some wait, it closes clients whose large request makes \
-         no progress for 5 s or takes more than 30 s to arrive. All client loops share it. \
-         The open calls of an embedded node get the same amount again. It \
-         must not be below `quorate.frame.max.bytes`.";
+         no progress for 5 s or takes more than 30 s to arrive. All client loops share it. The \
+         pending calls of an embedded node get the same amount again. It must not be below \
+         `quorate.frame.max.bytes`.";
     ANSWERS_BYTES_MAX = "quorate.answers.max.bytes",
         bytes(MIB, 64 * 1024 * MIB),
         Value("134217728"),
