@@ -11,6 +11,7 @@ mod names;
 #[doc(hidden)]
 pub mod principal;
 mod reloader;
+mod restored;
 mod rewrite;
 mod rules;
 mod state;
@@ -24,6 +25,7 @@ pub use missing::FileSet;
 pub use reloader::Reloader;
 #[doc(hidden)]
 pub use reloader::Written;
-pub use rewrite::{change_file, demand_rules, install_file};
+pub use restored::{demand_rules, note_restore};
+pub use rewrite::{change_file, install_file};
 pub use rules::{Pattern, Rights, Rule, Rules, parse_rules};
 pub use state::security_of_node;

@@ -18,7 +18,7 @@ use quorate_engine::start::flush_probe::Choice;
 use quorate_engine::start::server::Purpose;
 use quorate_host::run_node;
 use quorate_raft::{ErrorCode, NodeId};
-use quorate_security::demand_rules;
+use quorate_security::{demand_rules, note_restore};
 use quorate_storage::{FileDisk, GapRule, open_snapshot};
 use quorate_terminal::progress::Meter;
 use rustix::event::{PollFd, PollFlags, poll};
@@ -88,6 +88,7 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
         uuid::encode(*directory_id)
     ))?;
     if let (Formatted::New(_), Some(backup)) = (&formatted, &args.from) {
+        note_restore(&config.log_dir)?;
         let rules = demand_rules(&config.security, &config.log_dir)?;
         out.line(restored(backup, args.gap.offset_gap)?)?;
         if let Some(rules) = rules.filter(|file| !file.exists()) {

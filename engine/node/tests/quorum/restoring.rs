@@ -474,3 +474,37 @@ fn save_follows_a_link_and_keeps_off_a_file_that_another_save_writes() -> TestRe
     assert!(link.is_symlink() && fs::read(&file)? != b"old" && !lock.exists());
     Ok(())
 }
+
+/// The file that `quorate start` leaves for commands has no keys of security.
+#[test]
+fn restored_node_is_locked_without_its_rules_although_format_saw_no_authorizer() -> TestResult {
+    let (mut voter, dir) = (voter().start()?, scratch_dir());
+    voter.append("secret\n")?;
+    let backup = dir.path().join("backup").display().to_string();
+    ask(&voter, &["snapshot", "save", &backup]);
+    voter.kill(1)?;
+    fs::remove_dir_all(voter.data_dir(1))?;
+    format(
+        voter.config(1),
+        &["--cluster-id", "restored", "--from", &backup],
+    )
+    .expect_success();
+    voter.set(
+        1,
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
+         allow.everyone.if.no.acl.found=true",
+    )?;
+    for start in ["first", "second"] {
+        voter.start(1)?;
+        wait_for(&format!("a lock at the {start} start"), s(30), || {
+            let ready = get(&voter.admin_address(1), "/readyz").ok()?;
+            assert_ne!(ready.status, 200);
+            ready.body.contains("locked").then_some(())
+        });
+        voter.kill(1)?;
+    }
+    fs::write(voter.data_dir(1).join("acls.txt"), "")?;
+    voter.start_all()?;
+    assert_eq!(read_all(&voter.bootstrap()).len(), 1);
+    Ok(())
+}

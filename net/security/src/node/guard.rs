@@ -9,6 +9,7 @@ mod lockout;
 
 use super::change::Change;
 use super::missing::{FileSet, LOADED_NAME, Missing, Standing};
+use super::restored::finish_restore;
 use super::state::{KnownVoter, State, authorizer_checksum};
 use crate::SecurityError;
 use crate::client::ClientSecurity;
@@ -95,6 +96,10 @@ impl Guard {
 
         guard.seen().missing.lacks_authorizer = guard.settings.rules_file.is_none();
         if let Some(dir) = &guard.data_dir {
+            finish_restore(&guard.settings, dir).map_err(|error| {
+                let dir = dir.display();
+                SecurityError::new(format!("cannot write to {dir}: {error}. Check its owner"))
+            })?;
             let loaded = FileSet::loaded_in(dir);
             guard.seen().missing.loaded = loaded;
             if loaded.rules && guard.settings.rules_file.is_none() {

@@ -1,11 +1,10 @@
 //! Changes a file of users or rules durably. Processes that do it at once take turns.
 
 use super::change::Change;
-use super::missing::{FileSet, LOADED_NAME};
+use super::missing::FileSet;
 use crate::SecurityError;
 use crate::login::users::{UserChange, Users, changed_users};
 use crate::node::rules::{changed_rules, parse_rules};
-use crate::settings::NodeSettings;
 use quorate_properties::text_of;
 use quorate_storage::{FileDisk, replace_file};
 use std::fs::{self, File, TryLockError};
@@ -158,22 +157,4 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
         let _ = fchown(&file, Some(owner.uid()), None);
         file.sync_all()
     })
-}
-
-/// Has the node of a restored data directory wait for its file of rules, if it would be open
-/// without one. A backup has the records, but not the rules that guarded them. Returns that file.
-///
-/// # Errors
-/// The directory cannot be written.
-#[doc(hidden)]
-pub fn demand_rules<'a>(settings: &'a NodeSettings, dir: &Path) -> io::Result<Option<&'a Path>> {
-    let file = settings.rules_file.as_deref();
-    let Some(file) = file.filter(|_| settings.allows_without_rule) else {
-        return Ok(None);
-    };
-    let files = FileSet {
-        rules: true,
-        ..FileSet::loaded_in(dir)
-    };
-    replace(&dir.join(LOADED_NAME), &files.lines()).map(|()| Some(file))
 }

@@ -1,0 +1,48 @@
+//! Keeps the records of a backup closed until their access rules are back.
+
+use super::missing::{FileSet, LOADED_NAME};
+use super::rewrite::replace;
+use crate::settings::NodeSettings;
+use std::path::Path;
+use std::{fs, io};
+
+/// An empty file in a data directory, from a restore until the first start.
+const RESTORED_NAME: &str = "quorate-restored";
+
+/// Has the node of a restored data directory wait for its file of rules, if it would be open
+/// without one. A backup has the records, but not the rules that guarded them. Returns that file.
+///
+/// # Errors
+/// The directory cannot be written.
+#[doc(hidden)]
+pub fn demand_rules<'a>(settings: &'a NodeSettings, dir: &Path) -> io::Result<Option<&'a Path>> {
+    let file = settings.rules_file.as_deref();
+    let Some(file) = file.filter(|_| settings.allows_without_rule) else {
+        return Ok(None);
+    };
+    let files = FileSet {
+        rules: true,
+        ..FileSet::loaded_in(dir)
+    };
+    replace(&dir.join(LOADED_NAME), &files.lines()).map(|()| Some(file))
+}
+
+/// Has the first start repeat [`demand_rules`]. Its security settings may be others than those of
+/// the restore.
+///
+/// # Errors
+/// The directory cannot be written.
+#[doc(hidden)]
+pub fn note_restore(dir: &Path) -> io::Result<()> {
+    replace(&dir.join(RESTORED_NAME), "")
+}
+
+/// Carries out [`note_restore`], if this is the first start after it.
+pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> io::Result<()> {
+    let note = dir.join(RESTORED_NAME);
+    if !note.exists() {
+        return Ok(());
+    }
+    demand_rules(settings, dir)?;
+    fs::remove_file(note)
+}
