@@ -129,6 +129,16 @@ fn a_backup_without_a_saved_state_is_applied_once_at_each_restore() {
         assert!(applied.output == 3 && applied.offset > used + 1_000_000);
         assert_eq!(first.read(|state| state.backups).wait(), Ok(1));
         used = applied.offset;
+        until("a snapshot with the result of the restore", || {
+            let files = std::fs::read_dir(new.dir(0).join("__cluster_metadata-0")).ok()?;
+            let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
+            let mut ends = names.filter_map(|name| {
+                let (end, _) = name.strip_suffix(".checkpoint")?.split_once('-')?;
+                end.parse::<i64>().ok()
+            });
+            // The snapshot of the backup ends at a multiple of four million.
+            ends.find(|end| *end > used - used % 4_000_000)
+        });
     }
 }
 

@@ -66,15 +66,15 @@ impl Chores {
 
     fn is_check_due(&mut self, cx: &Context) -> bool {
         let (now, replica) = (cx.now.instant, &*cx.replica);
-        if let Some(info) = replica.snapshot()
-            && let Some(saved) = info.state
-        {
+        if let Some(info) = replica.snapshot() {
             // Another release may apply a restore in another way, so its result is saved at once.
             let is_restored = start_of_epoch(info.id.epoch) == Some(info.id);
             if is_restored && self.checked <= info.id.offset {
                 return true;
             }
-            self.checked = self.checked.max(saved.end);
+            if let Some(saved) = info.state {
+                self.checked = self.checked.max(saved.end);
+            }
         }
         let has_changed = replica
             .derived_state()
