@@ -44,6 +44,10 @@ pub(super) fn median_and_range(values: Vec<f64>, digits: usize) -> String {
     let lowest = values.iter().copied().fold(f64::INFINITY, f64::min);
     let highest = values.iter().copied().fold(0.0, f64::max);
     let median = median(values).unwrap_or(f64::NAN);
+    let step = 0.1_f64.powi(digits as i32);
+    if highest > 0.0 && highest < step / 2.0 {
+        return format!("below {step:.digits$}");
+    }
     format!("{median:.digits$} ({lowest:.digits$} to {highest:.digits$})")
 }
 
@@ -93,6 +97,12 @@ pub(super) fn line<T: AsRef<str>>(cells: &[T]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_small_ratio_is_not_shown_as_zero() {
+        assert_eq!(median_and_range(vec![0.002, 0.004], 2), "below 0.01");
+        assert_eq!(median_and_range(vec![0.009], 2), "0.01 (0.01 to 0.01)");
+    }
     use serde_json::json;
 
     #[test]
