@@ -10,6 +10,7 @@
 mod builder;
 mod conversation;
 mod machine;
+mod model_disk;
 mod network;
 mod program;
 mod settings;
@@ -18,6 +19,8 @@ mod voters;
 pub use builder::{CLUSTER_ID, Layout, VotersBuilder};
 pub use conversation::Witness;
 pub use machine::{MachineLock, PortBlock, free_base_port, needs_any_file_system};
+#[doc(hidden)]
+pub use model_disk::{DiskCounts, DiskModel, DiskSpeed, FileSystem, ModelDisk};
 pub use network::{Network, Way};
 pub use program::own_quorate;
 pub use voters::{TOPIC, Voters};
