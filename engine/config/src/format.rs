@@ -190,7 +190,7 @@ pub enum FormatError {
     #[error(
         "{} contains a log, but {} has no meta.properties. The log may belong to another node, \
          or to a format that failed: restore its meta.properties, or move the log away before you \
-         format",
+         format. If no majority of the voters is left, `quorate recover` saves its records",
         log.display(), dir.display()
     )]
     LogWithoutMeta {

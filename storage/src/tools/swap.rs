@@ -61,6 +61,11 @@ pub(super) fn next_kept_name(dir: &Path) -> String {
 
 /// Replaces the files of `dir` by the prepared ones.
 pub(super) fn swap(dir: &Path) -> Result<(), StorageError> {
+    if !has_log(dir) {
+        // Its move marks the beginning of the swap. No node starts with an empty one.
+        let path = dir.join(PARTITION_METADATA_NAME);
+        fs::write(&path, "").during(Operation::Write, &path)?;
+    }
     move_files(dir, &dir.join(OLD), &[PARTITION_METADATA_NAME.to_owned()])?;
     finish_swap(dir)
 }

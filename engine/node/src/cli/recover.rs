@@ -116,9 +116,10 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let mut lines = vec![format!(
         "node {id} is the only voter now (offset {offset}, epoch {epoch}). Start it on {}, empty \
          the other nodes, let them join it, and add them with `quorate quorum add-voter`. They \
-         must list node {id}: use --join for `quorate start`, Config::join in a program, and \
-         --initial-cluster-state=existing for quorate-etcd. For `quorate server`, replace \
-         controller.quorum.voters by controller.quorum.bootstrap.servers, and format them again",
+         must list node {id}: in --voters or --join for `quorate start`. Use Config::join in a \
+         program, and --initial-cluster-state=existing for quorate-etcd. For `quorate server`, \
+         replace controller.quorum.voters by controller.quorum.bootstrap.servers, and format them \
+         again",
         best.dir.display()
     )];
     let others = given.iter().filter(|one| one.dir != best.dir);

@@ -10,11 +10,12 @@ All nodes of the quorum must be stopped. Give the data directories of all nodes 
 command takes the one with the most records, and says whether committed records can be missing. If
 they can, it asks at a terminal before it writes. It keeps the old log beside the new one.
 
-The directories of the others are not changed. Never start them again: format them, and add their
+The directories of the others are not changed. Never start them again: empty them, and add their
 nodes.
 
 Examples:
   quorate recover --dir /var/lib/quorate --config server.properties
+  quorate recover --dir data --config data/commands.properties    # after `quorate start`
   quorate recover --dir /mnt/node-1 --dir /mnt/node-2 --plan")]
 pub(in crate::cli) struct RecoverArgs {
     /// Data directory of a node (log.dirs). May be given several times

@@ -85,6 +85,9 @@ fn objection(one: &Given, given: &[Given], voters: &[ReplicaKey]) -> Option<&'st
     if one.remains.history.committed > one.remains.survivor.log_end {
         return Some("does not count, because its log is an older copy");
     }
+    if one.has_new_identity && (voter.directory_id.is_defined() || given.len() > 1) {
+        return Some("does not count, because only its meta.properties could name its voter");
+    }
     if voter.directory_id != DirectoryId::UNDEFINED {
         return (voter.directory_id != directory).then_some(REPLACED);
     }
