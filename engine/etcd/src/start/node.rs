@@ -62,7 +62,7 @@ pub fn start(
         match flags.text("listen-peer-urls").is_empty() && cluster.members.len() == 1 {
             true => config = closed_to_others(config)?,
             false => tracing::warn!(
-                "{} gives all keys away without a certificate. Use https and \
+                "any client can read all keys at {}, without a certificate. Use https and \
                  --peer-trusted-ca-file",
                 cluster.listener
             ),

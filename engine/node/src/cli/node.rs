@@ -93,8 +93,8 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
         out.line(restored(backup, args.gap.offset_gap)?)?;
         if let Some(rules) = rules.filter(|file| !file.exists()) {
             out.line(format_args!(
-                "a backup has no access rules. The node serves no client until {} is there. For \
-                 no rules, write an empty file",
+                "a backup has no access rules. The node serves no client until {} is there. An \
+                 empty file gives each user all rights",
                 rules.display()
             ))?;
         }

@@ -134,7 +134,7 @@ fn a_backup_without_a_saved_state_is_applied_once_at_each_restore() {
             let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
             let mut ends = names.filter_map(|name| {
                 let (end, _) = name.strip_suffix(".checkpoint")?.split_once('-')?;
-                end.parse::<i64>().ok()
+                end.parse::<u64>().ok()
             });
             // The snapshot of the backup ends at a multiple of four million.
             ends.find(|end| *end > used - used % 4_000_000)

@@ -3,9 +3,9 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Deadline, RawClient, TestResult, assert_passing, commit_offset, committed_offset,
-    consumer_from, format, get, numbered_batch, quorate, read_all, run, s, scratch_dir, voter,
-    voters, wait_for,
+    Deadline, RawClient, TestResult, assert_passing, assert_refused, commit_offset,
+    committed_offset, consumer_from, format, get, numbered_batch, quorate, read_all, run, s,
+    scratch_dir, server, voter, voters, wait_for,
 };
 use quorate_client::{Client, ListenerKind, Offset, read_records};
 use quorate_format::{BatchBuilder, NewRecord};
@@ -489,6 +489,13 @@ fn restored_node_is_locked_without_its_rules_although_format_saw_no_authorizer()
         &["--cluster-id", "restored", "--from", &backup],
     )
     .expect_success();
+    let rules = voter.data_dir(1).join("acls.txt");
+    fs::write(&rules, "allow READ topic * User:alice")?;
+    assert_refused(
+        &server(voter.config(1)),
+        &["authorizer.class.name is not set"],
+    );
+    fs::remove_file(&rules)?;
     voter.set(
         1,
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
@@ -497,13 +504,13 @@ fn restored_node_is_locked_without_its_rules_although_format_saw_no_authorizer()
     for start in ["first", "second"] {
         voter.start(1)?;
         wait_for(&format!("a lock at the {start} start"), s(30), || {
-            let ready = get(&voter.admin_address(1), "/readyz").ok()?;
+            let ready = get(&voter.admin_address(1), "/readyz?verbose").ok()?;
             assert_ne!(ready.status, 200);
-            ready.body.contains("locked").then_some(())
+            ready.body.contains("acls.txt is missing").then_some(())
         });
         voter.kill(1)?;
     }
-    fs::write(voter.data_dir(1).join("acls.txt"), "")?;
+    fs::write(&rules, "")?;
     voter.start_all()?;
     assert_eq!(read_all(&voter.bootstrap()).len(), 1);
     Ok(())

@@ -96,10 +96,7 @@ impl Guard {
 
         guard.seen().missing.lacks_authorizer = guard.settings.rules_file.is_none();
         if let Some(dir) = &guard.data_dir {
-            finish_restore(&guard.settings, dir).map_err(|error| {
-                let dir = dir.display();
-                SecurityError::new(format!("cannot write to {dir}: {error}. Check its owner"))
-            })?;
+            finish_restore(&guard.settings, dir)?;
             let loaded = FileSet::loaded_in(dir);
             guard.seen().missing.loaded = loaded;
             if loaded.rules && guard.settings.rules_file.is_none() {

@@ -2,6 +2,7 @@
 
 use super::missing::{FileSet, LOADED_NAME};
 use super::rewrite::replace;
+use crate::SecurityError;
 use crate::settings::NodeSettings;
 use std::path::Path;
 use std::{fs, io};
@@ -38,11 +39,22 @@ pub fn note_restore(dir: &Path) -> io::Result<()> {
 }
 
 /// Carries out [`note_restore`], if this is the first start after it.
-pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> io::Result<()> {
+pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), SecurityError> {
     let note = dir.join(RESTORED_NAME);
     if !note.exists() {
         return Ok(());
     }
-    demand_rules(settings, dir)?;
-    fs::remove_file(note)
+    let rules = dir.join("acls.txt");
+    if settings.rules_file.is_none() && rules.exists() {
+        return Err(SecurityError::new(format!(
+            "authorizer.class.name is not set, so {} would not protect the restored records. \
+             Start with the security settings of the old quorum, or remove that file",
+            rules.display()
+        )));
+    }
+    let finished = demand_rules(settings, dir).and_then(|_| fs::remove_file(note));
+    finished.map_err(|error| {
+        let dir = dir.display();
+        SecurityError::new(format!("cannot write to {dir}: {error}. Check its owner"))
+    })
 }

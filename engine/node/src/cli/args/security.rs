@@ -125,8 +125,9 @@ fn rule(text: &str) -> Result<RuleText, String> {
 #[command(after_help = "\
 A rule is allow or deny, then operations, a resource, an address or *, and a user. The resource is
 cluster, topic, or topic:NAME. The operations are Kafka's: READ, WRITE, DESCRIBE, ALTER,
-CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and ALL. Each node has its own file. The command
-changes the files of all nodes that it reaches, and names the others: repeat it when they run.
+DELETE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and ALL. Each node has its own file. The
+command changes the files of all nodes that it reaches, and names the others: repeat it when they
+run.
 
 Examples:
   quorate acl add 'allow READ,WRITE topic * User:alice' --bootstrap-server 127.0.0.1:9092 \\

@@ -13,7 +13,9 @@ use std::sync::atomic::Ordering;
 
 /// The remedy for a missing file.
 const COPY_HINT: &str = "Restore the file, or run `quorate security copy \
-    --config FILE --from HOST:PORT` on this node. If it is to have no entries, write an empty one";
+    --config FILE --from HOST:PORT` on this node, with its flags if it runs by `quorate start`. \
+    To have no entries, write an empty file. With allow.everyone.if.no.acl.found=true, an empty \
+    file of rules gives each user all rights";
 
 /// The remedy for a missing authorizer.
 const SET_HINT: &str = "Set this key and super.users as on the other nodes, and restart this node";
