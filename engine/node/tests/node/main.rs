@@ -22,7 +22,6 @@ mod harness;
 mod identity;
 mod kafka_requests;
 mod key_commands;
-mod killed_recovery;
 mod logging;
 mod lost_records;
 mod own_files;

@@ -2,7 +2,7 @@
 //! whole or not there.
 //!
 //! A killed process takes nothing from the kernel, so this shows what a node does with whatever
-//! state its files are in; the simulator takes unflushed sectors away as well.
+//! state its files are in. The tests in `tests/power` take unflushed sectors away as well.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 

@@ -11,7 +11,6 @@ const RECORDS: usize = 200;
 const ROUNDS: u32 = 40;
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn a_node_that_is_killed_while_it_recovers_loses_nothing() -> TestResult {
     let small = "internal.metadata.log.segment.bytes=4194304";
     let mut voter = voters(1).setting(small).start()?;

@@ -1,0 +1,216 @@
+//! One voter or all three lose their power under load.
+//!
+//! Voters repair each other, which could hide a loss. So each disk is also checked by itself,
+//! before its node starts again.
+
+use crate::common::{TestResult, pause, read_all, run, s, wait_for};
+use crate::harness::Trial;
+use crate::moment::Moment;
+use crate::setup::{Setup, Site};
+use crate::writers::{Writers, lost};
+use fastrand::Rng;
+use quorate_storage::verify_dir;
+use rustix::process::Signal;
+use std::time::Duration;
+
+/// Each flush method with each I/O engine, each file system and each kind of loops.
+const SAMPLE: [&str; 6] = [
+    "ext4_uring_fused_parallel",
+    "xfs_uring_split_dsync",
+    "ext4_uring_split_thread",
+    "xfs_threads_split_parallel",
+    "ext4_threads_fused_dsync",
+    "xfs_threads_fused_thread",
+];
+
+const SETTINGS: &str = "internal.metadata.log.segment.bytes=262144
+metadata.log.max.record.bytes.between.snapshots=524288
+controller.quorum.election.timeout.ms=300";
+
+const ALL_VOTERS: [i32; 3] = [1, 2, 3];
+
+pub fn all() -> Vec<Trial> {
+    let is_sampled = |setup: &Setup| SAMPLE.contains(&&*setup.to_string());
+    let (sample, others): (Vec<_>, _) = Setup::all().into_iter().partition(is_sampled);
+    assert_eq!(sample.len(), SAMPLE.len());
+    let name = "disks_that_ignore_flushes_fail_each_check";
+    let mut all = vec![sample[0].trial(
+        module_path!(),
+        name,
+        disks_that_ignore_flushes_fail_each_check,
+    )];
+    for (group, setups) in [("sample", sample), ("others", others)] {
+        let name = format!("{group}::power_cuts_lose_no_acknowledged_record");
+        for setup in setups {
+            all.push(setup.trial(
+                module_path!(),
+                &name,
+                power_cuts_lose_no_acknowledged_record,
+            ));
+        }
+    }
+    all
+}
+
+/// A broken guarantee. Each has the offset or the count that shows it.
+#[derive(Debug, PartialEq, Eq)]
+enum Loss {
+    /// A disk lacks records that its voter has reported as flushed.
+    OnDisk { id: i32, records: i64 },
+    /// An acknowledged record is on no majority of the disks.
+    NoMajority { offset: i64 },
+    /// A consumer misses acknowledged batches.
+    InLog { batches: usize },
+}
+
+/// A quorum under load, and the results of its cuts.
+struct Run {
+    writers: Writers,
+    site: Site,
+    rng: Rng,
+    lost_sectors: u64,
+    losses: Vec<Loss>,
+}
+
+impl Run {
+    fn start(setup: Setup) -> TestResult<Self> {
+        let site = setup.start(3, SETTINGS)?;
+        for words in [
+            "quorum upgrade",
+            "quorum policy --set cleanup.policy=compact",
+        ] {
+            wait_for(words, s(60), || {
+                let command = site.voters.client(&Vec::from_iter(words.split(' ')));
+                run(command, "", s(60)).status.success().then_some(())
+            });
+        }
+        Ok(Self {
+            writers: Writers::start(&site.voters),
+            site,
+            rng: Rng::with_seed(setup.to_string().bytes().map(u64::from).sum()),
+            lost_sectors: 0,
+            losses: Vec::new(),
+        })
+    }
+
+    /// Cuts the power of `victims` when one of them is at `moment`, and starts them again.
+    fn cut(&mut self, victims: &[i32], moment: Moment, lost_percent: u8) -> TestResult {
+        self.writers.wait_for_acks(40);
+        for id in victims {
+            self.site.voters.wait_until_caught_up(*id)?;
+        }
+        let before = self.site.voters.leader()?;
+        let watched = victims[self.rng.usize(..victims.len())];
+        let transfer = moment.wait(&self.site.voters, watched)?;
+        if moment != Moment::Append {
+            // The work takes a few flushes, and the cut may fall between any two.
+            pause(Duration::from_micros(self.rng.u64(..8_000)));
+        }
+        for id in victims {
+            assert!(self.site.voters.is_running(*id)?, "voter {id} has ended");
+            self.site.voters.signal(*id, Signal::KILL)?;
+        }
+        for id in victims {
+            let is_lost = || self.rng.u8(..100) < lost_percent;
+            self.lost_sectors += self.site.disk(*id).cut_power(is_lost);
+        }
+        drop(transfer);
+
+        let mut ends = Vec::new();
+        for &id in victims {
+            let end = self.stored_end(id)?;
+            let mut voters = before.current_voters.iter();
+            let voter = voters.find(|one| one.replica_id == id).expect("a voter");
+            let records = voter.log_end_offset.min(before.high_watermark).0 - end;
+            if records > 0 {
+                self.losses.push(Loss::OnDisk { id, records });
+            }
+            ends.push(end);
+        }
+        let newest = self.writers.acks().into_iter().max();
+        let (offset, _) = newest.expect("an acknowledgement");
+        if ends.iter().filter(|end| **end <= offset).count() > ALL_VOTERS.len() / 2 {
+            self.losses.push(Loss::NoMajority { offset });
+        }
+        for id in victims {
+            self.site.voters.start(*id)?;
+        }
+        Ok(())
+    }
+
+    /// The end of the log that a cut has left. Damage other than a torn end fails the test.
+    fn stored_end(&mut self, id: i32) -> TestResult<i64> {
+        self.site.voters.wait_for_end(id)?;
+        self.site.disk(id).power_on()?;
+        let report = verify_dir(&self.site.voters.log_dir(id), &mut |_, _| ())?;
+        Ok(report.log_end.0)
+    }
+
+    fn finish(mut self) -> TestResult<Vec<Loss>> {
+        self.writers.wait_for_acks(40);
+        let acks = self.writers.acks();
+        drop(self.writers);
+        for id in ALL_VOTERS {
+            self.site.voters.wait_until_caught_up(id)?;
+        }
+        println!(
+            "{} acknowledged batches, {} lost sectors",
+            acks.len(),
+            self.lost_sectors
+        );
+        assert!(self.lost_sectors > 0, "no cut met an unflushed write");
+        let batches = lost(acks, &read_all(&self.site.voters.bootstrap())).len();
+        if batches > 0 {
+            self.losses.push(Loss::InLog { batches });
+        }
+        Ok(self.losses)
+    }
+}
+
+fn power_cuts_lose_no_acknowledged_record(setup: Setup) -> TestResult {
+    let mut run = Run::start(setup)?;
+    for moment in Moment::ALL {
+        let leader = run.site.voters.leader()?.leader_id;
+        let one = match run.rng.bool() {
+            true => leader,
+            false => run.site.voters.others(leader)[0],
+        };
+        for victims in [&[one][..], &ALL_VOTERS] {
+            let lost_percent = [10, 50, 100][run.rng.usize(..3)];
+            run.cut(victims, moment, lost_percent)?;
+            assert_eq!(run.losses, [], "{victims:?} at {moment:?}");
+        }
+    }
+    // By chance, all cuts may have met disks with empty caches.
+    for _ in 0..10 {
+        if run.lost_sectors == 0 {
+            run.cut(&ALL_VOTERS, Moment::Append, 100)?;
+        }
+    }
+    assert_eq!(run.finish()?, []);
+    Ok(())
+}
+
+fn disks_that_ignore_flushes_fail_each_check(setup: Setup) -> TestResult {
+    let mut run = Run::start(setup)?;
+    // A cut leaves each voter with all that it needs for a start.
+    run.cut(&ALL_VOTERS, Moment::Append, 100)?;
+    for id in ALL_VOTERS {
+        run.site.disk(id).ignore_flushes();
+    }
+    run.cut(&ALL_VOTERS, Moment::Append, 100)?;
+    let losses = run.finish()?;
+    assert!(
+        matches!(
+            losses[..],
+            [
+                Loss::OnDisk { .. },
+                ..,
+                Loss::NoMajority { .. },
+                Loss::InLog { .. }
+            ]
+        ),
+        "{losses:?}"
+    );
+    Ok(())
+}
