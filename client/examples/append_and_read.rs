@@ -17,10 +17,10 @@ pub async fn append_and_read(host: &str, port: u16) -> Result<(), Box<dyn Error 
     let mut client = Client::connect(&bootstrap, ListenerKind::Client).await?;
 
     // Returns when the disks of a majority have the batch.
-    let ack = client.produce(batch(["hello", "world"])).await?;
+    let offset = client.append(batch(["hello", "world"])).await?;
 
-    let fetched = client.fetch(ack.base_offset, 1000, 1 << 20).await?;
-    read_records(&fetched, ack.base_offset, |record| {
+    let fetched = client.fetch(offset, 1000, 1 << 20).await?;
+    read_records(&fetched, offset, |record| {
         let value = String::from_utf8_lossy(record.value.unwrap_or_default());
         println!("{}: {value}", record.offset);
     })?;

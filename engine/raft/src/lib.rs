@@ -3,24 +3,19 @@
 //! A function of (state, input, now): no clock, no I/O, no randomness but a seeded generator. Feed
 //! [`Raft`] with requests, responses, disk reports and time; carry out the [`Output`]s in order.
 //!
-//! - The states are `unattached`, `prospective`, `candidate`, `leader`, `follower`, `resigned`;
-//!   `transitions` says which may follow which.
-//! - `turn` is what follows every input; `vote`, `announcement` and `leader` handle requests,
-//!   `responses` responses, `sends` makes the replica's own requests.
-//! - `discovery` is how a replica finds the others, `addresses` says where the voters are reached.
-//! - `early` is how followers notice a dead leader before its fetch timeout.
-//! - `handover` is how a leader hands its leadership to a voter of its choice.
-//! - `full_disk` is what a replica without room for its log does differently; `trouble` is how it
-//!   compares itself with others.
-//! - `leap`, `save_time` and `arrival` bound what a wrong epoch, a slow disk and a thin link can
-//!   do.
-//! - `identity` tells the processes apart that use a voter's id, `admission` decides who is heard.
-//! - `stamp` keeps out other histories and releases that are too old. `history` gives a log its id,
-//!   and `formats` is the gate for a new log version.
-//! - `gap` is how the voters of a restore agree on their first offset, which `gap_clock` computes.
-//! - `voters` has the voter sets of the log, `membership` is how a leader changes them.
-//! - `confirm` is how a leader learns who still follows it, before a read or a change.
-//! - `held` keeps back what the disk must know first; `log_view` is the log without its records.
+//! The files on top drive a replica. `raft` has its inputs, `turn` follows each of them, `sends`
+//! makes its requests, and `responses` takes the results. Three folders hold Raft itself:
+//!
+//! - `roles` has the six states, and `transitions` says which may follow which.
+//! - `election` has votes and announcements, and notices a dead or silent leader.
+//! - `replication` has the log without its records, the high watermark, pipelined Fetch, snapshots,
+//!   and the rounds that confirm a leader.
+//!
+//! Three more add what a quorum needs in production:
+//!
+//! - `membership` changes the voters, finds their addresses, and switches to a new log version.
+//! - `identity` keeps out wrong processes, disks and quorums. It also founds and restores a quorum.
+//! - `handover` moves the leadership, for an operator or because of a slow or full disk.
 #![no_std]
 #![forbid(unsafe_code)]
 #![warn(missing_docs, clippy::cast_possible_truncation, clippy::cast_sign_loss)]

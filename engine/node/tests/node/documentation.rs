@@ -125,6 +125,30 @@ fn every_test_that_the_page_of_cases_names_is_there() {
     assert!(named > 20, "{named} tests named");
 }
 
+/// A row links to files, and the text of each link is a test in that file.
+#[test]
+fn every_guarantee_of_the_readme_names_a_test() {
+    let readme = Page::read("README.md").text;
+    let table = readme
+        .lines()
+        .skip_while(|line| !line.starts_with("| guarantee |"));
+    let rows = Vec::from_iter(table.skip(2).take_while(|line| line.starts_with('|')));
+    assert!(rows.len() >= 12, "{} guarantees", rows.len());
+    for row in rows {
+        let tests = row.split('|').nth(2).expect("a second cell");
+        let links = Vec::from_iter(tests.split('[').filter_map(|link| link.split_once("](")));
+        assert!(!links.is_empty(), "{row} names no test");
+        for (words, rest) in links {
+            let (file, _) = rest.split_once(')').expect("the end of a link");
+            let function = format!("fn {}(", words.replace(' ', "_"));
+            assert!(
+                Page::read(file).text.contains(&function),
+                "{file} has no {function}"
+            );
+        }
+    }
+}
+
 #[test]
 fn every_command_and_flag_that_a_page_shows_is_known() {
     let mut help_of = BTreeMap::new();
@@ -198,7 +222,7 @@ fn every_package_and_test_that_a_cargo_command_names_is_there() {
                 let is_there = match pair[0] {
                     "-p" => is_package(name),
                     "--features" => is_feature(name),
-                    "--test" => is_target("test", name),
+                    "--test" => name == "'*'" || is_target("test", name),
                     "--example" => is_target("example", name),
                     "--path" => root().join(name).join("Cargo.toml").exists(),
                     _ => continue,

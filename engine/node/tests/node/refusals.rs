@@ -36,11 +36,14 @@ fn a_second_node_on_a_directory_is_refused_and_the_first_goes_on() -> TestResult
 #[test]
 fn a_busy_port_is_refused() -> TestResult {
     let voter = voter().format()?;
+    let before = contents(&voter.data_dir(1));
     for address in [voter.address(1), voter.peer_address(1)] {
         let _taken = TcpListener::bind(&address)?;
         let refused = server(voter.config(1));
         assert_refused(&refused, &["cannot listen on", &address, "in use"]);
     }
+    fs::remove_file(voter.data_dir(1).join(".lock"))?;
+    assert_eq!(contents(&voter.data_dir(1)), before);
     Ok(())
 }
 

@@ -28,7 +28,7 @@ use std::thread;
 const RUN: &[(&str, &str)] = &[
     // tests/host/readme.rs also runs them in their order, on the default ports.
     ("README.md", "Quorate"),
-    ("README.md", "Run"),
+    ("README.md", "Quick start"),
     ("docs/keys.md", "Switch conditions on"),
     ("docs/keys.md", "Commands"),
     ("docs/setup.md", "Set up a quorum"),
@@ -307,7 +307,7 @@ fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
     let servers = Vec::from_iter(servers).join(",");
     let mut machine = Machine::new(dir.path().join("one"), &[]);
     machine.variables = vec![("QUORATE_BOOTSTRAP_SERVER", servers)];
-    let [use_it, kill, start_again, real] = &blocks("README.md", "Run")[..] else {
+    let [_keys, use_it, kill, start_again, real] = &blocks("README.md", "Quick start")[..] else {
         panic!("a quorum is used, a voter is killed and started again, and a real node starts");
     };
     assert_eq!(

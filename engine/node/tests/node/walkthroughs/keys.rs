@@ -41,7 +41,7 @@ fn with_true_offset(code: &str) -> String {
 #[test]
 fn the_first_example_of_the_readme_keeps_a_value() -> TestResult {
     let printed = on_new_dev(
-        &with_true_offset(&blocks("README.md", "Quorate")[1].code),
+        &with_true_offset(&blocks("README.md", "Quick start")[0].code),
         3,
     )?;
     let counts = ["blue", "green"].map(|value| printed.matches(value).count());
