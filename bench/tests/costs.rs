@@ -13,7 +13,6 @@ fn bench(arguments: &str) -> Value {
 }
 
 #[test]
-#[ignore = "needs io_uring, and valgrind 3.27 or later"]
 fn commit_takes_no_more_calls_and_allocations() {
     let rows = bench("costs --seconds 3 --set controller.quorum.fetch.timeout.ms=2000");
     // Timers and questions between the nodes add a fraction.

@@ -27,14 +27,12 @@ fn real(arguments: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn real_processes_keep_every_promise() {
     let (code, said) = real(&["--minutes", "0.4"]);
     assert_eq!(code, Some(0), "{said}");
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn disks_that_forget_are_noticed() {
     let (code, said) = real(&["--minutes", "0.3", "--forgetful-disks"]);
     assert_eq!(code, Some(SAFETY), "{said}");

@@ -100,7 +100,7 @@ fn failing_run_is_made_smaller_and_still_fails() {
     assert!(smaller.is_some(), "{cut}");
 }
 
-/// Those that need a rare coincidence are left to `--mutants`, which makes all of them.
+/// Each of these needs a rare coincidence.
 const RARE: [Mutant; 6] = [
     Mutant::GapNotStored,
     Mutant::EndedSessionCounts,
@@ -227,17 +227,28 @@ fn each_fault_shows_its_mistake_to_the_right_checker() {
 fn mistakes_made_on_purpose_are_found() {
     let is_left_out = |one: &Mutant| RARE.contains(one) || PAIRS.iter().any(|pair| pair.0 == *one);
     for mutant in Mutant::ALL.into_iter().filter(|one| !is_left_out(one)) {
-        let is_found = |seed: &u64| {
-            let scenario = Scenario {
-                mutant: Some(mutant),
-                ..Scenario::of(*seed)
-            };
-            run(scenario, false).violation.is_some()
-        };
-        let found = (0..50).find(is_found);
-        assert!(found.is_some(), "{mutant:?} was not found");
-        println!("{mutant:?}: seed {}", found.unwrap_or_default());
+        assert_found(mutant, 50);
     }
+}
+
+#[test]
+fn rare_mistakes_are_found() {
+    for mutant in RARE {
+        assert_found(mutant, 3_000);
+    }
+}
+
+fn assert_found(mutant: Mutant, seeds: u64) {
+    let is_found = |seed: &u64| {
+        let scenario = Scenario {
+            mutant: Some(mutant),
+            ..Scenario::of(*seed)
+        };
+        run(scenario, false).violation.is_some()
+    };
+    let found = (0..seeds).find(is_found);
+    assert!(found.is_some(), "{mutant:?} was not found");
+    println!("{mutant:?}: seed {}", found.unwrap_or_default());
 }
 
 /// In these seeds a fault comes before the first commit, or damages a node without peers.

@@ -3,7 +3,6 @@
 
 mod golden;
 mod hostile;
-#[cfg(feature = "interop")]
 mod oracle;
 pub(crate) mod sample;
 mod templates;

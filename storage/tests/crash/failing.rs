@@ -12,7 +12,7 @@ use std::io::ErrorKind;
 
 /// The workloads that the faults befall.
 fn scripts() -> [Script; 3] {
-    let seed = crate::seed();
+    let seed = crate::workloads::seed();
     [
         Script::rolls(seed),
         Script::overtaken(seed),
@@ -48,7 +48,7 @@ fn survives(script: &Script, what: &str, arm: impl Fn(&TestDisk)) -> bool {
 /// A part of all faults, another for each seed; all of them take minutes.
 fn sample(last: u64) -> impl Iterator<Item = u64> {
     const STEP: u64 = 7;
-    (1 + crate::seed() % STEP..=last).step_by(STEP as usize)
+    (1 + crate::workloads::seed() % STEP..=last).step_by(STEP as usize)
 }
 
 #[test]

@@ -27,6 +27,7 @@ pub struct Budget {
 
 impl Budget {
     /// Everything, in minutes.
+    #[allow(dead_code)] // only `exhaustive.rs` takes it
     pub const FULL: Self = Self {
         cut_every: 1,
         by_chance: 6,

@@ -4,12 +4,12 @@
 //! be there, and what is there must be a prefix of what was written: no hole, and no batch of a
 //! history that was cut off.
 //!
-//! A part of it runs with all tests. All of it:
-//! `cargo test --release -p quorate-storage --test crash -- --ignored --nocapture`
+//! These tests take a sample, and `exhaustive.rs` takes all.
 //! `QUORATE_CRASH_SEED=<number>` gives another seed, or the one of a failure.
 
 #[path = "../common/mod.rs"]
 mod common;
+mod damage;
 mod disk;
 mod failing;
 mod host;
@@ -18,46 +18,11 @@ mod lost_end;
 mod lying;
 mod model;
 mod script;
+mod workloads;
 
 use disk::Mistake;
 use images::{Budget, Tally, explore};
-use script::Script;
-
-fn seed() -> u64 {
-    let given = std::env::var("QUORATE_CRASH_SEED").ok();
-    let parse = |text: String| match text.strip_prefix("0x") {
-        Some(digits) => u64::from_str_radix(digits, 16),
-        None => text.parse(),
-    };
-    given.map_or(0, |text| {
-        parse(text).expect("QUORATE_CRASH_SEED is a number")
-    })
-}
-
-/// `chances` is how many workloads by chance there are beside the written ones.
-fn scripts(chances: u64) -> Vec<Script> {
-    let seed = seed();
-    let mut scripts: Vec<_> = [512, 1024, 4096]
-        .into_iter()
-        .map(|size| Script::equal_sizes(seed, size))
-        .collect();
-    scripts.push(Script::rolls(seed));
-    scripts.push(Script::overtaken(seed));
-    scripts.push(Script::crowded(seed));
-    scripts.extend((0..chances).map(|index| Script::chance(seed + index)));
-    scripts
-}
-
-fn explore_all(scripts: &[Script], budget: &Budget) -> Tally {
-    let mut tally = Tally::default();
-    for script in scripts {
-        if let Err(violation) = explore(script, None, budget, &mut tally) {
-            panic!("{violation}");
-        }
-    }
-    println!("seed {:#x}: {tally:?}", seed());
-    tally
-}
+use workloads::{check_lost_ends, explore_all, scripts};
 
 /// Conformance 295.
 #[test]
@@ -67,35 +32,8 @@ fn a_crash_after_any_operation_loses_nothing_flushed_and_brings_nothing_back() {
 }
 
 #[test]
-#[ignore = "takes minutes; the module says how to run it"]
-fn every_crash_point_and_a_hundred_thousand_images() {
-    let tally = explore_all(&scripts(12), &Budget::FULL);
-    assert!(tally.images + tally.of_recovery >= 100_000, "{tally:?}");
-}
-
-fn check_lost_ends(scripts: &[Script], budget: &Budget) {
-    for script in scripts {
-        let killed = lost_end::lose_ends(script, budget);
-        let killed = killed.unwrap_or_else(|violation| panic!("{violation}"));
-        let copied = lost_end::bring_back_older_copies(script, budget);
-        let copied = copied.unwrap_or_else(|violation| panic!("{violation}"));
-        println!(
-            "{}: lost ends: {killed:?}, older copies: {copied:?}",
-            script.name
-        );
-        assert!(killed.refused > killed.harmless, "{killed:?}");
-    }
-}
-
-#[test]
 fn a_killed_log_without_its_newest_records_is_refused() {
     check_lost_ends(&scripts(2), &Budget::SAMPLE);
-}
-
-#[test]
-#[ignore = "takes minutes; the module says how to run it"]
-fn a_log_killed_at_any_operation_is_refused_without_its_newest_records() {
-    check_lost_ends(&scripts(12), &Budget::FULL);
 }
 
 fn is_found(mistake: Mistake) {

@@ -16,12 +16,10 @@ macro_rules! scripts {
 }
 
 mod cluster;
-mod full_disk;
 mod keys;
 mod leases;
 mod moving;
 mod starts;
 mod state;
-mod upgrade;
 mod watches;
 mod wire;

@@ -15,7 +15,6 @@ fn clusters() -> impl Iterator<Item = Members> {
 }
 
 #[test]
-#[ignore = "needs kube-apiserver and kubectl"]
 fn kubernetes_creates_lists_and_watches() {
     for mut members in clusters() {
         let (port, tls) = (members.port(10), &members.tls);
@@ -138,7 +137,6 @@ fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
 }
 
 #[test]
-#[ignore = "needs patroni and PostgreSQL's programs"]
 fn patroni_keeps_one_primary() {
     for mut members in clusters() {
         let (home, base) = (tempfile::tempdir().unwrap(), members.port(10));

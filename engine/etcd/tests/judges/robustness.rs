@@ -49,13 +49,11 @@ fn passes(kind: &str) {
 }
 
 #[test]
-#[ignore = "takes minutes"]
 fn puts_deletes_and_leases_pass_and_a_dropped_event_fails() {
     passes("etcd");
 }
 
 #[test]
-#[ignore = "takes minutes"]
 fn the_traffic_of_kubernetes_passes_and_a_dropped_event_fails() {
     passes("kubernetes");
 }

@@ -11,15 +11,21 @@ use std::time::Duration;
 pub fn voters(count: u16) -> VotersBuilder {
     // Tests starve each other of CPU time. Such a stall must not replace a leader.
     let timeout = "controller.quorum.fetch.timeout.ms=2000";
-    Voters::of(count)
-        .program(QUORATE)
-        .setting(timeout)
-        .among_few()
+    builder(count).setting(timeout).among_few()
 }
 
 /// One voter, which may run beside any others.
 pub fn voter() -> VotersBuilder {
-    Voters::of(1).program(QUORATE)
+    builder(1)
+}
+
+/// `CORES=split` or `CORES=fused` chooses the loops, whatever the number of CPUs is.
+fn builder(count: u16) -> VotersBuilder {
+    let builder = Voters::of(count).program(QUORATE);
+    match std::env::var("CORES") {
+        Ok(cores) => builder.setting(format!("quorate.cores={cores}")),
+        Err(_) => builder,
+    }
 }
 
 /// Kills the leader after its followers have stood still for `alone`. It acknowledged nothing in

@@ -94,7 +94,7 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     assert_eq!(ready.status, 503);
     assert!(ready.body.contains("[-]disk: FULL"), "{}", ready.body);
     assert_eq!(scrape(&admin)["quorate_disk_full"], 1.0);
-    wait_for_log(&voter, 1, &["the disk is full"]);
+    wait_for_log(voter, 1, &["the disk is full"]);
     assert_eq!(read_all(&bootstrap).len(), taken, "what it took, it has");
     assert!(voter.is_running(1)?);
 
@@ -104,7 +104,7 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
         (error == 0).then_some(())
     });
     taken += waiting + 1;
-    wait_for_log(&voter, 1, &["has free space again"]);
+    wait_for_log(voter, 1, &["has free space again"]);
     for _ in 0..30 {
         assert_eq!(client.produce(&batch(&VALUE))?.error, 0);
         taken += 1;
@@ -304,7 +304,7 @@ pub fn a_leader_with_a_full_disk_hands_over_votes_and_catches_up() -> TestResult
         assert!(round < 39, "{}", voters.log(full));
     }
     let second = voters.leader_after(first.leader_epoch)?;
-    wait_for_log(&voters, full, &["the disk is full"]);
+    wait_for_log(voters, full, &["the disk is full"]);
     voters.append(&format!("{line}\n"))?;
 
     // Its vote counts: without the second leader there are the full one and a third.

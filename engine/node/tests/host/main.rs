@@ -85,6 +85,7 @@ fn main() -> ExitCode {
         kubernetes::the_pods_of_the_example_form_a_quorum_and_keep_their_records,
         mounted_log::a_log_under_a_mounted_tmpfs_is_refused,
         mounted_log::a_mount_without_barriers_gets_one_warning,
+        packages::cargo_packages_the_whole_workspace,
         packages::the_debian_package_installs_serves_and_keeps_the_data,
         packages::the_static_program_serves_without_any_library,
         packages::the_debian_package_of_etcd_installs_serves_and_keeps_the_data,

@@ -80,3 +80,17 @@ pub fn the_static_program_serves_without_any_library() -> TestResult {
 pub fn the_static_etcd_serves_without_any_library() -> TestResult {
     try_static("static_etcd", "quorate-etcd")
 }
+
+/// Needs the index of crates.io.
+pub fn cargo_packages_the_whole_workspace() -> TestResult {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["package", "--workspace", "--no-verify", "--allow-dirty"]);
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("packages");
+    succeeds(
+        cargo
+            .arg("--target-dir")
+            .arg(target)
+            .current_dir(file("../..")),
+    )?;
+    Ok(())
+}

@@ -1,7 +1,7 @@
 //! The Kafka clients of `docs/clients.md`, each as its users have it: brought by its package
 //! manager, it appends to three voters and reads while their leader is killed.
 //!
-//! Behind the feature `interop`, since it needs the network and the clients' languages. How a
+//! A long test, since it needs the network and the clients' languages. How a
 //! client is brought here says `toolchain.rs`, how its program is driven `program.rs`, and what
 //! must hold `check.rs`. librdkafka itself is in `../quorum`.
 

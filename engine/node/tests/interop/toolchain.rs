@@ -314,10 +314,7 @@ fn is_here(tool: &str, arguments: &[&str]) -> Option<Finished> {
 
 fn require(tool: &str, arguments: &[&str], name: &str) {
     let found = is_here(tool, arguments).is_some_and(|finished| finished.status.success());
-    assert!(
-        found,
-        "the feature `interop` needs {name}: `{tool}` is not here"
-    );
+    assert!(found, "these tests need {name}: `{tool}` is not here");
 }
 
 /// A JDK, since the program is run from its source.
@@ -335,7 +332,7 @@ fn require_java() {
     });
     assert!(
         major.is_some_and(|major| major >= 17),
-        "the feature `interop` needs a JDK of 17 or later; javac says {version:?}"
+        "these tests need a JDK of 17 or later; javac says {version:?}"
     );
 }
 
@@ -347,7 +344,7 @@ fn require_kcat() {
     let may_install = rustix::process::geteuid().is_root() && is_here("apt-get", &["-v"]).is_some();
     assert!(
         may_install,
-        "the feature `interop` needs kcat: install it (apt-get install kcat, as root)"
+        "these tests need kcat: install it (apt-get install kcat, as root)"
     );
     let apt_get = |arguments: &[&str]| {
         let mut command = with(
@@ -371,7 +368,7 @@ fn install(command: Command) {
     let finished = run(command, "", INSTALL_LIMIT);
     assert!(
         finished.status.success(),
-        "{what} failed; a client of the feature `interop` is missing:\n{}{}",
+        "{what} failed; a client is missing:\n{}{}",
         finished.stdout,
         finished.stderr
     );

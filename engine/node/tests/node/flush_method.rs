@@ -73,7 +73,6 @@ fn log_of_run(voter: &mut Voters) -> TestResult<String> {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn a_node_flushes_as_it_is_told() -> TestResult {
     for method in FlushMethod::ALL.map(FlushMethod::name) {
         for placement in ["fused", "split"] {

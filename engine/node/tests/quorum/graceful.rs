@@ -33,7 +33,6 @@ fn three_voters_commit_without_an_error_after_the_leader_is_asked_to_stop() -> T
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn five_voters_commit_without_an_error_after_the_leader_is_asked_to_stop() -> TestResult {
     hand_over_again_and_again(5)
 }

@@ -672,7 +672,7 @@ fn waiting_consumer_that_lost_its_right_gets_no_records_of_its_neighbours() -> T
     for other in others {
         assert_eq!(result(&other.join().unwrap()), (0, true));
     }
-    let denied = alice.join().unwrap()?.try_into().ok().expect("a Fetch");
+    let denied = alice.join().unwrap()?.try_into().expect("a Fetch");
     assert_eq!(result(&denied), (29, false));
     Ok(())
 }

@@ -72,7 +72,6 @@ fn process_with_a_copied_configuration_acknowledges_nothing() -> TestResult {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn process_with_a_copied_data_directory_is_refused_while_the_voter_lives() -> TestResult {
     let mut voters = voters(3).observers(1).format()?;
     for id in 1..=3 {

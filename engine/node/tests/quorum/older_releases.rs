@@ -73,25 +73,21 @@ fn rolling_upgrade_under_load(commit: &str) -> TestResult {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn first_release_is_upgraded_under_load_and_gets_a_history() -> TestResult {
     rolling_upgrade_under_load(FIRST)
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn second_release_is_upgraded_under_load_and_gets_a_history() -> TestResult {
     rolling_upgrade_under_load(SECOND)
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn third_release_is_upgraded_under_load() -> TestResult {
     rolling_upgrade_under_load(THIRD)
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn voters_move_into_the_log_only_when_none_can_go_back() -> TestResult {
     let (first, second, new) = (release(FIRST), release(SECOND), Path::new(QUORATE));
     let mut voters = voters(3).observers(2).start()?;
@@ -133,7 +129,6 @@ fn voters_move_into_the_log_only_when_none_can_go_back() -> TestResult {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn older_releases_follow_a_log_with_members_and_end_the_memberships_when_they_lead() -> TestResult {
     let mut voters = voters(3).start()?;
     switch(&mut voters, 2, &release(FIRST))?;
@@ -179,7 +174,6 @@ fn older_quorum() -> TestResult<Voters> {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn upgraded_voters_without_a_history_id_do_not_follow_a_first_voter_that_is_formatted_again()
 -> TestResult {
     let mut voters = older_quorum()?;
@@ -220,7 +214,6 @@ fn assert_kept(voters: &mut Voters, records: usize) -> TestResult {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn restored_voter_erases_no_voters_without_an_id() -> TestResult {
     let (mut voters, dir) = (older_quorum()?, scratch_dir());
     let backup = dir.path().join("backup").display().to_string();
@@ -232,7 +225,6 @@ fn restored_voter_erases_no_voters_without_an_id() -> TestResult {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn new_first_voter_mixes_with_no_compacted_log_without_an_id() -> TestResult {
     let mut voters = older_quorum()?;
     ask(
@@ -251,13 +243,11 @@ fn new_first_voter_mixes_with_no_compacted_log_without_an_id() -> TestResult {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn emptied_voter_elects_no_lagging_one_that_knew_it_under_the_first_release() -> TestResult {
     emptied_voter_elects_nobody(&release(FIRST), Path::new(QUORATE))
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn emptied_voter_that_runs_the_first_release_elects_no_lagging_one() -> TestResult {
     emptied_voter_elects_nobody(Path::new(QUORATE), &release(FIRST))
 }
@@ -295,7 +285,6 @@ fn emptied_voter_elects_nobody(before: &Path, after: &Path) -> TestResult {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn only_intact_voter_of_an_older_release_keeps_its_log_beside_two_emptied_ones() -> TestResult {
     let mut voters = voters(3).program(release(FIRST)).start()?;
     voters.append(&"kept\n".repeat(60))?;
@@ -326,7 +315,6 @@ fn only_intact_voter_of_an_older_release_keeps_its_log_beside_two_emptied_ones()
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn readers_reach_the_end_of_a_backup_of_the_second_release() -> TestResult {
     let (mut voters, dir) = (older_quorum()?, scratch_dir());
     let backup = dir.path().join("backup").display().to_string();
@@ -341,7 +329,6 @@ fn readers_reach_the_end_of_a_backup_of_the_second_release() -> TestResult {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn conditions_begin_only_when_no_voter_can_ignore_them() -> TestResult {
     let (old, new) = (release(SECOND), Path::new(QUORATE));
     let mut voters = voters(3).start()?;

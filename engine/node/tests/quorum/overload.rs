@@ -83,7 +83,6 @@ fn receive(client: &mut RawClient, tally: &Tally) -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn a_thousand_producers_at_full_speed_are_slowed_down_and_none_is_dropped() -> TestResult {
     let voters = voters(3).start()?;
     let before = voters.leader()?;

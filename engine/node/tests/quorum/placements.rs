@@ -57,7 +57,6 @@ fn change_over(lines: &str, check: impl Fn(&Voters) -> TestResult) -> TestResult
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn voters_change_over_to_split_loops_under_load_and_lose_nothing() -> TestResult {
     change_over(SPLIT, |voters| {
         for id in 1..=3 {
@@ -70,7 +69,6 @@ fn voters_change_over_to_split_loops_under_load_and_lose_nothing() -> TestResult
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn voters_change_over_to_pipelined_fetches_under_load_and_lose_nothing() -> TestResult {
     change_over("fetch.pipeline.depth=4", |voters| {
         let leader = voters.leader()?.leader_id;

@@ -17,7 +17,6 @@ fn described_problem(voters: &Voters, id: i64) -> Option<Value> {
 /// Voters 1 to 3 run, nothing listens where voter 4 should be, and the host of voter 5 has no
 /// address.
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn a_voter_that_cannot_be_reached_or_resolved_is_named_until_it_is_there() -> TestResult {
     let mut voters = voters(4).format()?;
     let listed = voter_list(&voters, &[1, 2, 3, 4]) + ",5@voter-5.invalid:9093";
@@ -117,7 +116,6 @@ fn a_leader_that_loses_its_majority_is_not_ready_before_it_resigns() -> TestResu
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn commands_without_a_leader_say_what_they_wait_for_and_what_each_address_answered() -> TestResult {
     let mut voters = voters(3).start()?;
     voters.kill_all(&[2, 3])?;

@@ -156,7 +156,6 @@ fn replace(voters: &mut Voters) -> TestResult {
 }
 
 #[test]
-#[ignore = "takes long; docs/log.md has the command"]
 fn disks_hold_little_more_than_the_state_and_every_reader_ends_with_it() -> TestResult {
     let updates = std::env::var("UPDATES");
     let updates = updates.map_or(UPDATES, |count| count.parse().expect("a number"));

@@ -31,7 +31,6 @@ fn client(voters: &Voters, id: i32) -> TestResult<RawClient> {
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn large_batch_is_committed_over_thin_links_without_an_election() -> TestResult {
     let voters = voters(3).network(Network::default()).start()?;
     let before = voters.leader()?;
@@ -51,7 +50,6 @@ fn large_batch_is_committed_over_thin_links_without_an_election() -> TestResult 
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn leader_on_a_link_below_the_stated_rate_is_replaced() -> TestResult {
     let voters = voters(3).network(Network::default()).start()?;
     let before = voters.leader()?;

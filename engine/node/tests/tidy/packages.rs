@@ -3,7 +3,6 @@
 use super::{PACKAGES, files, root};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
-use std::process::Command;
 
 #[test]
 fn every_package_says_what_it_is_and_has_its_license() {
@@ -29,7 +28,7 @@ fn packages_depend_on_each_other_by_the_version_of_the_workspace() {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
     let version = manifest.lines().find(|line| line.starts_with("version = "));
     let version = version.expect("a version");
-    let mut ours = manifest.lines().filter(|line| line.starts_with("quorate"));
+    let mut ours = manifest.lines().filter(|line| line.contains("path = "));
     assert!(ours.clone().count() > 5);
     let without = ours.find(|line| !line.contains(version));
     assert_eq!(without, None, "needs {version}");
@@ -75,16 +74,4 @@ fn plain(path: &Path) -> PathBuf {
         }
     }
     plain
-}
-
-#[test]
-#[ignore = "needs the index of crates.io"]
-fn cargo_packages_the_whole_workspace() {
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["package", "--workspace", "--no-verify", "--allow-dirty"]);
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("packages");
-    let output = cargo.arg("--target-dir").arg(target).current_dir(root());
-    let output = output.output().expect("cargo");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
 }

@@ -1,6 +1,6 @@
 //! Apache Kafka's own raft nodes, controllers and tools beside ours.
 //!
-//! Behind the feature `interop`, since Maven brings them. `../toolchain.rs` says how.
+//! A long test, since Maven brings them. `../toolchain.rs` says how.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 

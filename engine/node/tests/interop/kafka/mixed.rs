@@ -130,7 +130,7 @@ fn our_codecs_read_and_write_all_that_kafkas_nodes_say() -> TestResult {
 fn keep(examples: &BTreeMap<String, Vec<u8>>) {
     let mut frames = String::from(
         "# What nodes of Kafka 4.4.0 say to each other in one quorum with a node of Quorate. \
-         `REWRITE=1 cargo\n# test -p quorate --features interop --test kafka codecs` listens \
+         `REWRITE=1 cargo\n# test -p quorate --test kafka codecs` listens \
          again.\n",
     );
     for (kind, bytes) in examples {

@@ -460,7 +460,7 @@ fn kafka_understands_and_answers_every_version_that_we_advertise() -> TestResult
     wait_for_coordinator(&kafka.broker);
     let mut frames = String::from(
         "# Requests of every version that Quorate advertises, and what a node of Kafka 4.4.0 \
-         answered.\n# `REWRITE=1 cargo test -p quorate --features interop --test kafka versions` \
+         answered.\n# `REWRITE=1 cargo test -p quorate --test kafka versions` \
          asks again.\n",
     );
     let mut count = 0;

@@ -38,7 +38,6 @@ impl Drop for Disk {
 }
 
 #[test]
-#[ignore = "needs root, to mount a file system"]
 fn an_only_member_refuses_writes_and_serves_reads_also_after_a_restart() {
     let members = Members::new(1, "");
     let disk = Disk::of(&members, 0);
@@ -67,7 +66,6 @@ fn an_only_member_refuses_writes_and_serves_reads_also_after_a_restart() {
 }
 
 #[test]
-#[ignore = "needs root, to mount a file system"]
 fn a_member_that_cannot_follow_ends_its_watches_and_fails_no_liveness_probe() {
     let members = Members::new(3, "");
     let disks = [0, 1, 2].map(|member| Disk::of(&members, member));
@@ -111,7 +109,6 @@ fn a_member_that_cannot_follow_ends_its_watches_and_fails_no_liveness_probe() {
 }
 
 #[test]
-#[ignore = "needs root, to mount a file system"]
 fn two_full_members_of_three_stop_writes_and_no_read() {
     let members = Members::new(3, "");
     let disks = [0, 1, 2].map(|member| Disk::of(&members, member));

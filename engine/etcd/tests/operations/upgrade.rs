@@ -2,6 +2,8 @@
 
 use crate::common::members::Members;
 use crate::common::{PROGRAM, output, until};
+use quorate_etcd::api::messages::{Empty, SnapshotResponse};
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,7 +42,6 @@ fn switch(members: &mut Members, member: u16, program: &str, round: usize) -> Ve
 }
 
 #[test]
-#[ignore = "takes long; CONTRIBUTING.md has the command"]
 fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
     let flags = "--initial-cluster-token=ours \
                  --quorate metadata.log.max.record.bytes.between.snapshots=65536";
@@ -69,4 +70,28 @@ fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
             ));
         }
     }
+}
+
+#[test]
+fn a_restored_member_goes_back_with_its_revision() {
+    let (old, mut new) = (Members::new(1, "").started(), Members::new(1, ""));
+    old.session(0).run("put {key: a, value: b}");
+    let parts = old
+        .session(0)
+        .download::<SnapshotResponse>("Maintenance/Snapshot", &Empty {});
+    let bytes = Vec::from_iter(parts.unwrap().into_iter().flat_map(|part| part.blob));
+    fs::write(new.path("backup"), bytes).unwrap();
+    new.run("restore backup --data-dir m0.etcd").unwrap();
+    new.start(0);
+    let written = new.session(0).call("put {key: c, value: d}").unwrap();
+    let revision = written["header"]["revision"].as_str().unwrap();
+    until("a snapshot", || {
+        new.log("m0").find("made a snapshot of the log")
+    });
+    new.stop(0);
+    new.program = older_release();
+    new.start(0);
+    new.session(0).run(&format!(
+        "get {{key: a, end: z}} => {{count: 2, rev: {revision}}}"
+    ));
 }

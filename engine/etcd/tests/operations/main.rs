@@ -1,0 +1,8 @@
+//! Members with full disks, which need root, and members beside an older release.
+#![allow(clippy::disallowed_methods)] // tests read clocks
+
+#[path = "../common/mod.rs"]
+mod common;
+
+mod full_disk;
+mod upgrade;

@@ -1,0 +1,33 @@
+//! The crashes and the damage of `main.rs`, at every operation and every byte.
+#![allow(dead_code)] // only `main.rs` makes mistakes on purpose
+
+#[path = "../common/mod.rs"]
+mod common;
+mod damage;
+mod disk;
+mod host;
+mod images;
+mod lost_end;
+mod model;
+mod script;
+mod workloads;
+
+use damage::check_damage;
+use images::Budget;
+use workloads::{check_lost_ends, explore_all, scripts};
+
+#[test]
+fn every_crash_point_and_a_hundred_thousand_images() {
+    let tally = explore_all(&scripts(12), &Budget::FULL);
+    assert!(tally.images + tally.of_recovery >= 100_000, "{tally:?}");
+}
+
+#[test]
+fn a_log_killed_at_any_operation_is_refused_without_its_newest_records() {
+    check_lost_ends(&scripts(12), &Budget::FULL);
+}
+
+#[test]
+fn damage_to_any_byte_is_refused_or_harmless_or_to_the_newest_group() {
+    check_damage(1);
+}
