@@ -96,6 +96,13 @@ fn checksum(listed: &VoterSet) -> u32 {
     sum.max(1)
 }
 
+/// Whether a voter has learnt of the first commit, which a later leader may have missed.
+fn knows_of_commit(voter: &Progress) -> bool {
+    voter.stamp.is_some_and(|stamp| {
+        stamp.history.id != 0 || stamp.first_batch.is_some_and(|first| first.is_committed)
+    })
+}
+
 impl Raft {
     /// Whether it formats itself, and has no record beyond a backup.
     pub(crate) fn listens_first(&self) -> bool {
@@ -326,7 +333,8 @@ impl Raft {
     pub(crate) fn founders_without_record(&self, now: Instant) -> impl Iterator<Item = NodeId> {
         let first = match &self.state {
             State::Leader(leader) if leader.high_watermark.is_none() && self.is_founder() => {
-                let is_open = self.stays_newcomer(self.committed.unwrap_or_default());
+                let is_open = self.stays_newcomer(self.committed.unwrap_or_default())
+                    && !leader.voters.values().any(knows_of_commit);
                 let record = self.voters_record().filter(|_| is_open);
                 record.map(|record| (leader, record.offset))
             }
