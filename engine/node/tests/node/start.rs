@@ -3,6 +3,7 @@
 use crate::common::{
     Deadline, Started, TestResult, assert_refused, contents, pause, run, s, voters,
 };
+use quorate_storage::{FileDisk, read_history};
 use rustix::process::Signal;
 use std::fs;
 use std::net::TcpListener;
@@ -12,12 +13,19 @@ use std::time::Duration;
 /// Longer than an empty node listens, and than the election that would follow.
 const FOUNDING_TIME: Duration = s(5);
 
-/// Three voters that have all stored the key `color`.
+/// Three voters that have all stored the key `color`, and that their founding is over.
 fn founded() -> TestResult<Started> {
     let mut nodes = Started::new(3)?;
     [2, 3, 1].into_iter().for_each(|id| nodes.start(id));
     nodes.put("color", "blue");
     nodes.wait_for_voters();
+    for id in 1..=3 {
+        let log_dir = nodes.dir(id).join("__cluster_metadata-0");
+        nodes.wait("a stored history", s(60), || {
+            let stored = read_history(&FileDisk, &log_dir).ok()?;
+            (stored.history.id != 0).then_some(())
+        });
+    }
     Ok(nodes)
 }
 

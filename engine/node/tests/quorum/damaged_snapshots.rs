@@ -94,10 +94,20 @@ fn rot_until(voters: &Voters, id: i32, words: &str, mut meanwhile: impl FnMut())
     let mut damaged = None;
     wait_for(words, s(60), || {
         let log = voters.log(id);
-        let newest = files(voters, id, "checkpoint").pop();
-        if newest != damaged && !log.contains("is damaged") {
-            flip(newest.as_ref()?, 200_000);
-            damaged = newest;
+        let newest = files(voters, id, "checkpoint").pop()?;
+        let end: i64 = newest
+            .file_name()?
+            .to_str()?
+            .split_once('-')?
+            .0
+            .parse()
+            .ok()?;
+        // A snapshot that was nearly finished can replace the damaged one, without any repair.
+        let is_own = log.contains(&format!("made a snapshot of the log end_offset={end} "));
+        let is_due = !log.contains("is damaged") || is_own && !log.contains(words);
+        if is_due && damaged != Some(end) {
+            flip(&newest, 200_000);
+            damaged = Some(end);
         }
         meanwhile();
         log.contains(words).then_some(())

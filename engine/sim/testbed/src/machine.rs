@@ -20,6 +20,9 @@ pub(crate) const PEER_PORT_DISTANCE: u16 = 100;
 /// And that of its admin listener, or of the relay in front of it.
 pub(crate) const THIRD_PORT_DISTANCE: u16 = 150;
 
+/// The last ports of a block are for other listeners. A relay there may outlive its test.
+pub(crate) const SPARE_PORT_DISTANCE: u16 = 190;
+
 /// Linux takes the ports of outgoing connections from 32768 and up.
 const FIRST_PORT: u16 = 20_000;
 const BLOCK_PORTS: u16 = 200;
@@ -116,7 +119,8 @@ impl PortBlock {
         let starts = [0, PEER_PORT_DISTANCE, THIRD_PORT_DISTANCE].map(|distance| base + distance);
         let mut ports = starts
             .into_iter()
-            .flat_map(|start| start..start + NODES_MAX);
+            .flat_map(|start| start..start + NODES_MAX)
+            .chain(base + SPARE_PORT_DISTANCE..base + BLOCK_PORTS);
         let is_free = ports.all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
         Ok(is_free.then_some(Self { base, _file: file }))
     }

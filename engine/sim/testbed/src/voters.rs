@@ -1,6 +1,6 @@
 //! Voters as processes of their own.
 
-use crate::machine::{MachineLock, PortBlock};
+use crate::machine::{MachineLock, PortBlock, SPARE_PORT_DISTANCE};
 use crate::network::Network;
 use crate::settings::Settings;
 use quorate_client::blocking_client::BlockingClient;
@@ -159,7 +159,7 @@ impl Voters {
     #[must_use]
     pub fn free_port(&self, number: u16) -> u16 {
         assert!(number < 10, "there are ten");
-        self.ports.base() + 190 + number
+        self.ports.base() + SPARE_PORT_DISTANCE + number
     }
 
     /// Configuration file of a voter.
