@@ -17,7 +17,7 @@ pub enum Outcome {
     RefusedOnRead,
     /// Everything is there.
     Harmless,
-    /// What was flushed ends here, and nobody is told.
+    /// The flushed records end here, without any error.
     CutAt(i64),
     /// Something was changed, and nobody is told.
     Wrong,
