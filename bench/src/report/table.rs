@@ -97,13 +97,13 @@ pub(super) fn line<T: AsRef<str>>(cells: &[T]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn a_small_ratio_is_not_shown_as_zero() {
         assert_eq!(median_and_range(vec![0.002, 0.004], 2), "below 0.01");
         assert_eq!(median_and_range(vec![0.009], 2), "0.01 (0.01 to 0.01)");
     }
-    use serde_json::json;
 
     #[test]
     fn table_that_is_written_and_read_has_the_same_figures() {

@@ -79,7 +79,7 @@ pub fn logs(mistake: Option<Mistake>) -> Vec<Log> {
     logs
 }
 
-/// What is done to one file.
+/// The damage to one file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Damage {
     Bit {
