@@ -158,6 +158,12 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
         Ok(false)
     }
 
+    /// The first byte that is at most allocated, and was never written. `None`: it is not known.
+    #[doc(hidden)]
+    fn first_unwritten(&self) -> Option<u64> {
+        None
+    }
+
     /// Makes the content durable, and of the metadata what reading it needs (fdatasync).
     ///
     /// # Errors

@@ -44,12 +44,13 @@ pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterS
 pub use log::history_file::{begin_history, read_first_batch, read_history, write_history};
 pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
-pub use log::log_writer::{Io, LogWriter};
+pub use log::log_writer::{Io, LogWriter, Zeros};
+pub use log::outline::Outline;
 pub use log::producers::{
     BATCHES_KEPT, ProducerBatch, ProducerLimits, Producers, SequenceCheck, SequenceError,
     sequence_after,
 };
-pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadState};
+pub use log::read::{LARGE_READ_BYTES, ReadPlan, ReadState, Reader};
 pub use log::segment_index::SegmentIndex;
 pub use log::segment_repair::{FetchRecords, Repaired, SegmentRepair};
 pub use log::state_file::{

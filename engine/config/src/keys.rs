@@ -363,7 +363,7 @@ keys! {
         bytes(BATCH_BYTES_MAX, i32::MAX as i64),
         Value("67108864"),
         "The size of a segment file. The node preallocates each segment. It also fills the segment \
-         with zeros, unless appends arrive in groups of 256 KiB or more. Larger segments need more \
+         with zeros, unless it measures that they slow commits down. Larger segments need more \
          free disk space in advance, and smaller ones cause more rolls. The node rounds the size \
          down to a multiple of 4,096. Above 1 GiB, which is Kafka's default, it uses 1 GiB and \
          logs a warning. Without this key, a segment takes at most a sixteenth of its file system.";
@@ -379,7 +379,7 @@ keys! {
          follower sends the next one after it has fsynced the previous records, as in Kafka. With \
          higher values, new records arrive during that fsync. Without this key, the follower \
          measures the round trip. It uses 1 below 0.8 ms, 4 at 1 ms and 16 from 5.6 ms on. It \
-         uses at least 4 while many responses have 512 KiB. Only Quorate leaders support a \
+         uses at least 4 while many responses have 128 KiB. Only Quorate leaders support a \
          pipeline; towards a Kafka leader the node uses 1.";
     FETCH_HW_LINGER = "fetch.hw.linger.ms", ms(0), Value("5"),
         "The time for which a leader may delay a response that carries only a newer high \
@@ -389,8 +389,9 @@ keys! {
     SNAPSHOT_INTERVAL = "metadata.log.max.record.bytes.between.snapshots",
         bytes(65_536, i64::MAX), Value("20971520"),
         "The amount of new records after which a node makes a snapshot, if the log is compacted or \
-         has a state machine. With a state that is more than twice as large, the node waits for \
-         half the state's size. Lower values keep the log smaller and cause more disk I/O.";
+         has a state machine. A large state waits longer: for half its size in a compacted log, \
+         and for its whole size if a state machine saves it. \
+         Lower values keep the log smaller and cause more disk I/O.";
     GROUP_BYTES_MAX = "log.group.max.bytes", bytes(4096, BATCH_BYTES_MAX), Value("1048576"),
         "The largest group of appends that is written and fsynced together. A single larger batch \
          forms a group alone. Higher values need fewer fsyncs under full load, but each commit \
@@ -415,7 +416,8 @@ keys! {
         "The amount of data per second that a leader reads from disk for lagging replicas while \
          clients append, for all replicas together. The leader adds twice the amount that clients \
          append. Higher values let replicas catch up sooner and slow down commits. The limit does \
-         not apply while no client appends.";
+         not apply while no client appends. If the reads delay its own writes, the leader reads \
+         less, but at least twice the amount that clients append.";
     TAIL_BYTES = "log.tail.bytes", bytes(MIB, 16 * 1024 * MIB), Value("33554432"),
         "The newest part of the log, kept in memory for followers and consumers. Higher values \
          let them lag further before the leader reads from disk. It must not be below \

@@ -2,6 +2,7 @@
 
 pub mod background;
 pub mod client_loop;
+mod disk_budget;
 pub(crate) mod history_writer;
 pub mod log_loop;
 pub mod lone_log;

@@ -52,6 +52,7 @@ mod tcp;
 mod threads;
 mod uring;
 mod waker;
+mod write_back;
 
 pub use buffer::{AlignedBuf, BUFFER_ALIGNMENT};
 pub use completion::{Completion, CompletionKind, Counters, Wait};
@@ -65,6 +66,8 @@ pub use ring::{Ring, probe};
 pub use setup::{Engine, Facility, RingConfig, RingError};
 pub use tcp::{Delivered, delivered};
 pub use waker::Waker;
+#[doc(hidden)]
+pub use write_back::write_back;
 
 #[cfg(test)]
 fn main() -> std::process::ExitCode {

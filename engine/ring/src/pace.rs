@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// A snapshot reads the log twice and writes it once, and has to be faster than the log grows.
+/// Compaction passes the state and twice the log, and has to be faster than the log grows.
 const TIMES_APPENDED: u64 = 6;
 
 /// Bytes that were appended since the start of the node.

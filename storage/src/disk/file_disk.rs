@@ -168,6 +168,10 @@ impl DiskFile for LogFile {
         fallocate(&self.fd, FallocateFlags::empty(), bytes)
     }
 
+    fn first_unwritten(&self) -> Option<u64> {
+        rustix::fs::seek(&*self.fd, rustix::fs::SeekFrom::Hole(0)).ok()
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         // An interrupted flush is final too: it may have taken note of an error that the next one
         // does not report.

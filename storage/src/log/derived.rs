@@ -103,6 +103,34 @@ impl DerivedState {
         self.group_bytes.from(start)
     }
 
+    /// A copy of all other parts. They share their memory until they change.
+    pub(crate) fn without_producers(&self) -> Self {
+        Self {
+            producers: Producers::new(self.producers.limits(), Offset(0)),
+            group_offsets: self.group_offsets.clone(),
+            group_members: self.group_members.clone(),
+            group_bytes: self.group_bytes.clone(),
+            refusals: self.refusals.clone(),
+            machine: self.machine.clone(),
+            ..*self
+        }
+    }
+
+    /// About the memory of those parts that have changed since `earlier`, in bytes.
+    pub(crate) fn memory_beside(&self, earlier: &Self) -> usize {
+        /// The smallest map.
+        const MAP_BYTES: usize = 1024;
+        let of_map = |has_changed: bool, bytes| usize::from(has_changed) * (MAP_BYTES + bytes);
+        let (offsets, members) = (&self.group_offsets, &self.group_members);
+        of_map(*offsets != earlier.group_offsets, 4 * offsets.bytes())
+            + of_map(*members != earlier.group_members, members.bytes())
+            + of_map(
+                self.refusals != earlier.refusals,
+                128 * self.refusals.count(),
+            )
+            + self.group_bytes.memory_beside(&earlier.group_bytes)
+    }
+
     /// Whether both know the same, in the same order. Ages do not count.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {

@@ -11,11 +11,9 @@ use crate::log::index_file::{IndexBuilder, IndexFiles};
 use crate::log::known_end::KnownEnd;
 use crate::log::recovery_point::{RecoveryPointPlan, lengths_if_all_there};
 use crate::log::scan::{ScanError, Scanner};
-use crate::log::seal::{
-    STEP_BYTES_MAX, SealAt, Spare, SpareInProgress, Unfinished, activate, seal, unlink_behind,
-    write_indexes,
-};
+use crate::log::seal::{SealAt, Unfinished, activate, seal, unlink_behind, write_indexes};
 use crate::log::shorten::{Replace, Trim};
+use crate::log::spare::{STEP_BYTES_MAX, Spare, SpareInProgress};
 use crate::log::state_file::{PRODUCERS_NAME, write_epoch_checkpoint, write_log_names_voters};
 use crate::log::voter_sets::{VOTER_SETS_NAME, read_voter_sets};
 use crate::segment::{SegmentFile, segment_path};
@@ -171,6 +169,18 @@ impl<D: Disk> Job<D> {
             self.kind,
             Kind::PrepareSpare(_, STEP_BYTES_MAX..) | Kind::NoteEnd(_)
         )
+    }
+
+    /// The bytes of zeros that it writes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn zero_bytes(&self) -> u64 {
+        match &self.kind {
+            Kind::PrepareSpare(spare, bytes) if !spare.skips_zeros => {
+                spare.bytes_left().min(*bytes)
+            }
+            _ => 0,
+        }
     }
 
     /// What the job is, for the log.

@@ -9,6 +9,7 @@
 mod epochs;
 mod grouping;
 mod jobs;
+mod preparation;
 mod queue;
 mod schedule;
 mod shortened;
@@ -21,12 +22,14 @@ use crate::log::config::LogConfig;
 use crate::log::derived::StateAt;
 use crate::log::events::{Flushed, LogEvent, WriterStats};
 use crate::log::job::Job;
-use crate::log::seal::{Spare, SpareInProgress, Unfinished};
+use crate::log::seal::Unfinished;
+use crate::log::spare::{Spare, SpareInProgress};
 use crate::log::voter_sets::VoterSets;
 use crate::log::write_group::GroupIo;
 use crate::segment::{Layout, SegmentFile, segment_path};
 use epochs::Epochs;
 use grouping::{Active, Filling, GroupBuffers};
+pub use preparation::Zeros;
 use queue::{Entry, Queue, Waiting};
 use quorate_format::{BATCH_BYTES_LIMIT, BATCH_HEADER_BYTES, BatchHeader, LogIdentity};
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetAndEpoch};
@@ -144,8 +147,7 @@ pub struct LogWriter<D: Disk> {
     generation: Generation,
     state: State,
     filling: Filling,
-    /// A moving average.
-    usual_group_bytes: usize,
+    zeros: Zeros,
     buffers: GroupBuffers,
     /// To be stored when the log is closed.
     producers: Option<StateAt>,
@@ -183,7 +185,7 @@ impl<D: Disk> LogWriter<D> {
             generation: Generation(0),
             state: State::Open,
             filling: Filling::default(),
-            usual_group_bytes: 0,
+            zeros: Zeros::Write,
             buffers,
             producers: None,
             stats: WriterStats::default(),
@@ -414,12 +416,6 @@ impl<D: Disk> LogWriter<D> {
         self.queue.bytes() - self.filling.bytes()
     }
 
-    /// Resumes the preparation of the next segment, which large groups have put off.
-    #[doc(hidden)]
-    pub fn resume_preparation(&mut self) {
-        self.usual_group_bytes = 0;
-    }
-
     /// Whether it is certain that [`Self::poll`] has nothing.
     #[doc(hidden)]
     #[must_use]
@@ -427,7 +423,7 @@ impl<D: Disk> LogWriter<D> {
         let upkeep = &self.upkeep;
         self.queue.len() == 0
             && self.state == State::Open
-            && self.has_spare()
+            && self.is_prepared()
             && self.unfinished.is_none()
             && !upkeep.wants_note
             && upkeep.recovery_point.is_none()

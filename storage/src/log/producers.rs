@@ -14,7 +14,10 @@ use quorate_format::BatchHeader;
 use quorate_raft::{ErrorCode, Instant, Offset};
 use std::collections::HashMap;
 
+mod changes;
 mod stored;
+
+pub(crate) use changes::ProducerChanges;
 
 /// Batches of one producer that can be told to be duplicates, as many as it may have in flight
 /// (Kafka: `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
@@ -207,6 +210,11 @@ impl Producer {
         &self.kept[..self.kept_count]
     }
 
+    /// The offset of its last batch.
+    fn last_base(&self) -> Offset {
+        self.kept[self.kept_count - 1].base
+    }
+
     fn next_sequence(&self) -> i32 {
         sequence_after(self.kept[self.kept_count - 1].last, 1)
     }
@@ -338,7 +346,7 @@ impl Producers {
     #[must_use]
     pub fn last_offset_of(&self, producer_id: i64) -> Option<Offset> {
         let slot = &self.slots[*self.by_id.get(&producer_id)? as usize];
-        Some(slot.producer.kept().last()?.base)
+        Some(slot.producer.last_base())
     }
 
     /// Judges a batch that a producer sends.

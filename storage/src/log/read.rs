@@ -51,7 +51,21 @@ pub struct ReadPlan {
     pub(crate) max_bytes: usize,
     /// The read of the next segment, if this one has too few bytes.
     pub(crate) then: Option<Box<ReadPlan>>,
-    pub(crate) is_for_consumer: bool,
+    pub(crate) reader: Reader,
+}
+
+/// For whom a read is. That decides how it shares the disk with commits.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reader {
+    /// The node waits for the records.
+    Node,
+    Consumer,
+    /// A replica that catches up, or loads a snapshot.
+    Replica,
+    Scrub,
+    /// The next snapshot. It may need the records twice, so it uses the page cache.
+    Snapshot,
 }
 
 /// Where a read begins.
@@ -74,7 +88,19 @@ impl ReadPlan {
     /// Whether the read is large, and no commit can depend on it.
     #[must_use]
     pub fn may_wait(&self) -> bool {
-        self.is_for_consumer && self.max_bytes >= LARGE_READ_BYTES
+        self.reader == Reader::Consumer && self.max_bytes >= LARGE_READ_BYTES
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn by(self, reader: Reader) -> Self {
+        Self { reader, ..self }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reader(&self) -> Reader {
+        self.reader
     }
 
     /// Carries the read out. Blocks.
@@ -136,9 +162,11 @@ impl ReadPlan {
         go_on: &mut impl FnMut(usize) -> bool,
     ) -> Result<Offset, ReadError> {
         let is_large = self.max_bytes >= LARGE_READ_BYTES;
+        let is_repeated =
+            self.reader == Reader::Snapshot || state.history.has(self.base, self.from);
         let mode = if self.is_last {
             OpenMode::Direct
-        } else if is_large && !state.history.has(self.base, self.from) {
+        } else if is_large && !is_repeated {
             OpenMode::ReadDirect
         } else {
             OpenMode::Read

@@ -6,7 +6,7 @@
 use crate::error::ReadError;
 use crate::log::ages::Ages;
 use crate::log::events::{Flushed, LogEvent};
-use crate::log::read::{ReadPlan, Start};
+use crate::log::read::{ReadPlan, Reader, Start};
 use crate::log::segment_repair::SegmentRepair;
 use crate::segment::parse_segment_name;
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetRange, epochs_from};
@@ -289,7 +289,7 @@ impl SegmentIndex {
             below,
             max_bytes,
             then: None,
-            is_for_consumer: false,
+            reader: Reader::Node,
         })
     }
 
@@ -307,8 +307,7 @@ impl SegmentIndex {
         let next = self.segments.get(after);
         let then = next.and_then(|next| self.plan(next.base, max_bytes, below));
         plan.then = then.map(Box::new);
-        plan.is_for_consumer = true;
-        Some(plan)
+        Some(plan.by(Reader::Consumer))
     }
 
     /// The repair of the segment that holds `offset`, if all of its records before `committed` are

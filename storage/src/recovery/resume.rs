@@ -16,10 +16,9 @@ use crate::log::config::LogConfig;
 use crate::log::known_end::KnownEnd;
 use crate::log::log_writer::{LogWriter, WriterStart};
 use crate::log::scan::read_blocks;
-use crate::log::seal::{
-    SealAt, Spare, activate, cut, largest_spare, reuse_spare, seal, write_indexes,
-};
+use crate::log::seal::{SealAt, activate, cut, seal, write_indexes};
 use crate::log::segment_index::SegmentIndex;
+use crate::log::spare::{Spare, largest_spare, reuse_spare};
 use crate::log::state_file::{LOG_IDENTITY_NAME, PARTITION_METADATA_NAME, write_epoch_checkpoint};
 use crate::log::voter_sets::LoggedSet;
 use crate::recovery::found::{Found, Tail, Torn};

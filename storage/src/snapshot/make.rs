@@ -1,14 +1,15 @@
 //! Makes a snapshot from the one before and the log since.
 //!
-//! With `cleanup.policy=compact` it holds the latest record of each key before its end. The log is
-//! read twice: first for the newest offset of each key, then for the records. If there are more
-//! keys than fit into memory, the snapshot ends earlier. A newer record behind the end of the
-//! snapshot does not count, or a replica would load a state that never was. With `delete` the
+//! With `cleanup.policy=compact` it holds the latest record of each key before its end. If there
+//! are more keys than fit into memory, the snapshot ends earlier. A newer record behind the end of
+//! the snapshot does not count, or a replica would load a state that never was. With `delete` the
 //! snapshot holds no records, only what is known of voters and producers.
 //!
-//! Blocks for as long as it takes to read the log since the last snapshot and to write the whole
-//! state. It changes nothing but its own file.
+//! It blocks, and changes nothing but its own file.
 
+mod compaction;
+mod pieces;
+mod summary;
 mod uncompacted;
 
 use crate::disk::{Disk, OpenMode, found};
@@ -16,31 +17,22 @@ use crate::error::{Context, Operation, ReadError, StorageError};
 use crate::log::ages::Ages;
 use crate::log::derived::DerivedState;
 use crate::log::history_file::read_history;
+use crate::log::outline::Outline;
 use crate::log::producers::ProducerLimits;
 use crate::log::scan::{ScanError, Scanner};
 use crate::log::segment_index::SegmentIndex;
-use crate::log::voter_sets::voters_in;
 use crate::snapshot::check::records_end;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, path_of};
-use crate::snapshot::key_map::{KEYS_MAX, KeyMap};
-use crate::snapshot::latest::Latest;
+use crate::snapshot::key_map::KEYS_MAX;
 use crate::snapshot::mutant::SnapshotMutant;
-use crate::snapshot::scan::SnapshotScanner;
 use crate::snapshot::state::StateSave;
 use crate::snapshot::write::SnapshotWriter;
-use quorate_format::StateBatch;
-use quorate_format::{
-    BatchError, BatchHeader, Cleanup, CleanupPolicy, KeyedRecord, LoggedVoters, Retainer,
-    SnapshotHeader, SnapshotPlace, batches,
-};
-use quorate_raft::{Instant, Offset, OffsetAndEpoch};
-use std::cell::Cell;
+use quorate_format::{Cleanup, CleanupPolicy, SnapshotHeader, SnapshotPlace, StateBatch};
+use quorate_raft::Offset;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-
-/// Bytes of the log that are read at once.
-const READ_BYTES: usize = 1024 * 1024;
+use summary::Summary;
 
 /// Called with the bytes that were read or written since the last call, about every mebibyte. It
 /// may wait, so that others get to the disk. False: stop.
@@ -83,6 +75,8 @@ pub struct SnapshotPlan {
     pub(crate) producers: ProducerLimits,
     pub(crate) now_ms: i64,
     pub(crate) keys_max: usize,
+    held_bytes_max: usize,
+    outline: Option<Outline>,
     /// `expiry.rs` sets and explains these four.
     pub(super) expired_end: Offset,
     pub(super) tombstones_end: Option<Offset>,
@@ -91,22 +85,6 @@ pub struct SnapshotPlan {
     save: Option<Arc<StateSave>>,
     #[cfg(feature = "mutants")]
     pub(crate) mutant: Option<SnapshotMutant>,
-}
-
-/// What the log since the last snapshot says.
-struct Since {
-    /// End of what was read, and the epoch of its last batch.
-    end: OffsetAndEpoch,
-    last_timestamp: i64,
-    producers: DerivedState,
-    voters: Option<LoggedVoters>,
-    keys: KeyMap,
-    /// Its records that stay.
-    latest: Latest,
-    /// Its last data record.
-    last_record: Option<Offset>,
-    /// Its first tombstone.
-    first_tombstone: Offset,
 }
 
 impl SnapshotPlan {
@@ -130,6 +108,8 @@ impl SnapshotPlan {
             producers,
             now_ms,
             keys_max: KEYS_MAX,
+            held_bytes_max: compaction::HELD_BYTES_MAX,
+            outline: None,
             expired_end: Offset(0),
             tombstones_end: None,
             ages: None,
@@ -144,6 +124,22 @@ impl SnapshotPlan {
     #[must_use]
     pub fn with_keys_max(mut self, keys: usize) -> Self {
         self.keys_max = keys;
+        self
+    }
+
+    /// Holds less of the log in memory during compaction.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_held_bytes_max(mut self, bytes: usize) -> Self {
+        self.held_bytes_max = bytes;
+        self
+    }
+
+    /// With `delete`, the log is not read as far as `outline` covers it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_outline(mut self, outline: &Outline) -> Self {
+        self.outline = (self.policy.cleanup == Cleanup::Delete).then(|| outline.clone());
         self
     }
 
@@ -175,15 +171,25 @@ impl SnapshotPlan {
         false
     }
 
-    /// About how many bytes [`Self::run`] reads.
+    /// About how many bytes [`Self::run`] passes to its [`Pace`].
     #[must_use]
     pub fn work_bytes(&self) -> u64 {
         let state = self.previous.as_ref().map_or(0, |previous| previous.bytes);
-        // The log is read twice.
-        let since = 2 * self.index.bytes_from(self.start());
+        let since = self.index.bytes_from(self.start());
         match self.policy.cleanup {
-            Cleanup::Compact => state + since,
-            Cleanup::Keep | Cleanup::Delete => since / 2,
+            // Once for the keys, and once for the records.
+            Cleanup::Compact => state + 2 * since,
+            Cleanup::Keep | Cleanup::Delete => since,
+        }
+    }
+
+    /// Snapshots like this one keep up with the log if they pass so many bytes for each new one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn work_per_appended(&self) -> u64 {
+        match self.policy.cleanup {
+            Cleanup::Compact => 5,
+            Cleanup::Keep | Cleanup::Delete => 2,
         }
     }
 
@@ -229,11 +235,17 @@ impl SnapshotPlan {
         if limit <= self.start() && !rewrites {
             return Ok(None);
         }
-        let since = self.read_since(disk, limit, pace)?;
-        if since.end.offset <= self.start() && !rewrites {
+        let mut summary = self.first_summary(disk)?;
+        let new_keys = if self.policy.cleanup == Cleanup::Compact {
+            Some(self.read_keys(disk, &mut summary, limit, pace)?)
+        } else {
+            self.pass_deleted(disk, &mut summary, limit, pace)?;
+            None
+        };
+        if summary.end.offset <= self.start() && !rewrites {
             return Ok(None);
         }
-        let path = path_of(self.index.dir(), since.end);
+        let path = path_of(self.index.dir(), summary.end);
         // Nodes that load this snapshot rely on its bytes.
         if !rewrites
             && found(disk.file_bytes(&path))
@@ -248,15 +260,13 @@ impl SnapshotPlan {
             };
             return there.map(Some).map_err(corrupt);
         }
-        let header = self.header(disk, &since);
+        let header = self.header(disk, &summary);
         let dir = self.index.dir();
-        let path = SnapshotWriter::<D>::usual_path(dir, since.end);
+        let path = SnapshotWriter::<D>::usual_path(dir, summary.end);
         let mut writer = SnapshotWriter::create(disk, dir, path, header)?;
-        let written = match self.policy.cleanup {
-            Cleanup::Compact => self.write_records(disk, &since, &mut writer, pace),
-            Cleanup::Keep | Cleanup::Delete => {
-                self.write_state(pace, |piece| writer.add_for_state(piece))
-            }
+        let written = match new_keys {
+            Some(new) => self.write_records(disk, &summary, new, &mut writer, pace),
+            None => self.write_state(pace, |piece| writer.add_for_state(piece)),
         };
         if let Err(error) = written {
             writer.give_up();
@@ -287,17 +297,17 @@ impl SnapshotPlan {
             .during(Operation::Write, self.index.dir())?)
     }
 
-    fn header<D: Disk>(&self, disk: &D, since: &Since) -> SnapshotHeader {
+    fn header<D: Disk>(&self, disk: &D, summary: &Summary) -> SnapshotHeader {
         let previous = self.previous.as_ref();
         let state = self.save.as_ref().map(|save| save.state);
         assert!(
-            state.is_none_or(|state| state.end == since.end.offset),
+            state.is_none_or(|state| state.end == summary.end.offset),
             "the log ends before {state:?}"
         );
         let is_deleted = self.policy.cleanup == Cleanup::Delete;
         // A consumer loses nothing if only control records go after its offset.
-        let readable_from = match (since.last_record.filter(|_| is_deleted), previous) {
-            _ if state.is_some() => since.producers.data_end,
+        let readable_from = match (summary.last_record.filter(|_| is_deleted), previous) {
+            _ if state.is_some() => summary.state.data_end,
             (Some(last), _) => Offset(last.0 + 1),
             (None, Some(previous)) if is_deleted && previous.has_records() => {
                 records_end(disk, self.index.dir(), previous)
@@ -307,302 +317,25 @@ impl SnapshotPlan {
         };
         let known = previous.and_then(|previous| previous.cluster_id.clone());
         SnapshotHeader {
-            last_timestamp: since.last_timestamp,
+            last_timestamp: summary.last_timestamp,
             place: Some(SnapshotPlace {
-                id: since.end,
+                id: summary.end,
                 readable_from,
             }),
             cluster_id: self.cluster_id.clone().or(known),
             producers: Some(match self.is_mutant(SnapshotMutant::ProducersForgotten) {
-                true => DerivedState::new(self.producers, since.end.offset)
-                    .snapshot_newest(since.end.offset),
-                false => since.producers.snapshot_newest(since.end.offset),
+                true => DerivedState::new(self.producers, summary.end.offset)
+                    .snapshot_newest(summary.end.offset),
+                false => summary.state.snapshot_newest(summary.end.offset),
             }),
-            earlier: self.earlier(since.end.offset),
+            earlier: self.earlier(summary.end.offset),
             first_tombstone: Some(Offset(i64::MAX)),
             tombstones_from: Some(self.tombstones_from()),
-            voters: since.voters.clone(),
+            voters: summary.voters.clone(),
             state,
             history: (read_history(disk, self.index.dir()).ok())
                 .map(|stored| stored.history)
                 .filter(|history| history.id != 0),
-        }
-    }
-
-    /// Reads the log from the last snapshot on, up to `limit` or to as many keys as fit.
-    fn read_since<D: Disk>(
-        &self,
-        disk: &D,
-        limit: Offset,
-        pace: Pace<'_>,
-    ) -> Result<Since, SnapshotError> {
-        let start = self.start();
-        let is_compacted = self.policy.cleanup == Cleanup::Compact;
-        let records = usize::try_from(limit.0 - start.0).unwrap_or(usize::MAX);
-        let keys = if is_compacted {
-            records.min(self.keys_max)
-        } else {
-            0
-        };
-        let previous = self.previous.as_ref();
-        let producers = match previous {
-            Some(previous) => snapshot_producers(disk, self.index.dir(), previous, self.producers)?,
-            None => DerivedState::new(self.producers, start),
-        };
-        let voters = previous.and_then(|previous| previous.voters.as_ref());
-        let mut since = Since {
-            end: previous.map_or_else(OffsetAndEpoch::default, |previous| previous.id),
-            last_timestamp: previous.map_or(0, |previous| previous.last_timestamp_ms),
-            producers,
-            voters: voters.map(|set| set.voters.clone()),
-            keys: KeyMap::new(start, keys.max(1)),
-            latest: Latest::new(start),
-            last_record: None,
-            first_tombstone: Offset(i64::MAX),
-        };
-        let mut retainer = Retainer::default();
-        let surplus_end = self.surplus_end();
-        self.walk(disk, start, limit, pace, |header, batch| {
-            // The timestamps of its segment say nothing about a batch without one.
-            if !is_compacted && header.max_timestamp < 0 && header.end_offset() > surplus_end {
-                return Ok(false);
-            }
-            let count = usize::try_from(header.count).unwrap_or_default();
-            let is_full = !since.keys.has_room(count) || header.end_offset() > since.keys.end();
-            if is_compacted && !header.is_control() {
-                if is_full && since.end.offset > start {
-                    return Ok(false);
-                }
-                if is_full {
-                    // One batch has to fit.
-                    since.keys = KeyMap::new(start, count);
-                }
-                let (keys, latest) = (&mut since.keys, &mut since.latest);
-                retainer.look_at(header, batch, |record| {
-                    if !record.has_value {
-                        since.first_tombstone = since.first_tombstone.min(record.offset);
-                    }
-                    match record.key {
-                        Some(key) => keys.insert(key, record.offset),
-                        None => latest.add(record.offset),
-                    }
-                })?;
-                if self.is_mutant(SnapshotMutant::HiddenByLater)
-                    && header.end_offset() == limit
-                    && since.end.offset > start
-                {
-                    return Ok(false);
-                }
-            }
-            if !header.is_control() {
-                since.last_record = Some(header.last_offset());
-            }
-            since.producers.follow(Instant(0), header, batch);
-            if header.is_control()
-                && let Some(named) = voters_in(batch)
-            {
-                let before = since.voters.take().unwrap_or_default();
-                since.voters = Some(LoggedVoters {
-                    cluster_id: named.voters.cluster_id.clone().or(before.cluster_id),
-                    policy: named.voters.policy.or(before.policy),
-                    ..named.voters
-                });
-            }
-            since.last_timestamp = header.max_timestamp;
-            since.end = OffsetAndEpoch::new(header.end_offset(), header.epoch);
-            Ok(true)
-        })?;
-        since.keys.add_to(&mut since.latest);
-        Ok(since)
-    }
-
-    /// Calls `see` for each batch of the log from `from` to `to`, until it returns false.
-    fn walk<D: Disk>(
-        &self,
-        disk: &D,
-        from: Offset,
-        to: Offset,
-        pace: Pace<'_>,
-        mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, BatchError>,
-    ) -> Result<(), SnapshotError> {
-        let mut next = from;
-        while next < to
-            && let Some(plan) = self.index.plan(next, READ_BYTES, to)
-        {
-            let bytes = plan.run(disk)?;
-            if !pace(bytes.len() as u64) {
-                return Err(SnapshotError::Stopped);
-            }
-            let before = next;
-            for found in batches(&bytes) {
-                let seen = found.and_then(|(header, range)| {
-                    next = header.end_offset();
-                    see(&header, &bytes[range])
-                });
-                let corrupt = |fault: BatchError| SnapshotError::Corrupt {
-                    path: plan.segment(),
-                    position: 0,
-                    fault: fault.to_string(),
-                };
-                if !seen.map_err(corrupt)? {
-                    return Ok(());
-                }
-            }
-            // A batch that ends behind `to`.
-            if next == before {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Writes the records that stay: those of the last snapshot, then those of the log.
-    fn write_records<D: Disk>(
-        &self,
-        disk: &D,
-        since: &Since,
-        writer: &mut SnapshotWriter<'_, D>,
-        pace: Pace<'_>,
-    ) -> Result<(), SnapshotError> {
-        let last_record = match since.last_record {
-            None => self.last_record_of_previous(disk, pace)?,
-            last => last,
-        };
-        // Readers wait for the last record, so it stays even as a tombstone.
-        let last_record = last_record.unwrap_or_default();
-        let tombstones_end = self.tombstones_end().min(last_record);
-        let first_tombstone = Cell::new(Offset(i64::MAX));
-        let kept_from = Cell::new(self.tombstones_from());
-        let mut retainer = Retainer::default();
-        let mut failed = None;
-        let mut keep = |header: &BatchHeader, batch: &[u8], is_new: bool| {
-            let stays = |record: KeyedRecord<'_>| {
-                let Some(key) = record.key else {
-                    return true;
-                };
-                let is_newest = match is_new {
-                    true => since.latest.has(record.offset),
-                    false => since.keys.get(key).is_none(),
-                };
-                let stays = is_newest && (record.has_value || record.offset >= tombstones_end);
-                if stays && !record.has_value && record.offset < last_record {
-                    first_tombstone.set(first_tombstone.get().min(record.offset));
-                }
-                if is_newest && !stays {
-                    // It rises with each removal, also where it was only assumed.
-                    // Readers notice that.
-                    kept_from.set(Offset(record.offset.max(self.tombstones_from()).0 + 1));
-                }
-                stays
-            };
-            // Most batches stay or go as a whole.
-            let (base, end) = (header.base_offset, header.end_offset());
-            let may_have_first = since.first_tombstone < end && base < first_tombstone.get();
-            let count = match is_new && base >= tombstones_end && !may_have_first {
-                true => Some(since.latest.count(base, end)),
-                false => None,
-            };
-            let kept = match count {
-                Some(0) => None,
-                Some(count) if count == end.0 - base.0 => Some(batch.into()),
-                _ => retainer.retain(header, batch, stays)?,
-            };
-            let mut rest = kept.as_deref().unwrap_or_default();
-            while !rest.is_empty() {
-                let (batch, after) = rest.split_at(BatchHeader::parse(rest)?.size);
-                if let Err(error) = writer.add(batch) {
-                    failed = Some(error);
-                    return Ok(false);
-                }
-                rest = after;
-            }
-            Ok(true)
-        };
-        if let Some(previous) = &self.previous {
-            let path = path_of(self.index.dir(), previous.id);
-            uncompacted::read_latest(
-                disk,
-                &path,
-                previous,
-                self.keys_max,
-                pace,
-                |header, batch| keep(header, batch, false),
-            )?;
-        }
-        self.walk(
-            disk,
-            self.start(),
-            since.end.offset,
-            pace,
-            |header, batch| {
-                if header.is_control() {
-                    return Ok(true);
-                }
-                keep(header, batch, true)
-            },
-        )?;
-        failed.map_or(Ok(()), Err)?;
-        Ok(writer.set_tombstones(first_tombstone.get(), kept_from.get())?)
-    }
-
-    /// The last data record of the snapshot before.
-    fn last_record_of_previous<D: Disk>(
-        &self,
-        disk: &D,
-        pace: Pace<'_>,
-    ) -> Result<Option<Offset>, SnapshotError> {
-        let Some(previous) = &self.previous else {
-            return Ok(None);
-        };
-        let path = path_of(self.index.dir(), previous.id);
-        let (mut retainer, mut last) = (Retainer::default(), None);
-        read_batches(disk, &path, previous, pace, |header, batch| {
-            retainer.look_at(header, batch, |record| last = Some(record.offset))?;
-            Ok(true)
-        })?;
-        Ok(last)
-    }
-}
-
-/// Calls `see` for each batch with records of a snapshot, until it returns false.
-fn read_batches<D: Disk>(
-    disk: &D,
-    path: &Path,
-    snapshot: &SnapshotInfo,
-    pace: Pace<'_>,
-    mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, BatchError>,
-) -> Result<(), SnapshotError> {
-    let file = disk.open(path, OpenMode::Read);
-    let file = file.during(Operation::Open, path)?;
-    let mut scanner = SnapshotScanner::of_records(&file, snapshot).during(Operation::Read, path)?;
-    let mut paced = scanner.position();
-    loop {
-        let position = scanner.position();
-        if position - paced >= READ_BYTES as u64 {
-            if !pace(position - paced) {
-                return Err(SnapshotError::Stopped);
-            }
-            paced = position;
-        }
-        let seen = match scanner.next() {
-            Ok(None) => return Ok(()),
-            Ok(Some(batch)) if batch.header.is_control() => Ok(true),
-            Ok(Some(batch)) => see(&batch.header, batch.bytes),
-            Err(ScanError::Fault(fault)) => Err(fault),
-            Err(ScanError::Io(source)) => {
-                return Err(StorageError::new(Operation::Read, path, position, source).into());
-            }
-        };
-        match seen {
-            Ok(true) => {}
-            Ok(false) => return Ok(()),
-            Err(fault) => {
-                return Err(SnapshotError::Corrupt {
-                    path: path.to_path_buf(),
-                    position,
-                    fault: fault.to_string(),
-                });
-            }
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_full};
 use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
+use crate::log::read::Reader;
 use crate::log::scan::ScanError;
 use crate::snapshot::info::{SnapshotInfo, path_of};
 use crate::snapshot::scan::{Parts, SnapshotScanner};
@@ -18,6 +19,7 @@ pub struct SnapshotRead {
     path: PathBuf,
     parts: Parts,
     mode: OpenMode,
+    reader: Reader,
     /// The batches at these positions are checked before a byte of them is given out.
     checked: Range<u64>,
     wanted: Wanted,
@@ -51,6 +53,7 @@ impl SnapshotRead {
             path: path_of(dir, snapshot.id),
             parts: Parts::of(snapshot),
             mode: OpenMode::Read,
+            reader: Reader::Node,
             checked: entry.unwrap_or(snapshot.data.0)..snapshot.data.1,
             wanted: Wanted::Records(from..below),
             bytes_max,
@@ -68,6 +71,7 @@ impl SnapshotRead {
             checked: parts.beginning_in(position..position + bytes_max as u64),
             parts,
             mode: OpenMode::Read,
+            reader: Reader::Node,
             wanted: Wanted::Bytes(position),
             bytes_max,
         }
@@ -82,6 +86,18 @@ impl SnapshotRead {
         read.checked = read.parts.beginning_in(start..range.end);
         read.mode = OpenMode::ReadDirect;
         read
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn by(self, reader: Reader) -> Self {
+        Self { reader, ..self }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reader(&self) -> Reader {
+        self.reader
     }
 
     /// Carries the read out. Blocks.

@@ -9,7 +9,7 @@ use quorate_format::{LogIdentity, Mark, batches};
 use quorate_raft::{ElectionState, NodeId, Offset};
 use quorate_storage::{
     DerivedState, Disk, DiskFile, GroupIo, Io, Job, JobDone, LogConfig, LogEvent, LogWriter,
-    OpenedLog, ProducerLimits, SegmentIndex, StorageError, open_log, open_quorum_state,
+    OpenedLog, ProducerLimits, SegmentIndex, StorageError, Zeros, open_log, open_quorum_state,
 };
 use std::io;
 
@@ -123,6 +123,9 @@ impl Host {
         // As a node does about once a second.
         if rng.chance(10) {
             self.writer.note_end();
+            let choices = [Zeros::Write, Zeros::Yield, Zeros::Skip];
+            self.writer
+                .set_zeros(choices[self.writer.stats().groups as usize % 3]);
         }
         self.poll();
         if self.tasks.is_empty() {

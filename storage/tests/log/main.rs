@@ -9,6 +9,7 @@ mod data_dir;
 mod decoders;
 mod full_disk;
 mod mending;
+mod reading_back;
 mod reads;
 mod recovery;
 mod recovery_point;

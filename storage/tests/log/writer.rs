@@ -7,7 +7,7 @@ use common::{QUORUM_EPOCH, bytes_of, config, dir, is_prepare, log_path, open};
 use quorate_format::{BATCH_BYTES_LIMIT, decode_epoch_checkpoint};
 use quorate_raft::{Generation, Offset};
 use quorate_storage::sim_disk::SimDisk;
-use quorate_storage::{Disk, Io, LogConfig, LogEvent, open_log};
+use quorate_storage::{Disk, Io, LogConfig, LogEvent, Zeros, open_log};
 use std::io;
 
 const SEGMENT: u64 = 64 * 1024;
@@ -515,38 +515,47 @@ fn opening_needs_no_more_than_the_disk() {
     );
 }
 
-/// Appends one group, and returns the steps that the spare then takes.
-fn steps_after(driver: &mut common::Driver<SimDisk>, bytes: usize) -> usize {
+/// Appends one group, and returns the bytes of zeros that the spare then gets.
+fn zeros_after(driver: &mut common::Driver<SimDisk>, bytes: usize) -> u64 {
     driver.append(1, bytes, bytes as u64);
-    let mut steps = 0;
+    let mut zeros = 0;
     driver.start();
     while let Some(io) = driver.in_flight.first() {
-        steps += usize::from(is_prepare(io));
+        if let Io::Job(job) = io {
+            zeros += job.zero_bytes();
+        }
         driver.complete(0).unwrap();
         driver.start();
     }
-    steps
+    zeros
 }
 
 #[test]
-fn spare_gets_zeros_only_while_groups_are_small() {
+fn segment_without_zeros_ends_early_once_zeros_are_wanted_again() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(8 << 20)).unwrap();
-    let steps: Vec<_> = (0..25)
-        .map(|_| steps_after(&mut driver, 1_000_000))
-        .collect();
-    assert!(steps[8..16].iter().sum::<usize>() <= 4, "{steps:?}");
-    assert!(!driver.writer.has_spare());
-    assert!(
-        (0..30)
-            .map(|_| steps_after(&mut driver, 700))
-            .sum::<usize>()
-            > 20
-    );
-    assert!(driver.writer.has_spare());
+    driver.writer.set_zeros(Zeros::Skip);
+    for _ in 0..10 {
+        assert_eq!(zeros_after(&mut driver, 1_000_000), 0);
+    }
+    assert_eq!(driver.writer.stats().rolls, 1);
+    driver.writer.set_zeros(Zeros::Yield);
+    assert_eq!(zeros_after(&mut driver, 700), 0);
+    driver.writer.set_zeros(Zeros::Write);
+    assert_eq!(zeros_after(&mut driver, 700), 8 << 20);
+    driver.fill(1, 5, 700);
+    assert_eq!(driver.writer.stats().rolls, 2);
     let written = driver.read_all();
     drop(driver);
     assert!(open(&disk, config(8 << 20)).unwrap().read_all() == written);
+}
+
+#[test]
+fn zeros_that_yield_stay_just_ahead_of_the_log() {
+    let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
+    driver.writer.set_zeros(Zeros::Yield);
+    let zeros: u64 = (0..40).map(|_| zeros_after(&mut driver, 100_000)).sum();
+    assert!((4_000_000..5_000_000).contains(&zeros), "{zeros} bytes");
 }
 
 /// Buffers are used again without being cleared as a whole.

@@ -4,21 +4,27 @@
 //! |---|---|
 //! | votes | writes votes; nothing else may hold them up |
 //! | files | rolls, truncates and closes the log, and prepares the next segment in small steps |
-//! | reads | reads records that are no longer in memory, for followers and consumers |
+//! | reads | reads records that are no longer in memory, for consumers and the node itself |
+//! | catch-up | reads records and snapshots for other replicas |
 //! | scans | does the large reads of consumers, while a CPU is idle |
 //! | checks | decompresses and checks batches of clients |
 //! | snapshots | makes snapshots |
-//! | repairs | repairs damaged segments |
+//! | repairs | scrubs the log, and repairs damaged segments |
 //! | downloads | stores snapshots that the leader sends, removes old ones, and searches by time |
 //! | names | starts a thread for each look-up of a host name |
 //! | watch | checks every few seconds the log directory and the free space of its disk |
 //!
-//! They decide nothing: results go back to the loop that asked.
+//! They decide nothing: results go back to the loop that asked. `disk_budget.rs` lets them yield to
+//! commits.
 
 mod scans;
 mod threads;
 
 use crate::crew;
+use crate::loops::disk_budget::DiskBudget;
+use crate::loops::disk_budget::share::Share;
+use crate::loops::disk_budget::sliced_disk::SlicedDisk;
+use crate::loops::disk_budget::zeros::measure_saving_ns;
 pub use crate::loops::mailbox::Mailbox;
 use crate::loops::repair::{RepairDone, RepairTask};
 #[doc(hidden)]
@@ -31,7 +37,7 @@ use quorate_replica::replica::{ReadId, SnapshotDone, SnapshotTask};
 use quorate_ring::{Appended, SnapshotPace, Waker};
 use quorate_security::{ClientSecurity, Guard};
 use quorate_storage::{
-    DirGone, DirWatch, FileDisk, Job, JobDone, ReadError, ReadPlan, SnapshotRead,
+    DirGone, DirWatch, FileDisk, Job, JobDone, ReadError, ReadPlan, Reader, SnapshotRead,
     write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
 };
 use quorate_wire::ApiResponse;
@@ -41,14 +47,20 @@ use scans::Scans;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use threads::{RESULTS_MAX, Thread, Threads, Worker};
 
 /// Time between two checks whether the log's directory is still there.
 const WATCH_PAUSE: Duration = Duration::from_secs(5);
+
+/// With less free space, no measurement may take any.
+const PROBE_FREE_BYTES_MIN: u64 = 16 << 20;
+
+/// A replica that catches up gets at least so many bytes for each new one.
+const CATCH_UP_PER_LOG_BYTE: u64 = 2;
 
 /// What came of work in the background.
 #[derive(Debug)]
@@ -115,6 +127,27 @@ struct Shared {
     counts: Arc<BackgroundCounts>,
     guard: Option<Arc<Guard>>,
     appended: Appended,
+    budget: Arc<DiskBudget>,
+    catch_up: Arc<Share>,
+    zeros_saving_ns: OnceLock<u64>,
+}
+
+impl Shared {
+    /// Measures the free space, and once the saving by zeros.
+    fn measure_disk(&self) {
+        // Without a response the last one counts.
+        let Ok(space) = statvfs(&self.log_dir) else {
+            return;
+        };
+        let free = space.f_bavail * space.f_frsize;
+        self.counts.disk_free.store(free, Ordering::Relaxed);
+        if self.zeros_saving_ns.get().is_none()
+            && free >= PROBE_FREE_BYTES_MIN
+            && let Ok(saving_ns) = measure_saving_ns(&self.log_dir)
+        {
+            self.zeros_saving_ns.get_or_init(|| saving_ns);
+        }
+    }
 }
 
 impl Background {
@@ -133,28 +166,25 @@ impl Background {
         let results = Mailbox::new(RESULTS_MAX, waker);
         let dir = DirWatch::new(&log_dir)?;
         let (alive, ended) = sync_channel(0);
-        let (told, seen) = (Arc::clone(&results), Arc::clone(&counts));
-        let path = log_dir.clone();
-        crew::spawn("watch", move || {
-            watch(&dir, &told, &ended, || {
-                // Without a response the last one counts.
-                if let Ok(space) = statvfs(&path) {
-                    let free = space.f_bavail * space.f_frsize;
-                    seen.disk_free.store(free, Ordering::Relaxed);
-                }
-            });
-        })?;
         let threads = Threads::start(&counts)?;
-        let appended = Appended::default();
+        let budget = Arc::default();
+        let shared = Arc::new(Shared {
+            log_dir,
+            voters,
+            counts,
+            guard,
+            appended: Appended::default(),
+            catch_up: Share::new(&budget, CATCH_UP_PER_LOG_BYTE),
+            budget,
+            zeros_saving_ns: OnceLock::new(),
+        });
+        let (told, seen) = (Arc::clone(&results), Arc::clone(&shared));
+        crew::spawn("watch", move || {
+            watch(&dir, &told, &ended, || seen.measure_disk());
+        })?;
         Ok(Self {
             scans: Scans::start(threads.clone())?,
-            shared: Arc::new(Shared {
-                log_dir,
-                voters,
-                counts,
-                guard,
-                appended,
-            }),
+            shared,
             threads,
             results,
             _alive: alive,
@@ -175,6 +205,15 @@ impl Background {
         self.shared.appended.add(bytes);
     }
 
+    pub(super) fn budget(&self) -> &DiskBudget {
+        &self.shared.budget
+    }
+
+    /// The time that zeros save for one group, once it is measured.
+    pub(super) fn zeros_saving_ns(&self) -> Option<u64> {
+        self.shared.zeros_saving_ns.get().copied()
+    }
+
     /// Has `thread` do `step`. Never blocks.
     fn run(&self, thread: Thread, step: impl FnOnce(&mut Worker) -> Done + Send + 'static) {
         self.threads
@@ -187,7 +226,11 @@ impl Background {
             true => Thread::Spare,
             false => Thread::Files,
         };
-        self.run(thread, |_| Done::Storage(job.run()));
+        let budget = Arc::clone(&self.shared.budget);
+        self.run(thread, move |_| {
+            let _step = (job.zero_bytes() > 0).then(|| budget.zeros.begin());
+            Done::Storage(job.run())
+        });
     }
 
     /// Writes the quorum-state file. It does not name voters that the log names.
@@ -217,28 +260,61 @@ impl Background {
     }
 
     pub(crate) fn read(&self, id: ReadId, plan: ReadPlan) {
-        self.scans.read(id, plan, Arc::clone(&self.results));
+        if plan.may_wait() {
+            return self.scans.read(id, plan, Arc::clone(&self.results));
+        }
+        self.run_read(id, plan.reader(), move |worker| {
+            plan.run_with(&FileDisk, &mut worker.reads, &mut |_| true)
+        });
     }
 
     pub(crate) fn read_snapshot(&self, id: ReadId, read: SnapshotRead) {
-        self.run(Thread::Reads, move |_| Done::Read {
-            id,
-            result: read.run(&FileDisk),
+        self.run_read(id, read.reader(), move |_| read.run(&FileDisk));
+    }
+
+    fn run_read(
+        &self,
+        id: ReadId,
+        reader: Reader,
+        read: impl FnOnce(&mut Worker) -> Result<Bytes, ReadError> + Send + 'static,
+    ) {
+        let (thread, share) = match reader {
+            Reader::Replica => (Thread::CatchUp, Arc::clone(&self.shared.catch_up)),
+            Reader::Scrub => (Thread::Repairs, Share::new(&self.shared.budget, 0)),
+            Reader::Node | Reader::Consumer | Reader::Snapshot => {
+                return self.run(Thread::Reads, move |worker| Done::Read {
+                    id,
+                    result: read(worker),
+                });
+            }
+        };
+        let deadline = share.deadline();
+        self.run(thread, move |worker| {
+            let _step = share.next_step(deadline);
+            let result = read(worker);
+            share.advance(result.as_ref().map_or(0, Bytes::len) as u64);
+            Done::Read { id, result }
         });
     }
 
     pub(crate) fn work_on_snapshot(&self, task: SnapshotTask) {
-        let thread = match task {
-            SnapshotTask::Make { .. } => Thread::Snapshots,
-            _ => Thread::Downloads,
+        let (thread, per_log_byte) = match &task {
+            SnapshotTask::Make { plan, .. } => (Thread::Snapshots, plan.work_per_appended()),
+            _ => (Thread::Downloads, 0),
         };
-        let appended = self.shared.appended.clone();
-        self.run(thread, |_| {
+        let share = Share::new(&self.shared.budget, per_log_byte);
+        let (appended, deadline) = (self.shared.appended.clone(), share.deadline());
+        self.run(thread, move |_| {
             let mut pace = SnapshotPace::new(appended);
-            Done::Snapshot(Box::new(task.run(&FileDisk, &mut |bytes| {
+            let mut step = Some(share.next_step(deadline));
+            let done = task.run(&SlicedDisk(Arc::clone(&share)), &mut |bytes| {
+                drop(step.take());
+                share.advance(bytes);
                 pace.pass(bytes);
+                step = Some(share.next_step(share.deadline()));
                 !crew::is_over()
-            })))
+            });
+            Done::Snapshot(Box::new(done))
         });
     }
 

@@ -6,6 +6,8 @@
 
 use crate::crew;
 use crate::loops::background::{Background, Done, Mailbox};
+use crate::loops::disk_budget::delays::Delays;
+use crate::loops::disk_budget::zeros::ZerosChoice;
 use crate::loops::raft_loop::WaitKind;
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::LogMetrics;
@@ -14,7 +16,7 @@ use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring};
 use quorate_storage::disk_io::{DiskOps, FlushMethod, GroupExecutor};
 use quorate_storage::{
-    FileDisk, GroupTimes, Io, JobDone, LogEvent, LogWriter, StorageError, WriterStats,
+    FileDisk, GroupTimes, Io, JobDone, LogEvent, LogWriter, StorageError, WriterStats, Zeros,
 };
 pub use quorate_storage::{LogCommand, LogDone, LogReport};
 use rustix::process::{Resource, getrlimit};
@@ -33,6 +35,10 @@ pub struct LogDriver {
     /// When to note how far the log is.
     note_at: Option<Instant>,
     notes_end: bool,
+    delays: Delays,
+    zeros: ZerosChoice,
+    /// When zeros that pause or are left out may continue.
+    zeros_at: Option<Instant>,
 }
 
 /// Between two notes of the log's end while it grows. What a killed node had appended since the
@@ -62,6 +68,9 @@ impl LogDriver {
             again_at: None,
             note_at: None,
             notes_end: true,
+            delays: Delays::default(),
+            zeros: ZerosChoice::default(),
+            zeros_at: None,
         }
     }
 
@@ -73,17 +82,13 @@ impl LogDriver {
     /// When [`Self::start_io`] has something to do that nothing announces.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.again_at.into_iter().chain(self.note_at).min()
+        Instant::earliest([self.again_at, self.note_at, self.zeros_at])
     }
 
     /// Whether the segment after the active one is prepared.
     #[must_use]
     pub fn has_spare(&self) -> bool {
         self.writer.has_spare()
-    }
-
-    pub(crate) fn resume_preparation(&mut self) {
-        self.writer.resume_preparation();
     }
 
     /// What the writer counts.
@@ -102,13 +107,22 @@ impl LogDriver {
     pub fn start_io(&mut self, ring: &mut Ring, now: Instant) {
         self.wait_for_room(now);
         self.note_end(now);
+        if self.zeros_at.unwrap_or(self.zeros.due()) <= now {
+            self.choose_zeros(now);
+        }
         if self.writer.is_idle() {
             return;
         }
         while let Some(io) = self.writer.poll() {
             match io {
-                Io::Group(group) => self.executor.start(ring, now, group),
-                Io::Job(job) => self.background.run_job(job),
+                Io::Group(group) => {
+                    self.delays.on_start(self.background.budget());
+                    self.executor.start(ring, now, group);
+                }
+                Io::Job(job) => {
+                    self.zeros.on_zeros(job.zero_bytes());
+                    self.background.run_job(job);
+                }
             }
         }
         // The disk should not wait while much is copied for the next group.
@@ -116,6 +130,21 @@ impl LogDriver {
             ring.submit();
         }
         self.writer.fill_next_group();
+    }
+
+    #[inline(never)]
+    fn choose_zeros(&mut self, now: Instant) {
+        if self.zeros.due() <= now {
+            self.zeros.decide(now, self.background.zeros_saving_ns());
+        }
+        let pause_ms = self.background.budget().pause().as_millis() as u64;
+        let (zeros, again_at) = match pause_ms {
+            _ if self.zeros.skips() => (Zeros::Skip, Some(self.zeros.due())),
+            0 => (Zeros::Write, None),
+            _ => (Zeros::Yield, Some(now.plus_ms(pause_ms))),
+        };
+        self.writer.set_zeros(zeros);
+        self.zeros_at = again_at;
     }
 
     /// Tries again now and then as long as the disk is full.
@@ -162,6 +191,9 @@ impl LogDriver {
         let event = self.writer.on_group_done(group, result)?;
         self.tell_of_written();
         self.metrics.on_group(times, &before, self.writer.stats());
+        let bytes = self.writer.stats().bytes - before.bytes;
+        let group = self.delays.on_end(self.background.budget(), times, bytes);
+        self.zeros.on_group(group);
         if event.is_none() {
             self.unnamed = Some(times);
         }
@@ -180,6 +212,8 @@ impl LogDriver {
         done: JobDone<FileDisk>,
     ) -> Result<Option<LogDone>, StorageError> {
         let event = self.writer.on_job_done(done)?;
+        // The budget may have changed since the last step.
+        self.zeros_at = Some(Instant(0));
         self.tell_of_room(event);
         let times = match event {
             Some(LogEvent::Flushed(_)) => self.unnamed.take(),

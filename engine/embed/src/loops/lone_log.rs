@@ -173,8 +173,9 @@ impl LoneLog {
     /// As [`Self::turn`].
     pub fn prepare(&mut self) -> Result<(), LoneLogError> {
         while !self.driver.has_spare() {
-            self.driver.resume_preparation();
-            self.turn(Wait::Until { timeout: None })?;
+            // The zeros may pause.
+            let timeout = Some(std::time::Duration::from_millis(10));
+            self.turn(Wait::Until { timeout })?;
         }
         Ok(())
     }

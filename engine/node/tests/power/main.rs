@@ -1,4 +1,4 @@
-//! Real nodes on modelled disks, which count their flushes and lose unflushed sectors at a power
+//! Real nodes on modelled disks, which count their requests and lose unflushed sectors at a power
 //! cut. These tests need root.
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
@@ -11,10 +11,11 @@ mod cuts;
 mod flushes;
 mod moment;
 mod setup;
+mod traffic;
 mod writers;
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    harness::run([cuts::all(), flushes::all()])
+    harness::run([cuts::all(), flushes::all(), traffic::all()])
 }

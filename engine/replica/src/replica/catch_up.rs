@@ -7,7 +7,7 @@
 use super::{ReadId, Replica};
 use crate::work::Work;
 use quorate_raft::{Instant, Pacer};
-use quorate_storage::{ReadPlan, SnapshotRead};
+use quorate_storage::{ReadPlan, Reader, SnapshotRead};
 use std::collections::VecDeque;
 
 /// What goes out at once beside them: the replica flushes as much at once, and commits wait for it.
@@ -95,8 +95,8 @@ impl Replica {
     pub(super) fn begin_held_reads(&mut self, now: Instant) {
         while let Some((id, read)) = self.catch_up.next(now) {
             self.emit(match read {
-                DiskRead::Log(plan) => Work::Read(id, plan),
-                DiskRead::Snapshot(read) => Work::ReadSnapshot(id, read),
+                DiskRead::Log(plan) => Work::Read(id, plan.by(Reader::Replica)),
+                DiskRead::Snapshot(read) => Work::ReadSnapshot(id, read.by(Reader::Replica)),
             });
         }
     }

@@ -385,6 +385,7 @@ impl Replica {
             limits,
             wall_ms,
         )
+        .with_outline(self.derived.replay.outline())
     }
 
     /// Ages are stored while records wait for them, so that restarts do not stop retention. After

@@ -7,7 +7,7 @@ use crate::now::Now;
 use crate::work::Work;
 use bytes::Bytes;
 use quorate_raft::{Endpoint, ErrorCode, Instant, Offset, OffsetRange};
-use quorate_storage::{ReadPlan, Repaired, SegmentRepair, StorageError};
+use quorate_storage::{ReadPlan, Reader, Repaired, SegmentRepair, StorageError};
 use std::collections::BTreeMap;
 
 /// The log is scrubbed in pieces of this size, with a pause after each.
@@ -60,6 +60,8 @@ pub(super) struct Damage {
     tries: Tries,
     /// The next offset to scrub.
     scrub_next: Offset,
+    /// The end of the log when this pass began. Newer records wait for the next pass.
+    scrub_end: Option<Offset>,
     scrub_at: Instant,
     is_scrubbing: bool,
 }
@@ -179,13 +181,15 @@ impl Replica {
         damage.scrub_at = now.instant.plus_ms(SCRUB_PAUSE_MS);
         damage.scrub_next = damage.scrub_next.max(self.index.log_start());
         let end = self.index.flushed_end();
-        match self.index.plan(damage.scrub_next, SCRUB_BYTES, end) {
+        let is_in_pass = damage.scrub_next < *damage.scrub_end.get_or_insert(end);
+        let plan = self.index.plan(damage.scrub_next, SCRUB_BYTES, end);
+        match plan.filter(|_| is_in_pass) {
             Some(plan) => {
                 damage.is_scrubbing = true;
-                self.start_read(plan, PendingRead::Scrub);
+                self.start_read(plan.by(Reader::Scrub), PendingRead::Scrub);
             }
             None => {
-                damage.scrub_next = Offset(0);
+                (damage.scrub_next, damage.scrub_end) = (Offset(0), None);
                 damage.scrub_at = now.instant.plus_ms(SCRUB_AGAIN_MS);
             }
         }

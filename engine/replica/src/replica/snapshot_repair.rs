@@ -13,7 +13,7 @@ use crate::now::Now;
 use crate::work::Work;
 use crate::work::snapshot_tasks::FileWork;
 use quorate_raft::{ErrorCode, Instant, Offset, OffsetAndEpoch, OffsetRange};
-use quorate_storage::{ReadError, SnapshotError, SnapshotRead};
+use quorate_storage::{ReadError, Reader, SnapshotError, SnapshotInfo, SnapshotRead};
 use std::path::Path;
 
 /// The pause after a check of the whole snapshot, in times as long as the check takes.
@@ -33,6 +33,20 @@ pub(super) struct SnapshotCheck {
     has_failed: bool,
     /// The repair, if the snapshot is damaged.
     repair: Option<Tries>,
+    /// The first check of the next snapshot waits so much longer.
+    delay_ms: u64,
+}
+
+/// The pause between two checks of a snapshot with so many pieces.
+fn rest_ms(pieces: u64) -> u64 {
+    (pieces * SCRUB_PAUSE_MS * CHECK_AGAIN_TIMES).min(SCRUB_AGAIN_MS)
+}
+
+impl SnapshotCheck {
+    /// This replica has just written `snapshot`, which counts as a check unless it is small.
+    pub(super) fn on_made(&mut self, snapshot: &SnapshotInfo) {
+        self.delay_ms = rest_ms(snapshot.bytes / SCRUB_BYTES as u64);
+    }
 }
 
 impl Replica {
@@ -169,22 +183,23 @@ impl Replica {
         let Some(newest) = newest.filter(|_| is_due && check.reading.is_none()) else {
             return;
         };
+        let reader = check.suspect.map_or(Reader::Scrub, |_| Reader::Node);
         let piece = SCRUB_BYTES as u64;
         let start = check.suspect.take().unwrap_or_else(|| {
             let start = check.next;
             let is_last = start + piece >= newest.bytes;
             let pause_ms = match is_last {
-                true => newest.bytes.div_ceil(piece) * SCRUB_PAUSE_MS * CHECK_AGAIN_TIMES,
+                true => rest_ms(newest.bytes.div_ceil(piece)),
                 false => SCRUB_PAUSE_MS,
             };
             check.next = if is_last { 0 } else { start + piece };
-            check.check_at = now.instant.plus_ms(pause_ms.min(SCRUB_AGAIN_MS));
+            check.check_at = now.instant.plus_ms(pause_ms);
             start
         });
         let read = SnapshotRead::check(self.index.dir(), newest, start..start + piece);
         let id = self.note_read(PendingRead::SnapshotCheck);
         self.snapshot_check.reading = Some(id);
-        self.emit(Work::ReadSnapshot(id, read));
+        self.emit(Work::ReadSnapshot(id, read.by(reader)));
     }
 
     fn ask_for_snapshot(&mut self, now: Now) {
@@ -217,7 +232,9 @@ impl Replica {
         let was_damaged = self.is_snapshot_damaged();
         let check = SnapshotCheck {
             id: next,
-            check_at: now.instant.plus_ms(SCRUB_PAUSE_MS),
+            check_at: now
+                .instant
+                .plus_ms(SCRUB_PAUSE_MS + self.snapshot_check.delay_ms),
             ..SnapshotCheck::default()
         };
         let before = std::mem::replace(&mut self.snapshot_check, check).id;

@@ -1,9 +1,9 @@
 //! When a snapshot is made, and where the log begins.
 //!
 //! `cleanup.rs` decides what a snapshot leaves out, and a replica makes its own snapshots. Once the
-//! log since the last one is half as large as that, there is a new one, so that state and log
-//! together stay within a few times the state. The log then begins with the segment that holds the
-//! end of the snapshot, or earlier as long as another replica reads there.
+//! log since the last one is half as large as that, or as large as a saved state, there is a new
+//! one. So state and log together stay within a few times the state. The log then begins with the
+//! segment that holds the end of the snapshot, or earlier as long as another replica reads there.
 
 use super::{RepairState, Replica};
 use crate::now::Now;
@@ -114,8 +114,12 @@ impl Snapshots {
 
     /// After so many bytes of new log a snapshot is due. A larger state is written less often.
     pub(super) fn interval(&self) -> u64 {
-        let state = self.newest().map_or(0, |newest| newest.bytes);
-        self.interval_bytes.max(state / 2)
+        let for_state = self.newest().map_or(0, |newest| match newest.state {
+            Some(_) => newest.bytes,
+            // Consumers of a compacted log read all of it, so it stays shorter.
+            None => newest.bytes / 2,
+        });
+        self.interval_bytes.max(for_state)
     }
 
     pub(super) fn newest(&self) -> Option<&SnapshotInfo> {
@@ -316,6 +320,7 @@ impl Replica {
                     bytes = info.bytes,
                     "made a snapshot of the log"
                 );
+                self.snapshot_check.on_made(info);
                 self.adopt_snapshot(*whole);
                 self.snapshots.check_at = now.instant;
             }
@@ -358,10 +363,12 @@ impl Replica {
             false => end.min(self.read_from(now, start)),
         };
         if let Some(needed) = self.machine.needed_from.filter(|_| !self.is_space_scarce()) {
-            // A saved state has no records, so consumers get the time between two snapshots.
-            limit = limit
-                .min(needed)
-                .min(newest.state.map_or(end, |_| newest.previous_end()));
+            limit = limit.min(needed);
+            // A saved state has no records, so consumers get time to pass its end.
+            let grace_bytes = self.snapshots.interval_bytes.max(newest.bytes / 4);
+            if newest.state.is_some() && self.bytes_after(end) < grace_bytes {
+                limit = limit.min(newest.previous_end());
+            }
         }
         // The last batch stays, so that consumers of a snapshot come to the end of the log.
         let is_emptied =

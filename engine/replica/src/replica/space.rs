@@ -18,6 +18,9 @@ use std::sync::{Arc, OnceLock};
 /// Room for the header and the index of a snapshot to grow.
 const SLACK_BYTES: u64 = 1 << 20;
 
+/// Room that is kept beyond the need, at most.
+const MARGIN_BYTES_MAX: u64 = 32 << 20;
+
 /// Between two tries to get room, and between two snapshots that can free only little.
 const SCARCE_PAUSE_MS: u64 = 1_000;
 
@@ -210,7 +213,7 @@ impl Replica {
             dir: self.index.dir().to_path_buf(),
             held: space.held,
             // With a margin, so that a growing log asks seldom.
-            wanted: least..=enough + enough / 8,
+            wanted: least..=enough + (enough / 8).min(MARGIN_BYTES_MAX),
             kept: Arc::clone(&kept),
         };
         self.space.asked = Some(Asked {

@@ -14,8 +14,8 @@ use crate::world::{Event, World};
 use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    DiskFile, GroupIo, Io, write_history, write_quorum_state, write_quorum_state_without_voters,
-    write_voter_holders,
+    DiskFile, GroupIo, Io, Zeros, write_history, write_quorum_state,
+    write_quorum_state_without_voters, write_voter_holders,
 };
 use std::io;
 use std::path::Path;
@@ -29,6 +29,9 @@ const GROUP_STEPS: u64 = 4;
 const SLOW_FACTOR: u64 = 20;
 /// Between two steps of preparing a segment.
 const PREPARE_PAUSE: Nanos = 2 * MS;
+/// These stand for the choices that a node makes by its measurements.
+const ZEROS: [Zeros; 4] = [Zeros::Write, Zeros::Write, Zeros::Yield, Zeros::Skip];
+const ZEROS_PERIOD: Nanos = 700 * MS;
 
 impl Running {
     /// Where the group is that takes this step.
@@ -58,6 +61,11 @@ impl World {
     /// Starts what the writer wants to be done next.
     pub(crate) fn start_io(&mut self, node: usize, running: &mut Running) {
         self.wait_for_room(running);
+        // The seeds that find a mutant were chosen with all zeros.
+        if self.scenario.mutant.is_none() {
+            let choice = (self.now / ZEROS_PERIOD) as usize + node;
+            running.writer.set_zeros(ZEROS[choice % ZEROS.len()]);
+        }
         let life = self.nodes[node].life;
         while let Some(io) = running.writer.poll() {
             match io {

@@ -9,7 +9,18 @@ use crate::world::node::Input;
 use crate::world::setup::{id_of, log_dir};
 use quorate_raft::Offset;
 use quorate_replica::replica::{SnapshotDone, SnapshotTask};
-use quorate_storage::{SnapshotInfo, SnapshotRead};
+use quorate_storage::sim_disk::SimDisk;
+use quorate_storage::{Disk, Outline, SnapshotInfo, SnapshotPlan, SnapshotRead};
+
+/// Whether `plan` gives another file than `made` if it has no outline, and reads the log.
+fn differs_when_read(disk: &SimDisk, plan: SnapshotPlan, made: &SnapshotInfo) -> bool {
+    let (copy, path) = (disk.duplicate(), made.path(&log_dir()));
+    let plan = plan.with_outline(&Outline::new(Offset(i64::MAX), 0));
+    // The disk may fail, and the log may be damaged.
+    copy.remove(&path).is_ok()
+        && plan.run(&copy, &mut |_| true).is_ok()
+        && copy.content(&path) != disk.content(&path)
+}
 
 impl World {
     pub(crate) fn carry_out_snapshot(
@@ -25,7 +36,20 @@ impl World {
         let is_made = matches!(task, SnapshotTask::Make { .. });
         let made_ms = true_wall_ms(self.now);
         let disk = &self.nodes[node].disk;
+        // A state saves itself only once.
+        let can_repeat = self.program.is_none() && self.scenario.mutant.is_none();
+        let again = match &task {
+            SnapshotTask::Make { plan, .. } if can_repeat => Some(plan.clone()),
+            _ => None,
+        };
         let done = task.run(disk, &mut |_| true);
+        if let (Some(plan), SnapshotDone::Made(Ok(Some(made)))) = (again, &done)
+            && !made.info.has_records()
+            && made.info.made_ms() == Some(plan.made_ms())
+            && differs_when_read(disk, *plan, &made.info)
+        {
+            return Err(Violation::ProducersDiffer { node: id_of(node) });
+        }
         let whole = match &done {
             SnapshotDone::Made(Ok(Some(whole))) => Some(whole),
             SnapshotDone::Stored {

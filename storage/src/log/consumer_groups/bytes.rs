@@ -62,6 +62,14 @@ impl GroupBytes {
             .map_or(0, |(_, before)| self.total - before)
     }
 
+    /// The memory that `earlier` does not share, in bytes.
+    pub(crate) fn memory_beside(&self, earlier: &Self) -> usize {
+        match Arc::ptr_eq(&self.marks, &earlier.marks) {
+            true => 0,
+            false => self.marks.capacity() * size_of::<(Offset, u64)>(),
+        }
+    }
+
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u64(self.total);
         // At most `MARKS_MAX`.

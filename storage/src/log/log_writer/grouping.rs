@@ -8,7 +8,8 @@
 use super::{Entry, InFlight, LogWriter, Sent, Waiting};
 use crate::disk::Disk;
 use crate::log::index_file::IndexBuilder;
-use crate::log::seal::{SealAt, Spare};
+use crate::log::seal::SealAt;
+use crate::log::spare::Spare;
 use crate::log::write_group::{GroupEnd, GroupIo, GroupLocation};
 use crate::segment::{BLOCK_BYTES, Layout, block_floor};
 use quorate_format::{GroupSums, MARK_BYTES, Mark, RunningSums};
@@ -23,6 +24,10 @@ pub(super) struct Active<D: Disk> {
     pub(super) base: Offset,
     pub(super) file: Arc<D::File>,
     pub(super) layout: Layout,
+    /// See [`Spare::zeros_end`].
+    zeros_end: u64,
+    /// No batch ends after this byte.
+    limit: u64,
     /// Byte where the last group ends.
     pub(super) position: u64,
     /// All before this byte is durable: the same with no group in flight.
@@ -148,7 +153,6 @@ impl<D: Disk> LogWriter<D> {
         if data.len() > zeros_end {
             data[prefix + bytes..].fill(0);
         }
-        self.usual_group_bytes = (7 * self.usual_group_bytes + bytes) / 8;
         let end = self.take_from_queue(batches);
         let mark = self.mark(&data[..prefix + bytes], end);
         let sequence = self.active.sequence;
@@ -288,6 +292,8 @@ impl<D: Disk> Active<D> {
             base,
             file: spare.file,
             layout: spare.layout,
+            zeros_end: spare.zeros_end,
+            limit: data_bytes,
             position: 0,
             durable_position: 0,
             tail: Vec::with_capacity(BLOCK_BYTES),
@@ -302,7 +308,17 @@ impl<D: Disk> Active<D> {
     pub(super) fn fits(&self, batch: &Waiting, group_bytes: usize) -> bool {
         let end = self.position + (group_bytes + batch.bytes.len()) as u64;
         let relative = batch.end_offset.0 - self.base.0;
-        end <= self.layout.data_bytes() && relative <= i64::from(i32::MAX)
+        end <= self.limit && relative <= i64::from(i32::MAX)
+    }
+
+    /// Whether the next group overwrites zeros.
+    pub(super) fn has_zeros(&self) -> bool {
+        self.position < self.zeros_end
+    }
+
+    /// It takes only `bytes` more.
+    pub(super) fn end_after(&mut self, bytes: usize) {
+        self.limit = self.position + bytes as u64;
     }
 
     /// Bytes of the file behind the last group, those of the marks included.

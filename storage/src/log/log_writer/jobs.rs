@@ -5,7 +5,7 @@ use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::events::LogEvent;
 use crate::log::job::{Done, JobDone, Undone};
-use crate::log::seal::Spare;
+use crate::log::spare::Spare;
 use quorate_raft::{Generation, Offset, OffsetAndEpoch};
 
 impl<D: Disk> LogWriter<D> {

@@ -6,14 +6,11 @@ use crate::disk::Disk;
 use crate::log::job::{Close, Job, Kind, Truncate};
 use crate::log::known_end::KnownEnd;
 use crate::log::recovery_point::RecoveryPointPlan;
-use crate::log::seal::{STEP_BYTES_MAX, Spare, SpareInProgress};
+use crate::log::spare::{Spare, SpareInProgress};
 use crate::segment::Layout;
 use quorate_raft::{Epoch, EpochStart, Offset};
 use std::mem;
 use std::sync::Arc;
-
-/// If groups are this large, zeros in the spare would take half of the disk and save little.
-const BULK_GROUP_BYTES: usize = 256 * 1024;
 
 impl<D: Disk> LogWriter<D> {
     pub(super) fn next_main(&mut self) -> Option<Io<D>> {
@@ -23,6 +20,7 @@ impl<D: Disk> LogWriter<D> {
         if self.is_naming {
             return self.next_group();
         }
+        self.leave_segment_without_zeros();
         match self.queue.front() {
             Some(Entry::Truncate { .. }) => self.start_truncate(),
             Some(Entry::Replace { .. }) => self.start_replace(),
@@ -112,31 +110,7 @@ impl<D: Disk> LogWriter<D> {
         if self.state == State::Closing && self.queue.front().is_none() {
             return None;
         }
-        let is_bulk = self.usual_group_bytes >= BULK_GROUP_BYTES;
-        let is_urgent = self.needs_spare() || self.no_room.is_some();
-        // Groups may become small again until the active segment is half full.
-        let has_time = !is_urgent && self.active.position < self.active.room();
-        if is_bulk
-            && has_time
-            && matches!(&self.spare, SpareState::Preparing(spare) if spare.has_room())
-        {
-            return None;
-        }
-        match mem::replace(&mut self.spare, SpareState::InFlight) {
-            SpareState::Preparing(mut spare) => {
-                spare.skips_zeros = is_bulk && !has_time;
-                let bytes = match is_urgent {
-                    true => STEP_BYTES_MAX,
-                    false => spare.step_bytes(self.active.position, self.active.room()),
-                };
-                self.upkeep.begin(Chore::Spare);
-                Some(self.side_job(Kind::PrepareSpare(spare, bytes)))
-            }
-            other => {
-                self.spare = other;
-                None
-            }
-        }
+        self.next_spare_step()
     }
 
     /// The active segment can go only when there is room for the next one. The segments before it
@@ -165,7 +139,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     /// Whether what comes next cannot be done without a new segment.
-    fn needs_spare(&self) -> bool {
+    pub(super) fn needs_spare(&self) -> bool {
         match self.queue.front() {
             Some(Entry::Truncate { .. }) => true,
             Some(Entry::Batch(batch)) => !self.active.fits(batch, 0),

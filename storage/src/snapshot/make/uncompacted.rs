@@ -3,7 +3,8 @@
 //! A restore and `quorate recover` copy records into a snapshot without compacting them. If an old
 //! value stayed there, it would come back when the tombstone of its key expires.
 
-use super::{Pace, SnapshotError, read_batches};
+use super::pieces::read_batches;
+use super::{Pace, SnapshotError};
 use crate::disk::Disk;
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::key_map::KeyMap;

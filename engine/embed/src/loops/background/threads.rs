@@ -25,10 +25,11 @@ pub(super) const RESULTS_MAX: usize = 4 * STEPS_MAX;
 const SPARE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The name of each thread, and whether it gives way to the loops.
-const THREADS: [(&str, bool); 8] = [
+const THREADS: [(&str, bool); 9] = [
     ("votes", false),
     ("files", false),
     ("reads", true),
+    ("catch-up", true),
     ("snapshots", true),
     ("repairs", true),
     ("downloads", true),
@@ -42,6 +43,7 @@ pub(crate) enum Thread {
     Votes,
     Files,
     Reads,
+    CatchUp,
     Snapshots,
     Repairs,
     Downloads,
@@ -77,7 +79,7 @@ impl Counted {
     fn gauge(&self) -> &AtomicI64 {
         match self.0 {
             Thread::Votes | Thread::Files | Thread::Spare => &self.1.files,
-            Thread::Reads => &self.1.reads,
+            Thread::Reads | Thread::CatchUp => &self.1.reads,
             Thread::Snapshots | Thread::Repairs | Thread::Downloads => &self.1.snapshots,
             Thread::Checks => &self.1.checks,
             Thread::Names => &self.1.names,

@@ -9,8 +9,8 @@ use crate::work::read_id::ReadId;
 use bytes::Bytes;
 use quorate_format::{BatchHeader, batches};
 use quorate_raft::{Instant, Offset};
-use quorate_storage::DerivedState;
 use quorate_storage::tail::Tail;
+use quorate_storage::{DerivedState, Outline};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -29,6 +29,9 @@ const COPY_INTERVAL_MAX: usize = 32 * 1024 * 1024;
 /// copies move no more bytes than appends do.
 const COPY_INTERVAL_PER_PRODUCER: usize = 128;
 
+/// Bytes of log between two points of the outline. Only the small tails of tests give fewer.
+const POINT_INTERVAL_MAX: usize = 256 * 1024;
+
 /// The state, and how far it follows the log.
 pub(crate) struct Replay {
     state: DerivedState,
@@ -45,6 +48,7 @@ pub(crate) struct Replay {
     /// The state at the end of the newest snapshot. The log may begin there.
     floor: Option<(Offset, DerivedState)>,
     control_runs: ControlRuns,
+    outline: Outline,
 }
 
 /// A state that does not follow the log to its end.
@@ -68,15 +72,17 @@ impl Replay {
         copy_interval: usize,
     ) -> Self {
         state.producers.seen_all(now.instant);
+        let copy_interval = copy_interval.min(COPY_INTERVAL_MAX);
         let mut producers = Self {
             state,
             behind: None,
             earlier: VecDeque::new(),
-            copy_interval: copy_interval.min(COPY_INTERVAL_MAX),
+            copy_interval,
             uncopied: 0,
             committed: Offset(0),
             floor: None,
             control_runs: ControlRuns::default(),
+            outline: Outline::new(end, POINT_INTERVAL_MAX.min(copy_interval / 4)),
         };
         producers.copy(end);
         producers
@@ -94,6 +100,11 @@ impl Replay {
 
     pub(crate) fn current_mut(&mut self) -> Option<&mut DerivedState> {
         self.behind.is_none().then_some(&mut self.state)
+    }
+
+    /// The state at earlier offsets, for snapshots.
+    pub(crate) fn outline(&self) -> &Outline {
+        &self.outline
     }
 
     /// The end of the data before `committed`.
@@ -127,6 +138,7 @@ impl Replay {
             self.control_runs.on_data(data_end, base, self.committed);
         }
         self.state.follow(now.instant, header, batch);
+        self.outline.follow(header, batch, &self.state);
         self.uncopied += header.size;
         let least = self.state.producers.count() * COPY_INTERVAL_PER_PRODUCER;
         if self.uncopied >= self.copy_interval.max(least) && self.earlier.len() < 2 {
@@ -180,6 +192,7 @@ impl Replay {
             },
         };
         self.control_runs.forget_from(next);
+        self.outline.truncate(next);
         self.behind = Some(Behind {
             next,
             reading: None,
@@ -196,12 +209,14 @@ impl Replay {
 
     /// Takes the state at the end of the newest snapshot.
     pub(crate) fn set_floor(&mut self, end: Offset, state: DerivedState) {
+        self.outline.forget_before(end);
         self.floor = Some((end, state));
     }
 
     /// A snapshot that ends at `end` has replaced the log.
     pub(crate) fn restart(&mut self, now: Now, end: Offset, state: DerivedState) {
         self.earlier.clear();
+        self.outline.restart(end);
         self.control_runs = ControlRuns::default();
         self.behind = None;
         self.state = state.clone();
@@ -242,6 +257,7 @@ impl Replay {
             self.state = state.clone();
             self.state.producers.seen_all(now.instant);
             (behind.next, behind.records) = (*at, None);
+            self.outline.restart(*at);
         }
         let next = behind.next;
         let reached = if next == end {

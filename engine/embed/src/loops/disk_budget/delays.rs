@@ -1,0 +1,99 @@
+//! Measures how much background work delays the groups of the log.
+
+use super::DiskBudget;
+use quorate_raft::Instant;
+use quorate_storage::{BLOCK_BYTES, GroupTimes};
+use std::sync::atomic::Ordering::Relaxed;
+
+/// Groups are compared with those of a similar size. Each class is twice as large as the last.
+const SIZE_CLASSES: usize = 12;
+
+/// The usual time is a moving average over about so many groups.
+const AVERAGED: i64 = 8;
+
+/// A durable group.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TimedGroup {
+    pub bytes: u64,
+    pub time_ns: i64,
+    /// The part of that time that zeros have caused.
+    pub zeros_delay_ns: i64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Delays {
+    /// The time of a group without background work, by its size.
+    usual_ns: [Option<i64>; SIZE_CLASSES],
+    /// The steps that had ended when the last group began.
+    zeros_ended: u64,
+    others_ended: u64,
+    last_flushed: Instant,
+}
+
+impl Delays {
+    pub(crate) fn on_start(&mut self, budget: &DiskBudget) {
+        (self.zeros_ended, self.others_ended) = (budget.zeros.ended(), budget.others.ended());
+    }
+
+    /// Charges the budget with the delay of a group of `bytes`.
+    pub(crate) fn on_end(
+        &mut self,
+        budget: &DiskBudget,
+        times: GroupTimes,
+        bytes: u64,
+    ) -> TimedGroup {
+        budget.log_bytes.fetch_add(bytes, Relaxed);
+        // Full groups overlap.
+        let start = times.started.max(self.last_flushed);
+        self.last_flushed = times.flushed;
+        let time_ns = times.flushed.0.saturating_sub(start.0).cast_signed();
+        let class = ((bytes / BLOCK_BYTES as u64 + 1).ilog2() as usize).min(SIZE_CLASSES - 1);
+        let met_zeros = budget.zeros.has_run_since(self.zeros_ended);
+        let mut zeros_delay_ns = 0;
+        if met_zeros || budget.others.has_run_since(self.others_ended) {
+            let usual_ns = self.usual_ns[..=class].iter().rev().flatten().next();
+            // Without a comparison all of it counts. The pause then brings one.
+            let delay_ns = time_ns - usual_ns.unwrap_or(&0);
+            budget.charge(budget.clock.instant(), delay_ns);
+            zeros_delay_ns = if met_zeros { delay_ns } else { 0 };
+        } else {
+            let usual_ns = self.usual_ns[class].get_or_insert(time_ns);
+            *usual_ns += (time_ns - *usual_ns) / AVERAGED;
+        }
+        TimedGroup {
+            bytes,
+            time_ns,
+            zeros_delay_ns,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_extra_time_of_a_group_beside_background_work_is_charged() {
+        let (budget, mut delays) = (DiskBudget::default(), Delays::default());
+        let mut zeros_delay_ms = |bytes, ms, meanwhile: &dyn Fn()| {
+            delays.on_start(&budget);
+            meanwhile();
+            let started = delays.last_flushed;
+            let times = GroupTimes {
+                started,
+                written: started,
+                flushed: started.plus_ms(ms),
+            };
+            delays.on_end(&budget, times, bytes).zeros_delay_ns / 1_000_000
+        };
+        drop(budget.zeros.begin());
+        assert_eq!(zeros_delay_ms(300, 1, &|| ()), 0);
+        assert_eq!(zeros_delay_ms(1 << 20, 8, &|| ()), 0);
+        assert_eq!(budget.pause_end_ns.load(Relaxed), 0);
+        assert_eq!(zeros_delay_ms(300, 9, &|| drop(budget.others.begin())), 0);
+        assert!(budget.pause_end_ns.load(Relaxed) >= 64_000_000);
+        let _running = budget.zeros.begin();
+        assert_eq!(zeros_delay_ms(300, 9, &|| ()), 8);
+        assert_eq!(zeros_delay_ms(1 << 20, 9, &|| ()), 1);
+    }
+}

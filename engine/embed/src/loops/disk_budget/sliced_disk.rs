@@ -1,0 +1,112 @@
+//! The disk as snapshots use it: one short request at a time, so that no commit waits behind a long
+//! one.
+//!
+//! A busy disk serves its users by the bytes that they have in flight. So work that is far behind
+//! the log reads ahead, and leaves its writes to the next fsync.
+
+use super::share::Share;
+use quorate_ring::write_back;
+use quorate_storage::{Disk, DiskFile, FileDisk, LogFile, OpenMode};
+use rustix::fs::{Advice, fadvise};
+use std::io;
+use std::num::NonZero;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Cloud volumes count up to this much as one request.
+const SLICE_BYTES: usize = 256 << 10;
+
+/// Several times the largest usual group.
+const READ_AHEAD_BYTES: u64 = 8 << 20;
+
+#[derive(Clone)]
+pub(crate) struct SlicedDisk(pub Arc<Share>);
+
+#[derive(Debug)]
+pub(crate) struct SlicedFile {
+    file: LogFile,
+    /// `None` without the page cache.
+    share: Option<Arc<Share>>,
+}
+
+impl Disk for SlicedDisk {
+    type File = SlicedFile;
+
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SlicedFile> {
+        Ok(SlicedFile {
+            file: FileDisk.open(path, mode)?,
+            share: (!mode.is_direct()).then(|| Arc::clone(&self.0)),
+        })
+    }
+
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        FileDisk.create_dir_all(dir)
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        FileDisk.list(dir)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        FileDisk.rename(from, to)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        FileDisk.remove(path)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        FileDisk.sync_dir(dir)
+    }
+
+    fn unique_id(&self) -> io::Result<[u8; 16]> {
+        FileDisk.unique_id()
+    }
+}
+
+impl DiskFile for SlicedFile {
+    fn read_at(&self, buf: &mut [u8], pos: u64) -> io::Result<usize> {
+        if self.share.as_deref().is_some_and(Share::is_far_behind) {
+            // The kernel shortens a longer hint.
+            for start in (pos..pos + READ_AHEAD_BYTES).step_by(SLICE_BYTES) {
+                let bytes = NonZero::new(SLICE_BYTES as u64);
+                let _ = fadvise(self.file.fd(), start, bytes, Advice::WillNeed);
+            }
+        }
+        self.file.read_at(buf, pos)
+    }
+
+    fn write_at(&self, buf: &[u8], pos: u64) -> io::Result<usize> {
+        if self.share.as_deref().is_none_or(Share::is_far_behind) {
+            return self.file.write_at(buf, pos);
+        }
+        // Up to the end of a slice, so that no page is written twice.
+        let before = (pos % SLICE_BYTES as u64) as usize;
+        let room = SLICE_BYTES - before;
+        let written = self.file.write_at(&buf[..buf.len().min(room)], pos)?;
+        if written == room {
+            write_back(self.file.fd(), pos - before as u64, SLICE_BYTES as u64)?;
+        }
+        Ok(written)
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.file.set_len(len)
+    }
+
+    fn reserve_room(&self, bytes: u64) -> io::Result<()> {
+        self.file.reserve_room(bytes)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    fn sync_all(&self) -> io::Result<()> {
+        self.file.sync_all()
+    }
+}

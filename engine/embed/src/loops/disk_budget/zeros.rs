@@ -1,0 +1,164 @@
+//! Decides whether the next segment gets zeros. Both sides are measured on this disk.
+//!
+//! Zeros save each group a commit of the file system's journal. They cost the delay that they cause
+//! to groups, which grows with their bytes. So they pay for small groups, and on a disk with time
+//! to spare.
+
+use super::delays::TimedGroup;
+use quorate_observe::clock::Clock;
+use quorate_raft::Instant;
+use quorate_ring::AlignedBuf;
+use quorate_storage::{BLOCK_BYTES, Disk, DiskFile, FileDisk, OpenMode};
+use std::io;
+use std::path::Path;
+
+/// Between two decisions.
+const PERIOD_MS: u64 = 250;
+
+/// A log that writes for less than this part of its time is quiet. It always gets zeros.
+const QUIET_PART: u64 = 4;
+
+/// So many zeros give a new measurement of their cost.
+const SAMPLE_BYTES: u64 = 8 << 20;
+
+/// Without zeros, their cost falls to this part in each period, until they are tried again.
+const DECAY: f64 = 0.995;
+
+/// Zeros must save so many times their delay. That delay hits few groups hard, and their bytes are
+/// missing for snapshots and for replicas that catch up.
+const COST_WEIGHT: f64 = 4.0;
+
+/// A smaller difference for one group is noise.
+const NOISE_NS: f64 = 20_000.0;
+
+/// A start removes files with this ending.
+const PROBE_NAME: &str = "quorate-zeros.tmp";
+const PROBE_BLOCKS: u64 = 8;
+
+/// Measures the time that zeros save for one group in `dir`. Blocks for 16 fsyncs.
+pub(crate) fn measure_saving_ns(dir: &Path) -> io::Result<u64> {
+    let path = dir.join(PROBE_NAME);
+    let file = FileDisk.open(&path, OpenMode::CreateDirect)?;
+    FileDisk.remove(&path)?;
+    let (clock, block) = (Clock::new(), AlignedBuf::zeroed(BLOCK_BYTES));
+    // ext4 fills a short unwritten extent with zeros by itself.
+    file.allocate(1 << 20)?;
+    let [mut first_ns, mut again_ns] = [u64::MAX; 2];
+    for number in 0..PROBE_BLOCKS {
+        for shortest_ns in [&mut first_ns, &mut again_ns] {
+            let start = clock.instant();
+            file.write_at(&block, number * BLOCK_BYTES as u64)?;
+            file.sync_data()?;
+            *shortest_ns = (clock.instant().0 - start.0).min(*shortest_ns);
+        }
+    }
+    Ok(first_ns.saturating_sub(again_ns))
+}
+
+/// The groups of one period.
+#[derive(Debug, Default)]
+struct Load {
+    groups: u64,
+    bytes: u64,
+    time_ns: u64,
+}
+
+/// Zeros that were written, and the delay that they caused.
+#[derive(Debug, Default)]
+struct Sample {
+    bytes: u64,
+    delay_ns: i64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ZerosChoice {
+    since: Instant,
+    load: Load,
+    sample: Sample,
+    cost_ns_per_byte: f64,
+    skips: bool,
+}
+
+impl ZerosChoice {
+    pub(crate) fn on_group(&mut self, group: TimedGroup) {
+        self.load.groups += 1;
+        self.load.bytes += group.bytes;
+        self.load.time_ns += group.time_ns.unsigned_abs();
+        self.sample.delay_ns += group.zeros_delay_ns;
+    }
+
+    pub(crate) fn on_zeros(&mut self, bytes: u64) {
+        self.sample.bytes += bytes;
+    }
+
+    pub(crate) fn skips(&self) -> bool {
+        self.skips
+    }
+
+    /// The time for the next [`Self::decide`].
+    pub(crate) fn due(&self) -> Instant {
+        self.since.plus_ms(PERIOD_MS)
+    }
+
+    /// Ends a period. `saving_ns` comes from [`measure_saving_ns`].
+    #[allow(clippy::cast_precision_loss)] // estimates
+    pub(crate) fn decide(&mut self, now: Instant, saving_ns: Option<u64>) {
+        let load = std::mem::take(&mut self.load);
+        let period_ns = now.0 - std::mem::replace(&mut self.since, now).0;
+        let is_busy = load.time_ns > period_ns / QUIET_PART;
+        let Some(saving_ns) = saving_ns.filter(|_| is_busy) else {
+            (self.sample, self.skips) = (Sample::default(), false);
+            return;
+        };
+        if self.sample.bytes >= SAMPLE_BYTES {
+            let sample = std::mem::take(&mut self.sample);
+            self.cost_ns_per_byte = sample.delay_ns as f64 / sample.bytes as f64;
+        } else if self.skips {
+            self.cost_ns_per_byte *= DECAY;
+        }
+        let cost_ns = self.cost_ns_per_byte * (load.bytes / load.groups) as f64;
+        self.skips = COST_WEIGHT * cost_ns > saving_ns as f64 + NOISE_NS;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One period with `groups` of 2 ms and `bytes` each, on a disk where zeros save 1.5 ms.
+    fn skips(choice: &mut ZerosChoice, groups: usize, bytes: u64, ns_per_byte: u64) -> bool {
+        for _ in 0..groups {
+            let zeros = if choice.skips() { 0 } else { bytes };
+            choice.on_zeros(zeros);
+            choice.on_group(TimedGroup {
+                bytes,
+                time_ns: 2_000_000,
+                zeros_delay_ns: (zeros * ns_per_byte).cast_signed(),
+            });
+        }
+        choice.decide(choice.due(), Some(1_500_000));
+        choice.skips()
+    }
+
+    #[test]
+    fn same_groups_get_zeros_on_a_fast_disk_and_none_on_a_slow_one() {
+        assert!(!skips(&mut ZerosChoice::default(), 100, 200_000, 1));
+        assert!(skips(&mut ZerosChoice::default(), 100, 200_000, 8));
+    }
+
+    #[test]
+    fn zeros_come_back_for_small_groups_for_a_quiet_log_and_on_a_faster_disk() {
+        let choice = &mut ZerosChoice::default();
+        for (groups, bytes) in [(100, 20_000), (5, 200_000), (0, 0)] {
+            assert!(skips(choice, 100, 200_000, 8));
+            assert!(!skips(choice, groups, bytes, 8));
+        }
+        let mut with_zeros = |ns| {
+            (0..1000)
+                .filter(|_| !skips(choice, 100, 200_000, ns))
+                .count()
+        };
+        assert!((1..10).contains(&with_zeros(8)));
+        assert!(with_zeros(1) > 600);
+    }
+}

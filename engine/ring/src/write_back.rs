@@ -1,0 +1,23 @@
+//! Sends a part of a buffered file to the disk, without the cost of an fsync.
+
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
+
+/// Waits until the disk has taken these bytes. They are not durable yet. Where the call is
+/// forbidden or unknown, it does nothing.
+///
+/// # Errors
+/// A failed write. The next fsync may not report it again.
+pub fn write_back(file: &OwnedFd, start: u64, bytes: u64) -> io::Result<()> {
+    let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    let (start, bytes) = (start.cast_signed(), bytes.cast_signed());
+    // SAFETY: the descriptor is open, and the call takes no memory.
+    if unsafe { libc::sync_file_range(file.as_raw_fd(), start, bytes, flags) } == 0 {
+        return Ok(());
+    }
+    let error = io::Error::last_os_error();
+    match error.raw_os_error() {
+        Some(libc::ENOSYS | libc::EPERM | libc::EINVAL | libc::EOPNOTSUPP) => Ok(()),
+        _ => Err(error),
+    }
+}

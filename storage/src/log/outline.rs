@@ -1,0 +1,259 @@
+//! The outline of the log: its derived state at many offsets, in memory.
+//!
+//! A snapshot without records needs only that state. It takes the last point before its end from
+//! here, and reads just the batches after that point. The outline begins where the log ended at the
+//! start of the node. Its memory is bounded: in a long log, the points move further apart.
+
+use crate::log::derived::DerivedState;
+use crate::log::producers::ProducerChanges;
+use crate::log::voter_sets::{LoggedSet, voters_in};
+use quorate_format::{BatchHeader, is_state_check};
+use quorate_raft::{Offset, OffsetAndEpoch};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// For all points.
+const MEMORY_BYTES_MAX: usize = 8 << 20;
+
+/// The log after a point is at least so many times its memory. This bounds the time for copies.
+const LOG_PER_MEMORY: usize = 16;
+
+/// If not even so many points fit, the outline begins again.
+const POINTS_MIN: usize = 4;
+
+/// The end of a batch, and the state there.
+#[derive(Debug)]
+pub(crate) struct Point {
+    pub end: OffsetAndEpoch,
+    /// Of that batch.
+    pub timestamp: i64,
+    /// All batches from this offset on have a timestamp.
+    pub timed_from: Offset,
+    /// Since the point before.
+    pub producers: ProducerChanges,
+    /// The state without its producers.
+    pub rest: DerivedState,
+    /// The memory of `rest` that the point before does not share.
+    rest_bytes: usize,
+    /// Since the point before.
+    log_bytes: usize,
+}
+
+impl Point {
+    fn memory_bytes(&self) -> usize {
+        size_of::<Self>() + self.producers.memory_bytes() + self.rest_bytes
+    }
+
+    /// This point, if the one before it is removed.
+    fn after(&self, earlier: &Self) -> Self {
+        Self {
+            producers: self.producers.after(&earlier.producers),
+            rest: self.rest.clone(),
+            rest_bytes: self.rest_bytes.max(earlier.rest_bytes),
+            log_bytes: self.log_bytes + earlier.log_bytes,
+            ..*self
+        }
+    }
+}
+
+/// The derived state of a log at many offsets. Copies share the points.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Outline {
+    /// It has seen all batches from `start` to `end`.
+    start: Offset,
+    end: Offset,
+    points: VecDeque<Arc<Point>>,
+    voter_sets: Vec<LoggedSet>,
+    timed_from: Offset,
+    /// Bytes of log between two points, at least.
+    interval: usize,
+    /// Bytes of log since the last point, and those at which the next one is due.
+    open_bytes: usize,
+    due_bytes: usize,
+    /// Sums over all points.
+    memory_bytes: usize,
+    log_bytes: usize,
+    /// The point at which thinning continues.
+    cursor: usize,
+}
+
+impl Outline {
+    /// For the batches from `start` on, with a point after each `interval` bytes.
+    #[must_use]
+    pub fn new(start: Offset, interval: usize) -> Self {
+        Self {
+            start,
+            end: start,
+            points: VecDeque::new(),
+            voter_sets: Vec::new(),
+            timed_from: start,
+            interval,
+            open_bytes: 0,
+            due_bytes: interval,
+            memory_bytes: 0,
+            log_bytes: 0,
+            cursor: 0,
+        }
+    }
+
+    /// Takes the next batch, and the state after it.
+    ///
+    /// # Panics
+    /// If it is not the next one.
+    #[inline]
+    pub fn follow(&mut self, header: &BatchHeader, batch: &[u8], state: &DerivedState) {
+        assert_eq!(header.base_offset, self.end, "the outline's next batch");
+        self.end = header.end_offset();
+        self.open_bytes += header.size;
+        if header.max_timestamp < 0 {
+            self.timed_from = self.end;
+        }
+        if header.is_control() {
+            self.voter_sets.extend(voters_in(batch));
+        }
+        // A state machine saves itself after a check.
+        if self.open_bytes >= self.due_bytes || header.is_control() && is_state_check(batch) {
+            self.add_point(header, state);
+        }
+    }
+
+    /// Forgets everything. The next batch begins at `start`.
+    pub fn restart(&mut self, start: Offset) {
+        *self = Self::new(start, self.interval);
+    }
+
+    /// Forgets the batches from `end` on. The next batch begins there.
+    pub fn truncate(&mut self, end: Offset) {
+        if !(self.start..=self.end).contains(&end) {
+            return self.restart(end);
+        }
+        while self.points.back().is_some_and(|last| last.end.offset > end) {
+            self.remove(self.points.len() - 1);
+        }
+        self.voter_sets.retain(|set| set.offset < end);
+        (self.end, self.timed_from) = (end, self.timed_from.min(end));
+    }
+
+    /// A snapshot ends at `end`, so no later one needs the points up to there.
+    pub fn forget_before(&mut self, end: Offset) {
+        while (self.points.front()).is_some_and(|first| first.end.offset <= end) {
+            self.start = self.remove(0).end.offset;
+        }
+        self.voter_sets.retain(|set| set.offset >= self.start);
+    }
+
+    /// The points apply to a state at this offset or a later one.
+    pub(crate) fn start(&self) -> Offset {
+        self.start
+    }
+
+    /// Ascending.
+    pub(crate) fn points(&self) -> impl Iterator<Item = &Point> {
+        self.points.iter().map(|point| &**point)
+    }
+
+    /// Ascending.
+    pub(crate) fn voter_sets(&self) -> &[LoggedSet] {
+        &self.voter_sets
+    }
+
+    #[inline(never)]
+    fn add_point(&mut self, header: &BatchHeader, state: &DerivedState) {
+        let last = self.points.back();
+        let from = last.map_or(self.start, |last| last.end.offset);
+        let point = Point {
+            end: OffsetAndEpoch::new(self.end, header.epoch),
+            timestamp: header.max_timestamp,
+            timed_from: self.timed_from,
+            producers: state.producers.changes_from(from),
+            rest: state.without_producers(),
+            rest_bytes: last.map_or(0, |last| state.memory_beside(&last.rest)),
+            log_bytes: std::mem::take(&mut self.open_bytes),
+        };
+        let copied = point.memory_bytes() - size_of::<Point>();
+        self.due_bytes = self.interval.max(copied * LOG_PER_MEMORY);
+        self.insert(self.points.len(), point);
+        while self.memory_bytes > MEMORY_BYTES_MAX {
+            match self.points.len() > POINTS_MIN {
+                true => self.thin(),
+                false => self.restart(self.end),
+            }
+        }
+    }
+
+    /// Removes a point whose neighbours are no further apart than the average.
+    fn thin(&mut self) {
+        let pairs = self.points.len() - 1;
+        let average = 2 * self.log_bytes / pairs;
+        let is_close =
+            |at: &usize| self.points[*at].log_bytes + self.points[at + 1].log_bytes <= average;
+        let mut places = (self.cursor..pairs).chain(0..pairs);
+        let at = places.find(is_close).expect("not all exceed the average");
+        let (earlier, later) = (self.remove(at), self.remove(at));
+        self.insert(at, later.after(&earlier));
+        self.cursor = at + 1;
+    }
+
+    fn insert(&mut self, at: usize, point: Point) {
+        self.memory_bytes += point.memory_bytes();
+        self.log_bytes += point.log_bytes;
+        self.points.insert(at, Arc::new(point));
+    }
+
+    fn remove(&mut self, at: usize) -> Arc<Point> {
+        let point = self.points.remove(at).expect("a point of the outline");
+        self.memory_bytes -= point.memory_bytes();
+        self.log_bytes -= point.log_bytes;
+        point
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ProducerLimits;
+    use quorate_format::{BatchBuilder, NewRecord};
+    use quorate_raft::{Epoch, Instant};
+
+    #[test]
+    fn long_log_has_evenly_spread_points_with_the_right_producers_in_bounded_memory() {
+        const BATCHES: i64 = 100_000;
+        let mut builder = BatchBuilder::new(Offset(0), Epoch(1));
+        builder.push(NewRecord::value(1, b"value"));
+        let first = BatchHeader::parse(&builder.build()).unwrap();
+        let header = |offset: i64| BatchHeader {
+            base_offset: Offset(offset),
+            size: 1 << 20,
+            producer_id: offset * offset % 23,
+            producer_epoch: 0,
+            base_sequence: 0,
+            ..first
+        };
+        // Producers are forgotten for their number, and after each pause for their silence.
+        let time = |offset: i64| Instant(0).plus_ms(offset.unsigned_abs() / 50 * 10);
+        let limits = ProducerLimits {
+            ids_max: 8,
+            expiration_ms: 5,
+        };
+        let [mut live, mut read, mut outlined] =
+            [(); 3].map(|()| DerivedState::new(limits, Offset(0)));
+        let mut outline = Outline::new(Offset(0), 1);
+        for offset in 0..BATCHES {
+            live.follow(time(offset), &header(offset), &[]);
+            outline.follow(&header(offset), &[], &live);
+        }
+        let memory: usize = outline.points().map(Point::memory_bytes).sum();
+        assert!(memory <= MEMORY_BYTES_MAX, "{memory} bytes");
+        let mut from = 0;
+        for point in outline.points() {
+            let end = point.end.offset.0;
+            assert!(end - from <= 32, "no point from {from} to {end}");
+            (from..end).for_each(|offset| read.follow(time(offset), &header(offset), &[]));
+            outlined.producers.apply(&point.producers);
+            assert!(outlined.producers.is_same(&read.producers), "at {end}");
+            from = end;
+        }
+        assert_eq!(from, BATCHES);
+    }
+}

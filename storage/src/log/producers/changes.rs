@@ -1,0 +1,75 @@
+//! The changes of the producers over a part of the log. Their size follows the producers that wrote
+//! in that part, and not all that are remembered.
+
+use super::{Producer, Producers};
+use quorate_raft::Offset;
+use std::collections::HashSet;
+
+/// Turns the producers at any offset of that part into those at its end.
+#[derive(Clone, Debug)]
+pub(crate) struct ProducerChanges {
+    /// In the order of their last batches.
+    changed: Box<[Producer]>,
+    /// Producers whose last batch is before this offset are forgotten.
+    known_from: Offset,
+    has_forgotten: bool,
+}
+
+impl ProducerChanges {
+    pub(crate) fn memory_bytes(&self) -> usize {
+        size_of_val(&*self.changed)
+    }
+
+    /// These changes together with those of the part before.
+    pub(crate) fn after(&self, earlier: &Self) -> Self {
+        let newer: HashSet<i64> = self.changed.iter().map(|one| one.id).collect();
+        let stays =
+            |one: &&Producer| one.last_base() >= self.known_from && !newer.contains(&one.id);
+        let older = earlier.changed.iter().filter(stays);
+        Self {
+            changed: older.chain(&self.changed).copied().collect(),
+            ..*self
+        }
+    }
+}
+
+impl Producers {
+    /// The changes by the batches from `start` on.
+    pub(crate) fn changes_from(&self, start: Offset) -> ProducerChanges {
+        let slot = |index: u32| self.slots.get(index as usize);
+        let newest_first = std::iter::successors(slot(self.newest), |at| slot(at.older));
+        let mut changed: Box<[Producer]> = newest_first
+            .map(|slot| slot.producer)
+            .take_while(|producer| producer.last_base() >= start)
+            .collect();
+        changed.reverse();
+        ProducerChanges {
+            changed,
+            known_from: self.known_from(),
+            has_forgotten: self.has_forgotten,
+        }
+    }
+
+    pub(crate) fn apply(&mut self, changes: &ProducerChanges) {
+        for producer in &changes.changed {
+            let index = match self.by_id.get(&producer.id) {
+                Some(&index) => {
+                    self.unlink(index);
+                    self.slots[index as usize].producer = *producer;
+                    index
+                }
+                None => self.insert(*producer),
+            };
+            self.link_newest(index);
+        }
+        while self.known_from() < changes.known_from {
+            self.forget_oldest();
+        }
+        self.has_forgotten |= changes.has_forgotten;
+    }
+
+    fn known_from(&self) -> Offset {
+        let oldest = self.iter().next();
+        oldest.map_or(Offset(i64::MAX), Producer::last_base)
+    }
+}

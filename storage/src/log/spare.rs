@@ -1,0 +1,320 @@
+//! The next segment, before it has a name of its own. It has its full length, and reads as zeros.
+
+use crate::disk::reserve::{self, RESERVE_NAME};
+use crate::disk::{Disk, DiskFile, OpenMode, found, read_full, write_blocks};
+use crate::error::{Context, Operation, StorageError};
+use crate::segment::{BLOCK, Layout, SPARE_NAME, SPARE_UNFINISHED_NAME, block_ceil};
+use quorate_format::{GROUP_BLOCKS_MAX, LogIdentity, Mark};
+use quorate_raft::Offset;
+use quorate_ring::AlignedBuf;
+use std::path::Path;
+use std::sync::Arc;
+
+/// A durable spare.
+#[derive(Debug)]
+pub(crate) struct Spare<F> {
+    pub file: Arc<F>,
+    pub layout: Layout,
+    /// Zeros were written up to this byte. The rest is only allocated.
+    pub zeros_end: u64,
+}
+
+impl<F: DiskFile> Spare<F> {
+    pub(crate) fn has_all_zeros(&self) -> bool {
+        self.zeros_end >= self.layout.data_bytes()
+    }
+
+    /// Continues with the zeros that were left out. They change nothing that a read can see.
+    pub(crate) fn for_more_zeros(self, identity: LogIdentity) -> SpareInProgress<F> {
+        SpareInProgress {
+            file: Some(self.file),
+            done: self.zeros_end,
+            is_named: true,
+            ..SpareInProgress::new(self.layout, identity)
+        }
+    }
+
+    /// Zeroes what the first group of a segment may have written before the segment had its name
+    /// and a crash came, and its mark.
+    pub(crate) fn wipe(&self, path: &Path) -> Result<(), StorageError> {
+        let mark_at = self.layout.mark_position(1);
+        // A file is cut only when no write to it is under way any more, of a killed process either.
+        for bytes in [mark_at, self.layout.file_bytes()] {
+            let set = self.file.set_len(bytes);
+            set.map_err(|source| StorageError::new(Operation::SetLen, path, bytes, source))?;
+        }
+        let group_bytes = (GROUP_BLOCKS_MAX as u64 * BLOCK).min(self.layout.data_bytes());
+        let zeros = AlignedBuf::zeroed(group_bytes as usize);
+        let marks = AlignedBuf::zeroed((self.layout.file_bytes() - mark_at) as usize);
+        for (at, zeros) in [(0, &zeros), (mark_at, &marks)] {
+            let written = write_blocks(&*self.file, zeros, at);
+            written.map_err(|source| StorageError::new(Operation::Write, path, at, source))?;
+        }
+        self.file.sync_all().during(Operation::Flush, path)
+    }
+}
+
+/// A spare in the making. Zeroed in steps, so that whoever makes it can do other things in between
+/// and the disk is never busy with it for long.
+#[derive(Debug)]
+pub(crate) struct SpareInProgress<F> {
+    file: Option<Arc<F>>,
+    /// What is written, from the first step to the last.
+    zeros: Option<AlignedBuf>,
+    done: u64,
+    /// The next step only allocates the rest, which then reads as zeros too.
+    pub skips_zeros: bool,
+    /// It is a valid spare already, with its mark.
+    is_named: bool,
+    /// It takes no room before the reserve is whole.
+    keeps_reserve: bool,
+    /// How far the active segment was filled at the step before.
+    filled_before: Option<u64>,
+    layout: Layout,
+    identity: LogIdentity,
+}
+
+/// Bytes that a step zeroes at least: so few that a commit that comes in between hardly notices.
+const STEP_BYTES_MIN: u64 = 16 * 1024;
+/// Bytes that a step zeroes at least while nothing is written to the log.
+pub(crate) const STEP_BYTES_IDLE: u64 = 256 * 1024;
+/// Bytes that a step zeroes at most.
+pub(crate) const STEP_BYTES_MAX: u64 = 1024 * 1024;
+
+impl<F> SpareInProgress<F> {
+    pub(crate) fn new(layout: Layout, identity: LogIdentity) -> Self {
+        Self {
+            file: None,
+            zeros: None,
+            done: 0,
+            skips_zeros: false,
+            is_named: false,
+            keeps_reserve: true,
+            filled_before: None,
+            layout,
+            identity,
+        }
+    }
+
+    pub(crate) fn zeros_end(&self) -> u64 {
+        self.done
+    }
+
+    /// The zeros that it still lacks.
+    pub(crate) fn bytes_left(&self) -> u64 {
+        match self.is_named {
+            true => self.layout.data_bytes() - self.done,
+            false => self.layout.file_bytes() - self.done,
+        }
+    }
+
+    pub(crate) fn layout(&self) -> Layout {
+        self.layout
+    }
+
+    /// Bytes that the next step should zero while the active segment fills: as large a part of what
+    /// is left as was filled, since the last step, of the room up to eight ninths. So the spare is
+    /// ready before the segment ends, and made no faster than needed, since every flush of the log
+    /// also waits for zeros that are on their way to the disk.
+    pub(crate) fn step_bytes(&mut self, filled: u64, room: u64) -> u64 {
+        let before = self.filled_before.replace(filled);
+        if before == Some(filled) {
+            return STEP_BYTES_IDLE;
+        }
+        // Less than before: it is another segment.
+        let since = filled.checked_sub(before.unwrap_or(0)).unwrap_or(filled);
+        let left = self.bytes_left();
+        let kept_free = (filled + room) / 9;
+        let room_before = (room + since).saturating_sub(kept_free);
+        let part = left * since / room_before.max(since).max(1);
+        block_ceil(part.clamp(STEP_BYTES_MIN, STEP_BYTES_MAX))
+    }
+}
+
+impl<F: DiskFile> SpareInProgress<F> {
+    /// Zeroes the next `bytes`, whole blocks. Returns the spare once it is finished, durable, and
+    /// has its name.
+    ///
+    /// # Errors
+    /// What the disk says. If there is no room, what was done by then is given up, and the next
+    /// step begins anew.
+    pub(crate) fn step<D: Disk<File = F>>(
+        &mut self,
+        disk: &D,
+        dir: &Path,
+        bytes: u64,
+    ) -> Result<Option<Spare<F>>, StorageError> {
+        // Until it is known whether there is room for all of it.
+        let _alone = self.file.is_none().then(|| reserve::lock(dir));
+        let outcome = self.try_step(disk, dir, bytes);
+        if outcome.as_ref().is_err_and(StorageError::is_no_room) {
+            *self = Self::new(self.layout, self.identity);
+            // Small files need the room more, and on a full disk every byte of it.
+            for name in [SPARE_UNFINISHED_NAME, SPARE_NAME] {
+                let path = dir.join(name);
+                found(disk.remove(&path)).during(Operation::Remove, &path)?;
+            }
+        }
+        outcome
+    }
+
+    fn try_step<D: Disk<File = F>>(
+        &mut self,
+        disk: &D,
+        dir: &Path,
+        bytes: u64,
+    ) -> Result<Option<Spare<F>>, StorageError> {
+        let named = dir.join(SPARE_NAME);
+        let path = match self.is_named {
+            true => named.clone(),
+            false => dir.join(SPARE_UNFINISHED_NAME),
+        };
+        let (file, layout) = (self.open(disk, dir, &path)?, self.layout);
+        let mut zeros_end = layout.data_bytes();
+        let allocate = || file.allocate(layout.file_bytes());
+        if self.skips_zeros && (self.is_named || allocate().during(Operation::Allocate, &path)?) {
+            zeros_end = zeros_end.min(self.done);
+            self.done = self.done.max(layout.data_bytes());
+        }
+        self.write_zeros(&file, &path, bytes.min(self.bytes_left()))?;
+        if self.bytes_left() > 0 {
+            return Ok(None);
+        }
+        if !self.is_named {
+            self.write_mark(&*file, &path)?;
+        }
+        file.sync_all().during(Operation::Flush, &path)?;
+        if !self.is_named {
+            disk.rename(&path, &named)
+                .during(Operation::Rename, &named)?;
+            disk.sync_dir(dir).during(Operation::FlushDir, dir)?;
+        }
+        Ok(Some(Spare {
+            file,
+            layout,
+            zeros_end,
+        }))
+    }
+
+    fn write_zeros(&mut self, file: &F, path: &Path, count: u64) -> Result<(), StorageError> {
+        if count == 0 {
+            return Ok(());
+        }
+        self.zeros.take_if(|zeros| zeros.len() < count as usize);
+        let size = if count > STEP_BYTES_MIN {
+            STEP_BYTES_MAX
+        } else {
+            STEP_BYTES_MIN
+        };
+        let zeros = (self.zeros).get_or_insert_with(|| {
+            AlignedBuf::contiguous(size.min(self.layout.file_bytes()) as usize)
+        });
+        write_blocks(file, &zeros[..count as usize], self.done)
+            .map_err(|source| StorageError::new(Operation::Write, path, self.done, source))?;
+        self.done += count;
+        Ok(())
+    }
+
+    /// By which recovery knows that the segment was prepared, and nothing written to it yet.
+    fn write_mark(&self, file: &F, path: &Path) -> Result<(), StorageError> {
+        let mut block = AlignedBuf::zeroed(BLOCK as usize);
+        Mark::of_spare().encode(self.identity, &mut block);
+        let at = self.layout.mark_position(0);
+        write_blocks(file, &block, at)
+            .map_err(|source| StorageError::new(Operation::Write, path, at, source))
+    }
+
+    fn open<D: Disk<File = F>>(
+        &mut self,
+        disk: &D,
+        dir: &Path,
+        path: &Path,
+    ) -> Result<Arc<F>, StorageError> {
+        if let Some(file) = &self.file {
+            return Ok(Arc::clone(file));
+        }
+        // First, as the spare may take all that is left.
+        if self.keeps_reserve {
+            reserve::make(disk, dir).during(Operation::Write, &dir.join(RESERVE_NAME))?;
+        }
+        let file = disk
+            .open(path, OpenMode::CreateDirect)
+            .during(Operation::Open, path)?;
+        // At once, so that a full disk is found now and not behind many megabytes of zeros.
+        file.reserve_room(self.layout.file_bytes())
+            .during(Operation::Allocate, path)?;
+        let file = Arc::new(file);
+        self.file = Some(Arc::clone(&file));
+        Ok(file)
+    }
+
+    /// All steps at once.
+    pub(crate) fn finish<D: Disk<File = F>>(
+        mut self,
+        disk: &D,
+        dir: &Path,
+    ) -> Result<Spare<F>, StorageError> {
+        loop {
+            if let Some(spare) = self.step(disk, dir, STEP_BYTES_MAX)? {
+                return Ok(spare);
+            }
+        }
+    }
+}
+
+/// A spare with the `wanted` layout, or a smaller one if the disk is full. A node can then still
+/// begin an epoch, and serve reads and backups. The smallest takes half of the reserve.
+pub(crate) fn largest_spare<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    wanted: Layout,
+    identity: LogIdentity,
+) -> Result<Spare<D::File>, StorageError> {
+    const DATA_BYTES_MIN: u64 = 16 * 1024;
+    let mut layout = wanted;
+    loop {
+        match SpareInProgress::new(layout, identity).finish(disk, dir) {
+            Err(error) if error.is_no_room() && layout.data_bytes() > DATA_BYTES_MIN => {
+                layout = Layout::for_data((layout.data_bytes() / 8).max(DATA_BYTES_MIN));
+            }
+            Err(error) if error.is_no_room() => break,
+            made => return made,
+        }
+    }
+    reserve::release(disk, dir).during(Operation::Remove, &dir.join(RESERVE_NAME))?;
+    let mut smallest = SpareInProgress::new(layout, identity);
+    smallest.keeps_reserve = false;
+    let made = smallest.finish(disk, dir);
+    // As large as there is room for.
+    let _ = reserve::make(disk, dir);
+    made
+}
+
+/// A finished spare that an earlier run left behind, if it has the wanted layout and is this log's.
+pub(crate) fn reuse_spare<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    wanted: Layout,
+    identity: LogIdentity,
+) -> Result<Option<Spare<D::File>>, StorageError> {
+    let path = dir.join(SPARE_NAME);
+    let opened = found(disk.open(&path, OpenMode::Direct)).during(Operation::Open, &path)?;
+    let Some(file) = opened else {
+        return Ok(None);
+    };
+    let bytes = file.len().during(Operation::Read, &path)?;
+    if Layout::of_file(bytes) != Some(wanted) {
+        return Ok(None);
+    }
+    let mut block = AlignedBuf::zeroed(BLOCK as usize);
+    // A spare that cannot be read is as good as none: another takes its place and its name.
+    if read_full(&file, &mut block, wanted.mark_position(0)).is_err() {
+        return Ok(None);
+    }
+    let mark = Mark::decode(&block, identity, Offset(0));
+    Ok((mark == Some(Mark::of_spare())).then(|| Spare {
+        zeros_end: file.first_unwritten().unwrap_or(bytes),
+        file: Arc::new(file),
+        layout: wanted,
+    }))
+}

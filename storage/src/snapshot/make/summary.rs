@@ -1,0 +1,127 @@
+//! The facts about the log that the header of a snapshot needs. They come from batches, or from the
+//! outline in memory.
+
+use super::pieces::each_batch;
+use super::{Pace, SnapshotError, SnapshotPlan, snapshot_producers};
+use crate::disk::Disk;
+use crate::log::derived::DerivedState;
+use crate::log::outline::{Outline, Point};
+use crate::log::voter_sets::voters_in;
+use quorate_format::{BatchHeader, LoggedVoters};
+use quorate_raft::{Epoch, Instant, Offset, OffsetAndEpoch};
+
+/// The log up to some offset.
+pub(super) struct Summary {
+    /// That offset, and the epoch of the batch before it.
+    pub end: OffsetAndEpoch,
+    pub last_timestamp: i64,
+    pub state: DerivedState,
+    pub voters: Option<LoggedVoters>,
+    /// The last data record since the snapshot before.
+    pub last_record: Option<Offset>,
+}
+
+impl Summary {
+    /// Takes the next batch.
+    pub(super) fn follow(&mut self, header: &BatchHeader, batch: &[u8]) {
+        self.state.follow(Instant(0), header, batch);
+        if !header.is_control() {
+            self.last_record = Some(header.last_offset());
+        } else if let Some(set) = voters_in(batch) {
+            self.take_voters(set.voters);
+        }
+        self.last_timestamp = header.max_timestamp;
+        self.end = OffsetAndEpoch::new(header.end_offset(), header.epoch);
+    }
+
+    fn take_voters(&mut self, named: LoggedVoters) {
+        let before = self.voters.take().unwrap_or_default();
+        self.voters = Some(LoggedVoters {
+            cluster_id: named.cluster_id.clone().or(before.cluster_id),
+            policy: named.policy.or(before.policy),
+            ..named
+        });
+    }
+
+    /// Moves on from point to point, as long as `may_pass` allows it.
+    fn skip(&mut self, outline: &Outline, may_pass: impl FnMut(&&Point) -> bool) {
+        let from = self.end.offset;
+        assert!(from >= outline.start(), "the outline begins after {from}");
+        let ahead = outline.points().filter(|point| point.end.offset > from);
+        let mut last = None;
+        for point in ahead.take_while(may_pass) {
+            self.state.producers.apply(&point.producers);
+            last = Some(point);
+        }
+        let Some(last) = last else {
+            return;
+        };
+        if last.rest.data_end > from {
+            self.last_record = Some(Offset(last.rest.data_end.0 - 1));
+        }
+        let before = std::mem::replace(&mut self.state, last.rest.clone());
+        self.state.producers = before.producers;
+        for set in outline.voter_sets() {
+            if (from..last.end.offset).contains(&set.offset) {
+                self.take_voters(set.voters.clone());
+            }
+        }
+        (self.end, self.last_timestamp) = (last.end, last.timestamp);
+    }
+}
+
+impl SnapshotPlan {
+    /// The log up to the end of the snapshot before.
+    pub(super) fn first_summary<D: Disk>(&self, disk: &D) -> Result<Summary, SnapshotError> {
+        let previous = self.previous.as_ref();
+        let state = match previous {
+            Some(previous) => snapshot_producers(disk, self.index.dir(), previous, self.producers)?,
+            None => DerivedState::new(self.producers, self.start()),
+        };
+        let voters = previous.and_then(|previous| previous.voters.as_ref());
+        let epoch = previous.map_or(Epoch(0), |previous| previous.id.epoch);
+        Ok(Summary {
+            end: OffsetAndEpoch::new(self.start(), epoch),
+            last_timestamp: previous.map_or(0, |previous| previous.last_timestamp_ms),
+            state,
+            voters: voters.map(|set| set.voters.clone()),
+            last_record: None,
+        })
+    }
+
+    /// Moves `summary` over the records that are deleted, up to `limit`.
+    ///
+    /// The timestamps of its segment say nothing about a batch without one. So such a batch stays,
+    /// unless it is before [`Self::surplus_end`].
+    pub(super) fn pass_deleted<D: Disk>(
+        &self,
+        disk: &D,
+        summary: &mut Summary,
+        limit: Offset,
+        pace: Pace<'_>,
+    ) -> Result<(), SnapshotError> {
+        let surplus_end = self.surplus_end().max(self.start());
+        let mut read = |summary: &mut Summary, to| {
+            self.each_piece(disk, summary.end.offset..to, pace, |piece| {
+                each_batch(&piece, |header, batch| {
+                    let goes = header.max_timestamp >= 0 || header.end_offset() <= surplus_end;
+                    if goes {
+                        summary.follow(header, batch);
+                    }
+                    Ok(goes)
+                })
+            })
+        };
+        if let Some(outline) = self.outline.as_ref().filter(|one| one.start() < limit) {
+            read(summary, outline.start())?;
+            if summary.end.offset < outline.start() {
+                return Ok(());
+            }
+            let passed = surplus_end.max(summary.end.offset);
+            summary.skip(outline, |point| {
+                point.end.offset <= limit && point.timed_from <= passed
+            });
+        }
+        read(summary, limit)
+    }
+}

@@ -1,0 +1,194 @@
+//! Snapshots read little of the log, and are the same as if they had read all of it.
+
+use crate::common::{Driver, Rng, config, dir, open, stamped};
+use quorate_format::{
+    BatchBuilder, BatchHeader, Cleanup, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters,
+    NewRecord, group_offset_batch, stamp, state_check_batch, voters_batch,
+};
+use quorate_raft::{Epoch, Instant, Offset, ReplicaKey};
+use quorate_storage::sim_disk::SimDisk;
+use quorate_storage::{DerivedState, Outline, ProducerLimits, SnapshotInfo, SnapshotPlan};
+
+/// Between two points of the outline.
+const INTERVAL: usize = 2000;
+
+struct Log {
+    driver: Driver<SimDisk>,
+    state: DerivedState,
+    outline: Outline,
+}
+
+/// A snapshot, its file, and the work for it.
+struct Made {
+    info: Option<SnapshotInfo>,
+    content: Option<Vec<u8>>,
+    log_bytes: u64,
+    reads: u64,
+}
+
+impl Log {
+    fn new() -> Self {
+        Self {
+            driver: open(&SimDisk::new(), config(32 << 10)).unwrap(),
+            state: DerivedState::new(ProducerLimits::default(), Offset(0)),
+            outline: Outline::new(Offset(0), INTERVAL),
+        }
+    }
+
+    fn end(&self) -> Offset {
+        self.driver.writer.appended_end()
+    }
+
+    fn append(&mut self, mut batch: Vec<u8>) {
+        stamp(&mut batch, self.end(), Epoch(1));
+        let header = BatchHeader::parse(&batch).unwrap();
+        self.state.follow(Instant(0), &header, &batch);
+        self.outline.follow(&header, &batch, &self.state);
+        self.driver.writer.append(stamped(batch));
+        self.driver.settle().unwrap();
+    }
+
+    fn fill(&mut self, count: usize, rng: &mut Rng) {
+        for _ in 0..count {
+            self.append(match rng.below(12) {
+                0 => voters(rng),
+                1 | 2 => group_offset(rng),
+                _ => records(self.end().0, rng),
+            });
+        }
+    }
+
+    fn plan(&self, before: Option<&SnapshotInfo>, cleanup: Cleanup, age_ms: i64) -> SnapshotPlan {
+        let policy = CleanupPolicy {
+            cleanup,
+            retention_ms: age_ms,
+            ..CleanupPolicy::default()
+        };
+        let (index, limits) = (&self.driver.index, ProducerLimits::default());
+        SnapshotPlan::new(index, before, self.end(), policy, None, limits, 1 << 40)
+    }
+
+    /// Runs the plan on a copy of the disk.
+    fn try_out(&self, plan: &SnapshotPlan) -> Made {
+        let (disk, mut log_bytes) = (self.driver.disk.duplicate(), 0);
+        let mut count = |bytes| {
+            log_bytes += bytes;
+            true
+        };
+        let info = plan.run(&disk, &mut count).unwrap();
+        Made {
+            content: (info.as_ref()).and_then(|info| disk.content(&info.path(&dir()))),
+            info,
+            log_bytes,
+            reads: disk.counts().2 - self.driver.disk.counts().2,
+        }
+    }
+
+    /// Makes the snapshot with the outline, and compares it with one without.
+    fn make(&mut self, plan: SnapshotPlan) -> Made {
+        let read = self.try_out(&plan);
+        let made = self.try_out(&plan.with_outline(&self.outline));
+        assert_eq!((&made.info, &made.content), (&read.info, &read.content));
+        if let (Some(info), Some(content)) = (&made.info, &made.content) {
+            self.driver.disk.put(&info.path(&dir()), content);
+            self.outline.forget_before(info.id.offset);
+        }
+        made
+    }
+}
+
+fn records(timestamp: i64, rng: &mut Rng) -> Vec<u8> {
+    let mut builder = BatchBuilder::produced();
+    for _ in 0..=rng.below(3) {
+        builder.push(NewRecord {
+            key: Some(&[rng.next() as u8]),
+            ..NewRecord::value(timestamp, &vec![1; rng.below(200)])
+        });
+    }
+    builder.build()
+}
+
+fn group_offset(rng: &mut Rng) -> Vec<u8> {
+    let offset = CommittedOffset {
+        offset: Offset(rng.below(1000) as i64),
+        epoch: Epoch(1),
+        time_ms: 5,
+        metadata: String::new(),
+    };
+    group_offset_batch(&rng.below(4).to_string(), Some(&offset), 5)
+}
+
+fn voters(rng: &mut Rng) -> Vec<u8> {
+    let voters = LoggedVoters {
+        voters: vec![LoggedVoter {
+            key: ReplicaKey::of(rng.below(100) as i32),
+            listeners: Vec::new(),
+            versions: (0, 1),
+        }],
+        cluster_id: rng.chance(10).then(|| rng.next().to_string()),
+        ..LoggedVoters::default()
+    };
+    voters_batch(Offset(0), Epoch(1), 5, false, &voters)
+}
+
+#[test]
+fn retention_reads_only_from_the_last_point_of_the_outline_also_after_truncations() {
+    let (mut log, mut rng, mut before) = (Log::new(), Rng(1), None);
+    for round in 1..12 {
+        log.fill(300, &mut rng);
+        let (kept, state) = (log.end(), log.state.clone());
+        log.fill(100, &mut rng);
+        log.driver.truncate(kept.0, round);
+        log.outline.truncate(kept);
+        log.state = state;
+        log.fill(150, &mut rng);
+        let end = Offset(log.end().0 - rng.below(300) as i64);
+        let plan = log.plan(before.as_ref(), Cleanup::Delete, -1);
+        let made = log.make(plan.with_expired_end(end));
+        // Of about 120,000 bytes. Offsets of groups move the points apart.
+        assert!(made.log_bytes < 50_000, "{} bytes", made.log_bytes);
+        before = made.info;
+    }
+}
+
+#[test]
+fn snapshot_at_a_check_of_the_state_reads_only_records_from_before_the_start() {
+    let (mut log, mut rng, mut before) = (Log::new(), Rng(2), None);
+    log.fill(100, &mut rng);
+    log.outline.restart(log.end());
+    for expected in [log.driver.index.bytes(), 0] {
+        log.fill(300, &mut rng);
+        log.append(state_check_batch(5));
+        let plan = log.plan(before.as_ref(), Cleanup::Delete, -1);
+        let made = log.make(plan.with_expired_end(log.end()));
+        assert_eq!(made.log_bytes, expected);
+        before = made.info;
+    }
+}
+
+#[test]
+fn outline_does_not_let_a_record_without_a_timestamp_expire() {
+    let (mut log, mut rng) = (Log::new(), Rng(3));
+    log.fill(200, &mut rng);
+    let untimed = log.end();
+    log.append(records(-1, &mut rng));
+    log.fill(500, &mut rng);
+    let made = log.make(log.plan(None, Cleanup::Delete, 1));
+    assert_eq!(made.info.unwrap().id.offset, untimed);
+}
+
+#[test]
+fn compaction_reads_once_what_it_holds_and_gives_the_same_with_less_memory() {
+    let mut log = Log::new();
+    log.fill(600, &mut Rng(4));
+    let one_pass = log.plan(None, Cleanup::Delete, -1);
+    let one_pass = log.try_out(&one_pass.with_expired_end(log.end()));
+    let plan = log.plan(None, Cleanup::Compact, -1);
+    assert_eq!(log.try_out(&plan).reads, one_pass.reads);
+    for plan in [plan.clone(), plan.with_keys_max(220)] {
+        for bytes in [0, 70_000] {
+            let made = log.try_out(&plan.clone().with_held_bytes_max(bytes));
+            assert!(made.content.is_some() && made.content == log.try_out(&plan).content);
+        }
+    }
+}
