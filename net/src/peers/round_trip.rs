@@ -14,9 +14,9 @@ const RESPONSES_MIN: u32 = 16;
 /// microsecond for this many bytes of small records.
 const BYTES_PER_US: u64 = 50;
 
-/// The disk rests while a response of this size travels, as it does on a round trip of this length.
-const FULL_BYTES: u64 = 512 << 10;
-const FULL_AS_US: u64 = 800;
+/// The disk rests while a large response is made, sent and checked. So many responses of a size
+/// count as a round trip of this length. The smaller size keeps a pipeline, but begins none.
+const LARGE_AS_US: [(u64, u64); 2] = [(64 << 10, 400), (128 << 10, 800)];
 
 #[derive(Default)]
 pub(crate) struct RoundTrip {
@@ -24,8 +24,8 @@ pub(crate) struct RoundTrip {
     responses: u32,
     shortest_us: u64,
     fewest_bytes: u64,
-    /// Responses of [`FULL_BYTES`] or more.
-    full: u32,
+    /// Responses of at least each size in [`LARGE_AS_US`].
+    large: [u32; 2],
 }
 
 impl RoundTrip {
@@ -40,26 +40,49 @@ impl RoundTrip {
             self.shortest_us = self.shortest_us.min(us);
             let bytes = response.record_bytes() as u64;
             self.fewest_bytes = self.fewest_bytes.min(bytes);
-            self.full += u32::from(bytes >= FULL_BYTES);
+            for (count, (least, _)) in self.large.iter_mut().zip(LARGE_AS_US) {
+                *count += u32::from(bytes >= least);
+            }
             self.responses = self.responses.saturating_add(1);
         }
+    }
+
+    fn us(&self) -> u64 {
+        let us = (self.shortest_us).saturating_sub(self.fewest_bytes / BYTES_PER_US);
+        let sizes = self.large.iter().zip(LARGE_AS_US);
+        let frequent = sizes.filter(|(count, _)| **count >= RESPONSES_MIN);
+        frequent.map(|(_, (_, as_us))| as_us).fold(us, u64::max)
     }
 }
 
 impl Peers {
-    /// The round trip to the leader, once for each period. Many full responses count as a long one.
+    /// The round trip to the leader, once for each period. Large responses count as a long one.
     pub fn take_round_trip_us(&mut self) -> Option<u64> {
         let period = self.round_trip.as_mut()?;
         let is_over =
             period.responses >= RESPONSES_MIN && self.now.ms_since(period.since) >= PERIOD_MS;
-        let period = is_over.then(|| std::mem::take(period))?;
-        let us = period
-            .shortest_us
-            .saturating_sub(period.fewest_bytes / BYTES_PER_US);
-        Some(if period.full >= RESPONSES_MIN {
-            us.max(FULL_AS_US)
-        } else {
-            us
-        })
+        is_over.then(|| std::mem::take(period).us())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_frequent_large_responses_count_as_a_longer_round_trip() {
+        for (shortest_us, large, expected_us) in [
+            (90, [15, 15], 90),
+            (90, [99, 15], 400),
+            (90, [99, 16], 800),
+            (5000, [99, 99], 5000),
+        ] {
+            let period = RoundTrip {
+                shortest_us,
+                large,
+                ..RoundTrip::default()
+            };
+            assert_eq!(period.us(), expected_us);
+        }
     }
 }
