@@ -15,6 +15,7 @@ mod tests;
 
 use crate::latency::Latencies;
 use crate::quorum::{Quorum, Setup};
+use crate::site::Site;
 use crate::told;
 use serde::Serialize;
 use std::error::Error;
@@ -128,7 +129,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         .map(|&clients| plan(arguments, clients));
     if arguments.floor {
         return measure_all(
-            |plan| bandwidth::run(&arguments.dir, plan),
+            |plan| bandwidth::run(&arguments.dir, &Site::default(), plan),
             plans,
             arguments.json,
         );

@@ -14,6 +14,7 @@ mod quorum;
 mod way;
 
 use crate::latency::Latencies;
+use crate::site::Site;
 use serde::Serialize;
 use std::error::Error;
 use std::io::{self, BufRead, BufReader, ErrorKind};
@@ -88,7 +89,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         if !way.to_string().contains(&arguments.method) {
             continue;
         }
-        let figures = measure(&way, arguments)?;
+        let latencies = measure(&way, &arguments.dir, &Site::default(), arguments.seconds)?;
+        let figures = figures(&way, &latencies);
         eprintln!(
             "{:60} p50 {:7.1} us   p99 {:7.1} us   p99.9 {:7.1} us",
             figures.method, figures.p50_us, figures.p99_us, figures.p999_us
@@ -154,16 +156,24 @@ fn is_hang_up(error: &(dyn Error + 'static)) -> bool {
     )
 }
 
-fn measure(way: &Way, arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
-    let followers = [
-        Member::start(way, way.placement.followers, &arguments.dir, &[])?,
-        Member::start(way, way.placement.followers, &arguments.dir, &[])?,
+/// With plain system calls and no pinning. On a slow disk, the way hardly matters.
+pub(crate) fn measure_at(
+    dir: &Path,
+    site: &Site,
+    seconds: f64,
+) -> Result<Latencies, Box<dyn Error>> {
+    measure(&way::all(1)[0], dir, site, seconds)
+}
+
+fn measure(way: &Way, dir: &Path, site: &Site, seconds: f64) -> Result<Latencies, Box<dyn Error>> {
+    let follower = |index| Member::start(way, way.placement.followers, site.dir(index, dir), &[]);
+    let (first, second) = (follower(1)?, follower(2)?);
+    let addresses = [
+        site.distant(first.address.port())?,
+        site.distant(second.address.port())?,
     ];
-    let addresses = [followers[0].address, followers[1].address];
-    let leader = Member::start(way, way.placement.leader, &arguments.dir, &addresses)?;
-    let duration = Duration::from_secs_f64(arguments.seconds);
-    let latencies = client::measure(leader.address, way, duration)?;
-    Ok(figures(way, &latencies))
+    let leader = Member::start(way, way.placement.leader, site.dir(0, dir), &addresses)?;
+    client::measure(leader.address, way, Duration::from_secs_f64(seconds))
 }
 
 fn figures(way: &Way, latencies: &Latencies) -> Figures {

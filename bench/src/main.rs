@@ -12,6 +12,7 @@ mod consumer;
 mod costs;
 mod disturbed;
 mod echo;
+mod entrant;
 mod etcd_api;
 mod failover;
 mod floor;
@@ -31,11 +32,13 @@ mod rounds;
 mod scale;
 mod secured;
 mod settings;
+mod site;
 mod snapshot;
 mod stages;
 mod start;
 mod timeline;
 mod told;
+mod volumes;
 mod writes;
 
 use clap::{Parser, Subcommand};
@@ -88,6 +91,11 @@ enum Command {
     /// Run `bench/peers/get` first, and build with `--features peers`. The command starts the nodes
     /// of all systems on this machine and measures the systems in turn.
     Compare(compare::Arguments),
+    /// Measure systems with each node on a volume of its own: latency, rate and disk traffic
+    ///
+    /// The volumes are models of cloud volumes, unless you name real ones. A relay delays the
+    /// messages between the nodes.
+    Volumes(volumes::Arguments),
     /// Compare conditional puts and reads by key with those of etcd and NATS, in one run
     ///
     /// Run `bench/peers/get` first, and build with `--features peers`.
@@ -184,6 +192,7 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         Command::Start(arguments) => start::run(&arguments),
         Command::Stages(arguments) => stages::run(&arguments),
         Command::Timeline(arguments) => timeline::run(&arguments),
+        Command::Volumes(arguments) => volumes::run(&arguments),
         Command::Writes(arguments) => writes::run(&arguments),
         Command::FloorMember(arguments) => floor::run_member(&arguments),
     }

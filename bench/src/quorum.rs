@@ -72,6 +72,8 @@ pub(crate) struct Setup<'a> {
     pub(crate) program: Option<&'a Path>,
     /// Their data is in a directory of its own in here.
     pub(crate) parent: &'a Path,
+    /// Or in these directories, one for each voter.
+    pub(crate) volumes: &'a [PathBuf],
     /// KEY=VALUE for the configuration of each voter, beside its addresses.
     pub(crate) settings: &'a [String],
     /// Whether a relay stands before each voter, which can cut it off and delay what it hears.
@@ -95,6 +97,7 @@ impl<'a> Setup<'a> {
         Self {
             program,
             parent,
+            volumes: &[],
             settings: &[],
             is_relayed: false,
             is_kept: false,
@@ -131,8 +134,14 @@ impl Quorum {
         let mut voters = Voters::of(setup.voters)
             .observers(setup.observers + u16::from(setup.has_newcomer))
             .directory(&directory)
-            .flush_method(flush_method(setup.parent)?)
             .setting(setup.settings.join("\n"));
+        voters = voters.flush_method(match setup.volumes {
+            [] => flush_method(setup.parent)?,
+            _ => "auto",
+        });
+        for (id, volume) in (1..).zip(setup.volumes) {
+            voters = voters.data_dir(id, volume);
+        }
         if let Some(program) = setup.program {
             voters = voters.program(program);
         }

@@ -246,7 +246,7 @@ mod tests {
         let matches = command.try_get_matches_from(words).unwrap();
         run(&Arguments::from_arg_matches(&matches).unwrap()).unwrap();
         let text = |dir: &Path| {
-            ["README.md", "performance.md"]
+            ["README.md", "performance.md", "pipeline.md"]
                 .map(|page| fs::read_to_string(dir.join(page)).unwrap())
                 .concat()
         };

@@ -65,3 +65,15 @@ fn settings_are_compared_with_the_defaults_through_a_delay() {
     find("fetch.hw.linger.ms=0", 5.0);
     find("defaults, no relay", 0.0);
 }
+
+#[test]
+fn volumes_have_a_delay_between_them_and_their_traffic_is_counted() {
+    let site = ["--volume=.,.,.", "--round-trip-us=10000"];
+    let rows = bench(&[&["volumes", "--loads=lone", "--seconds=1"], &site[..]].concat());
+    for (index, system) in ["floor", "quorate"].into_iter().enumerate() {
+        assert_eq!(rows[index]["system"], system);
+        assert!(rows[index]["p50_us"].as_f64().unwrap() > 10_000.0, "{rows}");
+    }
+    // A block of data and a mark for 256 bytes.
+    assert!(rows[1]["traffic"].as_f64().unwrap() >= 32.0, "{rows}");
+}

@@ -6,6 +6,7 @@
 use super::Plan;
 use crate::latency::Latencies;
 use crate::log::zeroed;
+use crate::site::Site;
 use quorate_ring::AlignedBuf;
 use std::collections::VecDeque;
 use std::error::Error;
@@ -25,13 +26,17 @@ const QUEUE: usize = 8;
 
 type Batch = Arc<AlignedBuf>;
 
-/// Runs a closed loop, with its files in `dir`.
-pub(crate) fn run(dir: &Path, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+/// Runs a closed loop, with its files in `dir` or on the volumes of `site`.
+pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
     let (done, flushes) = channel();
     let size = plan.record_size;
     let disk = |node: usize| -> Result<_, Box<dyn Error>> {
         let name = format!("quorate-bench-{}-floor-{node}", std::process::id());
-        let (file, done, mut at) = (zeroed(&dir.join(name), FILE_BYTES)?, done.clone(), 0);
+        let (file, done, mut at) = (
+            zeroed(&site.dir(node, dir).join(name), FILE_BYTES)?,
+            done.clone(),
+            0,
+        );
         Ok(stage(move |batch| {
             at = if at + 2 * batch.len() as u64 > FILE_BYTES {
                 0
@@ -42,8 +47,20 @@ pub(crate) fn run(dir: &Path, plan: &Plan) -> Result<Latencies, Box<dyn Error>> 
             done.send(flushed.map(|()| node)).is_ok()
         }))
     };
-    let followers = [socket(size, vec![disk(1)?])?, socket(size, vec![disk(2)?])?];
-    let leader = socket(size, followers.into_iter().chain([disk(0)?]).collect())?;
+    // Acknowledgements take no socket, so the batches get their delay too.
+    let there_and_back = Site {
+        delay: 2 * site.delay,
+        ..Site::default()
+    };
+    let followers = [
+        socket(size, &there_and_back, vec![disk(1)?])?,
+        socket(size, &there_and_back, vec![disk(2)?])?,
+    ];
+    let leader = socket(
+        size,
+        &Site::default(),
+        followers.into_iter().chain([disk(0)?]).collect(),
+    )?;
     let mut batch = AlignedBuf::contiguous(size);
     batch
         .iter_mut()
@@ -78,9 +95,9 @@ fn stage(mut work: impl FnMut(&AlignedBuf) -> bool + Send + 'static) -> SyncSend
 }
 
 /// A connection whose other end passes each batch to all of `next`.
-fn socket(size: usize, next: Vec<SyncSender<Batch>>) -> io::Result<SyncSender<Batch>> {
+fn socket(size: usize, site: &Site, next: Vec<SyncSender<Batch>>) -> io::Result<SyncSender<Batch>> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
-    let mut near = TcpStream::connect(listener.local_addr()?)?;
+    let mut near = TcpStream::connect(site.distant(listener.local_addr()?.port())?)?;
     near.set_nodelay(true)?;
     let (mut far, _) = listener.accept()?;
     thread::spawn(move || -> Option<()> {

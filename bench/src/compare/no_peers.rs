@@ -43,3 +43,30 @@ pub(crate) fn producer(
 pub(crate) fn etcd_api(_: &crate::etcd_api::Arguments) -> Result<(), Box<dyn Error>> {
     Err(NOT_BUILT.into())
 }
+
+pub(crate) mod apart {
+    use super::{Error, NOT_BUILT, Path};
+    use crate::commit::Plan;
+    use crate::entrant::Entrant;
+    use crate::latency::Latencies;
+    use crate::site::Site;
+
+    pub(crate) fn etcd(_: &Path, _: &Path, _: &Site) -> Result<Entrant, Box<dyn Error>> {
+        Err(NOT_BUILT.into())
+    }
+
+    pub(crate) use etcd as nats;
+
+    pub(crate) fn kafka(
+        _: &Path,
+        _: &Path,
+        _: &Site,
+        _: Option<&str>,
+    ) -> Result<Entrant, Box<dyn Error>> {
+        Err(NOT_BUILT.into())
+    }
+
+    pub(crate) fn batched(_: &[String], _: &str, _: &Plan) -> Result<Latencies, Box<dyn Error>> {
+        Err(NOT_BUILT.into())
+    }
+}

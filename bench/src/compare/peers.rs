@@ -3,6 +3,7 @@
 //! `etcd`, `kafka` and `kafka_raft` start the nodes; `grpc` and
 //! `librdkafka` are clients. `etcd_keys` and `nats_keys` make calls by key.
 
+pub(crate) mod apart;
 mod etcd;
 mod etcd_api;
 mod etcd_keys;
@@ -17,6 +18,7 @@ use super::Arguments;
 use super::contestant::{Contestant, Field, by_ring};
 use crate::key_calls::System;
 use crate::quorum::TOPIC;
+use crate::site::Site;
 use std::error::Error;
 use std::path::Path;
 use std::rc::Rc;
@@ -33,7 +35,8 @@ const KAFKA_TOPICS: [(&str, &str, Option<&str>); 2] = [
 ];
 
 pub(super) fn add_etcd(field: &mut Field, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
-    let (processes, endpoints) = etcd::start(&arguments.peers_dir, &arguments.dir)?;
+    let (processes, endpoints) =
+        etcd::start(&arguments.peers_dir, &arguments.dir, &Site::default())?;
     grpc::wait_for_leader(&endpoints)?;
     field.contestants.push(Contestant {
         name: "etcd",
@@ -46,7 +49,12 @@ pub(super) fn add_etcd(field: &mut Field, arguments: &Arguments) -> Result<(), B
 }
 
 pub(super) fn add_nats(field: &mut Field, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
-    let processes = nats::start(&arguments.peers_dir, &arguments.dir, &nats::LOG)?;
+    let processes = nats::start(
+        &arguments.peers_dir,
+        &arguments.dir,
+        &Site::default(),
+        &nats::LOG,
+    )?;
     field.contestants.push(Contestant {
         name: "nats (sync always)",
         processes: processes.ids(),
@@ -59,7 +67,8 @@ pub(super) fn add_nats(field: &mut Field, arguments: &Arguments) -> Result<(), B
 
 /// Adds Kafka with the generator's own client, and librdkafka for both Kafka and us.
 pub(super) fn add_kafka(field: &mut Field, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
-    let (processes, servers) = kafka::start(&arguments.peers_dir, &arguments.dir)?;
+    let (processes, servers) =
+        kafka::start(&arguments.peers_dir, &arguments.dir, &Site::default())?;
     for (topic, name, flush_messages) in KAFKA_TOPICS {
         librdkafka::create_topic(&servers, topic, flush_messages)?;
         field.contestants.push(Contestant {
@@ -99,8 +108,8 @@ pub(super) fn add_kafka(field: &mut Field, arguments: &Arguments) -> Result<(), 
 
 /// Starts etcd and NATS for calls by key. The client of NATS makes only conditional puts.
 pub(crate) fn key_stores(peers: &Path, parent: &Path) -> Result<[System; 2], Box<dyn Error>> {
-    let (etcd, endpoints) = etcd::start(peers, parent)?;
-    let nats = nats::start(peers, parent, &nats_keys::BUCKET)?;
+    let (etcd, endpoints) = etcd::start(peers, parent, &Site::default())?;
+    let nats = nats::start(peers, parent, &Site::default(), &nats_keys::BUCKET)?;
     grpc::wait_for_leader(&endpoints)?;
     Ok([
         System {

@@ -4,6 +4,7 @@ use super::contestant::{Contestant, Field};
 use super::{Arguments, Cell, Loop, Row, report};
 use crate::commit::Plan;
 use crate::commit::bandwidth;
+use crate::site::Site;
 use rustix::fs::syncfs;
 use std::error::Error;
 use std::fs::File;
@@ -33,7 +34,7 @@ pub(super) fn measure(
     field.contestants.push(Contestant {
         name: "floor",
         processes: Vec::new(),
-        run: Box::new(move |plan| bandwidth::run(&dir, plan)),
+        run: Box::new(move |plan| bandwidth::run(&dir, &Site::default(), plan)),
         is_brief: true,
     });
     field.others.insert(1, ("floor", Box::new(())));

@@ -3,12 +3,15 @@
 //!
 //! Its parts are measured one by one, and each keeps its figures in a CSV file. So one part can be
 //! measured again while the others stay. `overview` is the first page, `text` writes the page,
-//! `compared` its sections about other systems, and `costs` those about costs.
+//! `compared` its sections about other systems, and `costs` those about costs. `pipeline` has a
+//! page of its own.
 
 mod compared;
 mod costs;
 mod overview;
+mod pipeline;
 mod text;
+mod volumes;
 
 use super::origin::Origin;
 use super::{Report, flame, list, table, words};
@@ -46,9 +49,6 @@ const SETTINGS: &[&str] = &[
     "fetch.hw.linger.ms=0",
 ];
 
-/// One Fetch at a time, as in Kafka.
-const BASELINE_PULL: &str = "fetch.pipeline.depth=1";
-
 /// What the report is made of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Part {
@@ -77,6 +77,10 @@ pub(crate) enum Part {
     Settings,
     /// Flamegraphs of leader and follower
     Flames,
+    /// All systems on modelled cloud volumes. It needs root
+    Volumes,
+    /// librdkafka with its default batching
+    Batches,
 }
 
 impl Part {
@@ -101,6 +105,8 @@ impl Part {
             Part::Pipeline => "pipeline",
             Part::Settings => "settings",
             Part::Flames => "flames",
+            Part::Volumes => "volumes",
+            Part::Batches => "batches",
         }
     }
 
@@ -159,6 +165,7 @@ impl Part {
                 "commits_ratio",
             ],
             Part::Flames => &[],
+            Part::Volumes | Part::Batches => volumes::COLUMNS,
         }
     }
 }
@@ -208,6 +215,8 @@ pub(super) fn write(
         report.out().join("README.md"),
         overview::write(report, &origins, &figures)?,
     )?;
+    let page = pipeline::write(report, figures.of(Part::Pipeline))?;
+    fs::write(report.out().join("pipeline.md"), page)?;
     text::write(report, &figures)
 }
 
@@ -236,7 +245,9 @@ fn measure(report: &Report<'_>, part: Part) -> Result<Vec<Value>, Box<dyn Error>
         ]),
         Part::Compare => compare(report),
         Part::Disturbed => disturbed(report),
-        Part::Pipeline => pipeline(report),
+        Part::Pipeline => pipeline::measure(report),
+        Part::Volumes => volumes::measure_modelled(report),
+        Part::Batches => volumes::measure_batches(report),
         Part::Settings => settings(report),
     };
     Ok(list(&measured?).to_vec())
@@ -374,14 +385,6 @@ fn disturbed(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
         "--seconds",
         "1.2",
     ])
-}
-
-fn pipeline(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
-    let mut arguments = vec!["settings", "--clients", "1", "--load", "0.5"];
-    arguments.extend(["--delay-ms", report.either("0,0.5,2.5,10", "0.5")]);
-    arguments.extend(["--rounds", report.either("6", "1"), "--seconds", "0.3"]);
-    arguments.extend(["--set", BASELINE_PULL, "--set", "control"]);
-    report.measure(&arguments)
 }
 
 fn settings(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {

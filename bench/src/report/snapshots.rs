@@ -19,7 +19,7 @@ The log has one record for each key, with a value of 200 bytes, so the whole sta
 plain writes write as many bytes to the same disk, with an fsync at the end.\n\n";
 
 const REASONS: &str = "
-One thread reads the log twice, looks up each key in a table in memory, and writes. The look-ups
+One thread reads the log, looks up each key in a table in memory, and writes. The look-ups
 take the largest part: the table does not fit into the caches of the processor. Small snapshots take
 a few milliseconds in any case, for their own fsync and that of the directory.\n\n";
 

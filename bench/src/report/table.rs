@@ -83,6 +83,16 @@ pub(super) fn compared(all: &Rounds, systems: &[&str]) -> String {
     )
 }
 
+/// Ratios of both percentiles to the defaults.
+pub(super) fn ratios(row: Option<&Value>) -> String {
+    let row = row.unwrap_or(&Value::Null);
+    let (p50, p99) = (
+        super::number(row, "p50_ratio", 2),
+        super::number(row, "p99_ratio", 2),
+    );
+    format!("{p50}, {p99}")
+}
+
 /// The first two lines of a Markdown table.
 pub(super) fn header<T: AsRef<str>>(columns: &[T]) -> String {
     line(columns) + "|" + &"---|".repeat(columns.len()) + "\n"

@@ -1,6 +1,7 @@
 //! Three members of etcd with their defaults.
 
 use crate::processes::{Processes, brought};
+use crate::site::Site;
 use std::error::Error;
 use std::path::Path;
 use std::process::Command;
@@ -17,11 +18,13 @@ const MEMBERS: u16 = 3;
 pub(super) fn start(
     peers: &Path,
     parent: &Path,
+    site: &Site,
 ) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
     start_program(
         &brought(peers, "etcd")?,
         Processes::new(parent, "etcd")?,
         BASE_PORT,
+        site,
     )
 }
 
@@ -30,14 +33,17 @@ pub(super) fn start_program(
     program: &Path,
     mut processes: Processes,
     base_port: u16,
+    site: &Site,
 ) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
     let ports = base_port..base_port + MEMBERS;
-    let members = ports.clone().map(|port| {
-        let peer_port = port + PEER_PORT_DISTANCE;
-        format!("m{port}=http://127.0.0.1:{peer_port}")
-    });
+    let distant = ports
+        .clone()
+        .map(|port| site.distant(port + PEER_PORT_DISTANCE));
+    let distant = distant.collect::<Result<Vec<_>, _>>()?;
+    let members =
+        (ports.clone().zip(&distant)).map(|(port, peer)| format!("m{port}=http://{peer}"));
     let members = members.collect::<Vec<_>>().join(",");
-    for port in ports.clone() {
+    for (index, port) in ports.clone().enumerate() {
         let client = format!("http://127.0.0.1:{port}");
         let peer = format!("http://127.0.0.1:{}", port + PEER_PORT_DISTANCE);
         let name = format!("m{port}");
@@ -47,10 +53,11 @@ pub(super) fn start_program(
         command.args(["--listen-client-urls", &client]);
         command.args(["--advertise-client-urls", &client]);
         command.args(["--listen-peer-urls", &peer]);
-        command.args(["--initial-advertise-peer-urls", &peer]);
+        let advertised = format!("http://{}", distant[index]);
+        command.args(["--initial-advertise-peer-urls", &advertised]);
         command
             .arg("--data-dir")
-            .arg(processes.directory.join(&name));
+            .arg(site.dir(index, &processes.directory).join(&name));
         processes.start(&name, command)?;
     }
     let endpoints = ports.map(|port| format!("127.0.0.1:{port}"));

@@ -9,6 +9,7 @@ use crate::latency::Latencies;
 use crate::meter::{Meter, resident_mib};
 use crate::processes::{Processes, brought};
 use crate::rounds::Rounds;
+use crate::site::Site;
 use bytes::Bytes;
 use quorate_etcd::api::messages::{self, Op, TxnRequest, WatchCreate, WatchRequest, WatchResponse};
 use quorate_etcd::transfer::client::Client;
@@ -67,6 +68,7 @@ fn start(arguments: &Arguments) -> Outcome<Vec<Cluster>> {
             &programs[number],
             Processes::new(&arguments.dir, name)?,
             port,
+            &Site::default(),
         )?;
         grpc::wait_for_leader(&endpoints).map(|()| Cluster {
             name,

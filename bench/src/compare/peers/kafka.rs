@@ -1,6 +1,7 @@
 //! Three nodes of Kafka, each broker and controller.
 
 use crate::processes::{Processes, brought};
+use crate::site::Site;
 use std::error::Error;
 use std::fs;
 use std::path::Path;
@@ -9,6 +10,8 @@ use std::process::Command;
 /// Port of the first broker; its controller's is [`CONTROLLER_DISTANCE`] above.
 const BASE_PORT: u16 = 32_191;
 const CONTROLLER_DISTANCE: u16 = 10;
+/// The same for the port at which brokers replicate.
+const REPLICA_DISTANCE: u16 = 20;
 
 const NODES: u16 = 3;
 
@@ -32,6 +35,7 @@ pub(super) fn java(peers: &Path, heap: &str, class: &str) -> Result<Command, Box
 pub(super) fn start(
     peers: &Path,
     parent: &Path,
+    site: &Site,
 ) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
     let mut processes = Processes::new(parent, "kafka")?;
     let ports = BASE_PORT..BASE_PORT + NODES;
@@ -41,15 +45,21 @@ pub(super) fn start(
     });
     let voters = voters.collect::<Vec<_>>().join(",");
     for (id, port) in (1..).zip(ports.clone()) {
-        let data = processes.directory.join(format!("node-{id}"));
+        let data = site
+            .dir(id - 1, &processes.directory)
+            .join(format!("node-{id}"));
         fs::create_dir(&data)?;
         let config = data.with_extension("properties");
+        let replica = port + REPLICA_DISTANCE;
+        let distant = site.distant(replica)?;
         let text = format!(
             "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={voters}\n\
-             listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{}\n\
-             advertised.listeners=PLAINTEXT://127.0.0.1:{port}\n\
-             controller.listener.names=CONTROLLER\ninter.broker.listener.name=PLAINTEXT\n\
-             listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n\
+             listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{},\
+             REPLICA://127.0.0.1:{replica}\n\
+             advertised.listeners=PLAINTEXT://127.0.0.1:{port},REPLICA://{distant}\n\
+             controller.listener.names=CONTROLLER\ninter.broker.listener.name=REPLICA\n\
+             listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
+             REPLICA:PLAINTEXT\n\
              log.dirs={}\nmin.insync.replicas=2\noffsets.topic.replication.factor=1\n",
             port + CONTROLLER_DISTANCE,
             data.display(),

@@ -42,6 +42,14 @@ fn config(servers: &[String]) -> ClientConfig {
     config
 }
 
+/// A record leaves at once. `acks` is `all` by default.
+fn without_linger(servers: &[String]) -> ClientConfig {
+    let mut config = config(servers);
+    config.set("linger.ms", "0");
+    config.set("socket.nagle.disable", "true");
+    config
+}
+
 /// Creates a topic with one partition on three nodes, once they are up. `flush_messages` is its
 /// `flush.messages`, if not the default.
 pub(super) fn create_topic(
@@ -78,9 +86,31 @@ pub(super) fn run(
     topic: &str,
     plan: &Plan,
 ) -> Result<Latencies, Box<dyn Error>> {
-    let mut config = config(servers);
+    let mut config = without_linger(servers);
     // Java's limit. Without one, each record leaves in a batch of its own as its predecessor ends.
     config.set("max.in.flight", "5");
+    closed_loop(&config, topic, plan)
+}
+
+/// The same with all of librdkafka's defaults.
+pub(crate) fn batched(
+    servers: &[String],
+    topic: &str,
+    plan: &Plan,
+) -> Result<Latencies, Box<dyn Error>> {
+    // The records that fill its queue at the start are not counted.
+    let plan = Plan {
+        warm_up: Duration::from_millis(500),
+        ..plan.clone()
+    };
+    closed_loop(&config(servers), topic, &plan)
+}
+
+fn closed_loop(
+    config: &ClientConfig,
+    topic: &str,
+    plan: &Plan,
+) -> Result<Latencies, Box<dyn Error>> {
     let mut load = Load::new(config, topic, plan.record_size)?;
     // Until then it looks for the servers and for the leader.
     load.send()?;
@@ -104,14 +134,14 @@ pub(super) fn run(
 
 /// A producer for a quorum, with these settings as KEY=VALUE.
 pub(crate) fn producer(servers: &[String], settings: &[String]) -> Result<Commit, Box<dyn Error>> {
-    let mut config = config(servers);
+    let mut config = without_linger(servers);
     for setting in settings {
         let (key, value) = setting
             .split_once('=')
             .ok_or("--client-set needs KEY=VALUE")?;
         config.set(key, value);
     }
-    let mut load = Load::new(config, TOPIC, 256)?;
+    let mut load = Load::new(&config, TOPIC, 256)?;
     Ok(Box::new(move || {
         load.send()?;
         load.delivered().map(drop)
@@ -127,15 +157,7 @@ struct Load<'a> {
 }
 
 impl<'a> Load<'a> {
-    fn new(
-        mut config: ClientConfig,
-        topic: &'a str,
-        record_size: usize,
-    ) -> Result<Self, KafkaError> {
-        // A record leaves at once; all else is as it comes, but for acks, which are all by default.
-        config
-            .set("linger.ms", "0")
-            .set("socket.nagle.disable", "true");
+    fn new(config: &ClientConfig, topic: &'a str, record_size: usize) -> Result<Self, KafkaError> {
         let (sender, delivered) = channel();
         let producer: ThreadedProducer<_> = config.create_with_context(Delivered(sender))?;
         Ok(Self {

@@ -4,6 +4,7 @@
 use crate::commit::{CONNECTIONS_MAX, Plan};
 use crate::latency::Latencies;
 use crate::processes::{Processes, brought};
+use crate::site::Site;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
 use std::error::Error;
@@ -31,21 +32,31 @@ pub(super) const LOG: Stream = Stream {
     config: r#"{"name":"log","subjects":["log"],"storage":"file","num_replicas":3}"#,
 };
 
-pub(super) fn start(peers: &Path, parent: &Path, stream: &Stream) -> Outcome<Processes> {
+pub(super) fn start(
+    peers: &Path,
+    parent: &Path,
+    site: &Site,
+    stream: &Stream,
+) -> Outcome<Processes> {
     let program = brought(peers, "nats-server")?;
     let mut processes = Processes::new(parent, "nats")?;
     let peer = |port| format!("127.0.0.1:{}", port + PEER_PORT_DISTANCE);
-    let routes = PORTS.map(|port| format!("nats://{}", peer(port)));
-    for port in PORTS {
-        let store = processes.directory.join(port.to_string());
+    let distant = PORTS
+        .iter()
+        .map(|port| site.distant(port + PEER_PORT_DISTANCE));
+    let distant = distant.collect::<Result<Vec<_>, _>>()?;
+    let routes = Vec::from_iter(distant.iter().map(|peer| format!("nats://{peer}")));
+    for (index, port) in PORTS.into_iter().enumerate() {
+        let store = site.dir(index, &processes.directory).join(port.to_string());
         let config = store.with_extension("conf");
         fs::write(
             &config,
             format!(
                 "server_name: \"{port}\"\nlisten: 127.0.0.1:{port}\n\
              jetstream {{ store_dir: {store:?}, sync_interval: always }}\n\
-             cluster {{ name: bench, listen: {:?}, routes: {routes:?} }}\n",
-                peer(port)
+             cluster {{ name: bench, listen: {:?}, advertise: \"{}\", routes: {routes:?} }}\n",
+                peer(port),
+                distant[index]
             ),
         )?;
         let mut command = Command::new(&program);

@@ -1,6 +1,6 @@
 //! The first page: Quorate beside other systems and the floor, for a reader who chooses a system.
 
-use super::{Figures, Part};
+use super::{Figures, Part, volumes};
 use crate::latency::median;
 use crate::report::origin::Origin;
 use crate::report::{Report, plot, table, words};
@@ -74,11 +74,8 @@ pub(super) fn write(
         text += &table::line(&[&[system.0.to_owned()], &cells[..]].concat());
     }
     let panels = DRAWN.map(|column| (COLUMNS[column], rows.map(|row| row[column - 1]).to_vec()));
-    plot::bars(
-        &report.beside("overview", "svg"),
-        &SYSTEMS.map(|system| system.0),
-        &panels,
-    )?;
+    let names = SYSTEMS.map(|system| system.0);
+    plot::bars(&report.beside("overview", "svg"), &names, &panels)?;
     let pairs = std::iter::zip(rounds("commit", "p50_us"), rounds(floor, "p50_us"));
     let way = figures
         .of(Part::Floor)
@@ -87,6 +84,8 @@ pub(super) fn write(
     Ok(format!(
         include_str!("overview.txt"),
         table = text,
+        volumes = volumes::modelled(report, names, figures.of(Part::Volumes))?,
+        batches = volumes::batches(names, figures.of(Part::Batches), figures.of(Part::Volumes)),
         ratio = median(pairs.map(|(commit, floor)| commit / floor).collect()).unwrap_or(f64::NAN),
         way = way.map_or("-", |row| words(row, "method")),
         origin = origin(origins)

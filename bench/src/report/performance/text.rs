@@ -1,6 +1,6 @@
 //! The page of the performance report.
 
-use super::{BASELINE_PULL, Figures, Part, Written, compared, costs};
+use super::{Figures, Part, Written, compared, costs};
 use crate::report::plot::{self, Words, distinct};
 use crate::report::{Report, number, table, words};
 use serde_json::Value;
@@ -36,13 +36,6 @@ const DISTURBED: &str = "
 
 One client. Turns with and without the other work alternate.\n\n";
 
-const PIPELINE: &str = "
-## Pipelined Fetch
-
-A relay delays all messages between the voters. The rate is half of the highest one. By default, the
-depth follows the round trip. Ratios compare p50 and p99 with the defaults. The baseline pull has
-`fetch.pipeline.depth=1`, and the control is a second quorum with the defaults.\n\n";
-
 const SETTINGS: &str = "
 ## Settings
 
@@ -60,7 +53,6 @@ pub(super) fn write(report: &Report<'_>, figures: &Figures) -> Result<String, Bo
     compared::write(out, report, figures)?;
     disturbed(out, figures.of(Part::Disturbed));
     timeline(out, report, figures.of(Part::Timeline))?;
-    pipeline(out, figures.of(Part::Pipeline));
     settings(out, figures.of(Part::Settings));
     flames(out, report)?;
     Ok(text)
@@ -168,47 +160,6 @@ fn timeline(out: &mut String, report: &Report<'_>, rows: &[Value]) -> Written {
     Ok(())
 }
 
-/// Ratios of both percentiles to the defaults.
-fn ratios(row: Option<&Value>) -> String {
-    let row = row.unwrap_or(&Value::Null);
-    let (p50, p99) = (number(row, "p50_ratio", 2), number(row, "p99_ratio", 2));
-    format!("{p50}, {p99}")
-}
-
-fn pipeline(out: &mut String, rows: &[Value]) {
-    if rows.is_empty() {
-        return;
-    }
-    out.push_str(PIPELINE);
-    *out += &table::header(&[
-        "delay one way",
-        "load",
-        "defaults: p50 us",
-        "p99 us",
-        "baseline pull",
-        "control",
-    ]);
-    for defaults in rows.iter().filter(|row| row["setting"] == "defaults") {
-        let load = match defaults["rate"].as_f64() {
-            Some(rate) => format!("{rate} commits/s"),
-            None => format!("{} in flight", defaults["clients"]),
-        };
-        let mut cells = vec![
-            format!("{} ms", defaults["delay_ms"].as_f64().unwrap_or_default()),
-            load,
-            number(defaults, "p50_us", 0),
-            number(defaults, "p99_us", 0),
-        ];
-        for setting in [BASELINE_PULL, "control"] {
-            let mut rows = rows.iter().filter(|row| row["setting"] == setting);
-            let keys = ["delay_ms", "rate", "clients"];
-            let row = rows.find(|row| keys.iter().all(|key| row[key] == defaults[key]));
-            cells.push(ratios(row));
-        }
-        *out += &table::line(&cells);
-    }
-}
-
 fn settings(out: &mut String, rows: &[Value]) {
     if rows.is_empty() {
         return;
@@ -225,7 +176,7 @@ fn settings(out: &mut String, rows: &[Value]) {
         let mut cells = vec![format!("`{}`", setting.as_str().unwrap_or_default())];
         cells.extend(loads.iter().map(|load| {
             let mut of_setting = rows.iter().filter(|row| row["setting"] == setting);
-            ratios(of_setting.find(|row| row["clients"] == *load))
+            table::ratios(of_setting.find(|row| row["clients"] == *load))
         }));
         *out += &table::line(&cells);
     }

@@ -141,6 +141,37 @@ impl Network {
         Ok(())
     }
 
+    /// A new port that leads to `target`, with `delay` in each direction. It serves any protocol.
+    ///
+    /// # Errors
+    /// No port is free.
+    #[doc(hidden)]
+    pub fn delayed_port(target: u16, delay: Duration) -> io::Result<u16> {
+        let network = Self::default();
+        network.set_way(
+            NOBODY,
+            NOBODY,
+            Way {
+                delay,
+                ..Way::default()
+            },
+        );
+        let connect = move |near: TcpStream| {
+            let far = TcpStream::connect(("127.0.0.1", target))?;
+            for (from, to) in [(near.try_clone()?, far.try_clone()?), (far, near)] {
+                to.set_nodelay(true)?;
+                let shared = Arc::clone(&network.0);
+                thread::spawn(move || shared.pass_on(from, to, [NOBODY; 2], None));
+            }
+            io::Result::Ok(())
+        };
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let port = listener.local_addr()?.port();
+        // A connection that fails is closed.
+        thread::spawn(move || listener.incoming().flatten().map(connect).for_each(drop));
+        Ok(port)
+    }
+
     /// How it is from now on from one voter to another.
     pub fn set_way(&self, from: NodeId, to: NodeId, way: Way) {
         self.0.state().ways.insert((from, to), way);

@@ -1,0 +1,116 @@
+//! The page about pipelined Fetch: latency by load and round trip, beside the baseline pull.
+
+use crate::report::plot::{self, Series, Words, distinct};
+use crate::report::{Report, number, table};
+use serde_json::Value;
+use std::error::Error;
+use std::fmt::Write as _;
+
+/// One Fetch at a time, as in Kafka.
+const BASELINE_PULL: &str = "fetch.pipeline.depth=1";
+const FIXED_DEPTH: &str = "fetch.pipeline.depth=4";
+
+/// Beside the defaults, each with its name on the page.
+const OTHERS: [(&str, &str); 3] = [
+    (BASELINE_PULL, "baseline pull"),
+    (FIXED_DEPTH, "depth 4"),
+    ("control", "control"),
+];
+
+pub(super) fn measure(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
+    let mut arguments = vec!["settings", "--clients", "1", "--load", "0.02,0.1,0.3,0.6"];
+    arguments.extend(["--delay-ms", report.either("0.1,0.5,2.5,10", "0.5")]);
+    arguments.extend(["--rounds", report.either("5", "1"), "--seconds", "0.4"]);
+    for (setting, _) in OTHERS {
+        arguments.extend(["--set", setting]);
+    }
+    report.measure(&arguments)
+}
+
+/// The rows of one round trip.
+struct Distance<'a>(Vec<&'a Value>);
+
+impl Distance<'_> {
+    fn of(&self, setting: &str) -> impl Iterator<Item = &Value> {
+        let rows = self.0.iter().copied();
+        rows.filter(move |row| row["setting"] == setting)
+    }
+
+    /// The lowest and the highest ratio of p50, at fixed rates or for one client.
+    fn range(&self, setting: &str, has_rate: bool) -> String {
+        let rows = (self.of(setting)).filter(|row| row["rate"].is_number() == has_rate);
+        let mut ratios: Vec<f64> = rows.filter_map(|row| row["p50_ratio"].as_f64()).collect();
+        ratios.sort_by(f64::total_cmp);
+        match ratios[..] {
+            [] => "-".to_owned(),
+            [only] => format!("{only:.2}"),
+            [lowest, .., highest] => format!("{lowest:.2} to {highest:.2}"),
+        }
+    }
+
+    fn lines(&self) -> Vec<Series> {
+        let mut lines = Vec::new();
+        for percentile in ["p50", "p99"] {
+            for (setting, name) in [("defaults", "defaults"), OTHERS[0]] {
+                let key = format!("{percentile}_us");
+                let point = |row: &Value| row["rate"].as_f64().zip(row[&key].as_f64());
+                let points = self.of(setting).filter_map(point).collect();
+                lines.push((format!("{name}, {percentile}"), points));
+            }
+        }
+        lines
+    }
+
+    fn table(&self) -> String {
+        let names = OTHERS.map(|(_, name)| name);
+        let mut text = table::header(&[["load", "defaults: p50 us", "p99 us"], names].concat());
+        for defaults in self.of("defaults") {
+            let load = match defaults["rate"].as_f64() {
+                Some(rate) => format!("{rate} commits/s"),
+                None => "one client".to_owned(),
+            };
+            let ratios = OTHERS.map(|(setting, _)| {
+                table::ratios(self.of(setting).find(|row| row["rate"] == defaults["rate"]))
+            });
+            let [p50, p99] = ["p50_us", "p99_us"].map(|key| number(defaults, key, 0));
+            text += &table::line(&[[load, p50, p99], ratios].concat());
+        }
+        text
+    }
+}
+
+/// Draws the plots and returns the page.
+pub(super) fn write(report: &Report<'_>, rows: &[Value]) -> Result<String, Box<dyn Error>> {
+    let mut summary = table::header(&["round trip", "one client", "under load", "control"]);
+    let mut sections = String::new();
+    let defaults = rows.iter().filter(|row| row["setting"] == "defaults");
+    for delay in distinct(defaults, "delay_ms") {
+        let distance = Distance(rows.iter().filter(|row| row["delay_ms"] == delay).collect());
+        let ms = 2.0 * delay.as_f64().unwrap_or_default();
+        summary += &table::line(&[
+            format!("{ms} ms"),
+            distance.range(BASELINE_PULL, false),
+            distance.range(BASELINE_PULL, true),
+            distance.range("control", true),
+        ]);
+        let picture = format!("pipeline-{ms}ms");
+        let words = Words {
+            caption: &format!("latency by load, with a round trip of {ms} ms"),
+            x: "commits per second",
+            y: "microseconds",
+        };
+        plot::lines(&report.beside(&picture, "svg"), &words, &distance.lines())?;
+        writeln!(
+            sections,
+            "## Round trip of {ms} ms\n\n![{}]({})\n\n{}",
+            words.caption,
+            report.name(&picture, "svg"),
+            distance.table()
+        )?;
+    }
+    Ok(format!(
+        include_str!("pipeline.txt"),
+        summary = summary,
+        sections = sections
+    ))
+}

@@ -1,0 +1,106 @@
+//! The tables of the first page about volumes, and about librdkafka's batches.
+
+use crate::report::{Report, number, plot, table};
+use serde_json::Value;
+use std::error::Error;
+
+/// Of the CSV files.
+pub(super) const COLUMNS: &[&str] = &[
+    "system",
+    "load",
+    "p50_us",
+    "p99_us",
+    "commits_per_s",
+    "mb_per_s",
+    "requests_per_commit",
+    "traffic",
+];
+
+/// The systems of the first page, as `quorate-bench volumes` names them.
+const KEYS: [&str; 6] = [
+    "floor",
+    "quorate",
+    "etcd",
+    "nats",
+    "kafka",
+    "kafka-unflushed",
+];
+
+/// The title of a column, its load, its figure, and its digits after the point.
+const SHOWN: [(&str, &str, &str, usize); 7] = [
+    ("one client: p50 us", "lone", "p50_us", 0),
+    ("p99 us", "lone", "p99_us", 0),
+    ("disk requests", "lone", "requests_per_commit", 1),
+    ("256 bytes: commits/s", "small", "commits_per_s", 0),
+    ("4 KB: MB/s", "large", "mb_per_s", 0),
+    ("p99 us", "large", "p99_us", 0),
+    ("traffic", "large", "traffic", 2),
+];
+
+/// The columns in the picture.
+const DRAWN: [usize; 3] = [0, 3, 4];
+
+fn measure(report: &Report<'_>, more: &[&str]) -> Result<Value, Box<dyn Error>> {
+    let peers = report.arguments.peers_dir.to_string_lossy();
+    let seconds = report.either("10", "1");
+    report.measure(
+        &[
+            &["volumes", "--peers-dir", &peers, "--seconds", seconds],
+            more,
+        ]
+        .concat(),
+    )
+}
+
+pub(super) fn measure_modelled(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
+    let loads = "--loads=lone,small,large,batched";
+    measure(report, &["--systems", &KEYS.join(","), loads])
+}
+
+/// On the one disk of this machine.
+pub(super) fn measure_batches(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
+    let dirs = format!("--volume={0},{0},{0}", report.arguments.dir.display());
+    let systems = "--systems=kafka,kafka-unflushed,quorate";
+    measure(
+        report,
+        &[systems, "--loads=batched", "--round-trip-us=0", &dirs],
+    )
+}
+
+fn row_of<'a>(rows: &'a [Value], system: &str, load: &str) -> &'a Value {
+    let is_it = |row: &&Value| row["system"] == system && row["load"] == load;
+    rows.iter().find(is_it).unwrap_or(&Value::Null)
+}
+
+/// Draws the picture and returns the table.
+pub(super) fn modelled(
+    report: &Report<'_>,
+    names: [&str; 6],
+    rows: &[Value],
+) -> Result<String, Box<dyn Error>> {
+    let mut text = table::header(&[&["system"], &SHOWN.map(|shown| shown.0)[..]].concat());
+    for (name, system) in names.iter().zip(KEYS) {
+        let cells =
+            SHOWN.map(|(_, load, key, digits)| number(row_of(rows, system, load), key, digits));
+        text += &table::line(&[&[(*name).to_owned()], &cells[..]].concat());
+    }
+    let panels = DRAWN.map(|column| {
+        let (title, load, key, _) = SHOWN[column];
+        let figures = KEYS.map(|system| row_of(rows, system, load)[key].as_f64());
+        (title, figures.to_vec())
+    });
+    plot::bars(&report.beside("volumes", "svg"), &names, &panels)?;
+    Ok(text)
+}
+
+pub(super) fn batches(names: [&str; 6], shared: &[Value], modelled: &[Value]) -> String {
+    let mut text = table::header(&["records/s", "one disk", "modelled volumes"]);
+    for (name, system) in names.iter().zip(KEYS) {
+        let rows = [shared, modelled].map(|rows| row_of(rows, system, "batched"));
+        if !rows.iter().all(|row| row.is_null()) {
+            let [shared, modelled] = rows.map(|row| number(row, "commits_per_s", 0));
+            text += &table::line(&[*name, &shared, &modelled]);
+        }
+    }
+    text
+}
