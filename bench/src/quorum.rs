@@ -135,10 +135,10 @@ impl Quorum {
             .observers(setup.observers + u16::from(setup.has_newcomer))
             .directory(&directory)
             .setting(setup.settings.join("\n"));
-        voters = voters.flush_method(match setup.volumes {
-            [] => flush_method(setup.parent)?,
-            _ => "auto",
-        });
+        voters = match setup.volumes.first() {
+            None => voters.flush_method(flush_method(setup.parent)?),
+            Some(volume) => voters.flush_method(&best_flush_method(volume)?),
+        };
         for (id, volume) in (1..).zip(setup.volumes) {
             voters = voters.data_dir(id, volume);
         }
@@ -466,16 +466,18 @@ pub(crate) fn flush_method(dir: &Path) -> Result<&'static str, Box<dyn Error>> {
     }
     let method = match env::var(FLUSH_METHOD) {
         Ok(method) => method,
-        Err(_) => {
-            // Another process may try them out beside this one.
-            let scratch = dir.join(format!("quorate-bench-{}-probe", std::process::id()));
-            fs::create_dir_all(&scratch)?;
-            let found = probe(&scratch, Engine::Uring, MEASURED);
-            let _ = fs::remove_dir_all(&scratch);
-            found?.method
-        }
+        Err(_) => best_flush_method(dir)?,
     };
     Ok(CHOSEN.get_or_init(|| method))
+}
+
+fn best_flush_method(dir: &Path) -> Result<String, Box<dyn Error>> {
+    // Another process may try them out beside this one.
+    let scratch = dir.join(format!("quorate-bench-{}-probe", std::process::id()));
+    fs::create_dir_all(&scratch)?;
+    let found = probe(&scratch, Engine::Uring, MEASURED);
+    let _ = fs::remove_dir_all(&scratch);
+    Ok(found?.method)
 }
 
 impl Drop for Quorum {
