@@ -23,6 +23,10 @@ pub(crate) const SNAPSHOT_ROOM_NAME: &str = "snapshot.reserve.tmp";
 /// systems that never write in place (btrfs) need several times as much for a moment.
 pub(crate) const RESERVE_BYTES: usize = 64 * 1024;
 
+/// The reserve also keeps blocks after its end, up to this size. XFS creates no file unless a few
+/// hundred KiB are free.
+const ALLOCATED_BYTES: u64 = 1 << 20;
+
 /// Held by whoever needs the room of the reserve, or all that there is: threads that write votes
 /// and segments side by side would take it from each other.
 static ROOM: DirMutex = DirMutex::new();
@@ -90,15 +94,25 @@ pub(crate) fn overwrite_file<D: Disk>(
 /// there is room for.
 pub(crate) fn make<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
     let path = dir.join(RESERVE_NAME);
-    if found(disk.file_bytes(&path))? == Some(RESERVE_BYTES as u64) {
-        return Ok(());
+    if found(disk.file_bytes(&path))? != Some(RESERVE_BYTES as u64) {
+        write_largest(disk, &path)?;
     }
-    let made = write(disk, &path, RESERVE_BYTES);
+    let file = disk.open(&path, OpenMode::Update)?;
+    // In steps, so that it gets as much as there is.
+    let sizes = (0..=ALLOCATED_BYTES).step_by(2 * RESERVE_BYTES);
+    match sizes.skip(1).try_for_each(|bytes| file.reserve_room(bytes)) {
+        Err(error) if is_no_room(&error) => Ok(()),
+        allocated => allocated,
+    }
+}
+
+fn write_largest<D: Disk>(disk: &D, path: &Path) -> io::Result<()> {
+    let made = write(disk, path, RESERVE_BYTES);
     let mut bytes = RESERVE_BYTES;
     let mut smaller = made.as_ref().is_err_and(is_no_room);
     while smaller && bytes > BLOCK_BYTES {
         bytes /= 2;
-        smaller = write(disk, &path, bytes).is_err();
+        smaller = write(disk, path, bytes).is_err();
     }
     made
 }

@@ -103,11 +103,11 @@ impl DerivedState {
         self.group_bytes.from(start)
     }
 
-    /// A copy of all other parts. They share their memory until they change.
-    pub(crate) fn without_producers(&self) -> Self {
+    /// A copy without producers and offsets of groups. It shares its memory until a part changes.
+    pub(crate) fn rest(&self) -> Self {
         Self {
             producers: Producers::new(self.producers.limits(), Offset(0)),
-            group_offsets: self.group_offsets.clone(),
+            group_offsets: GroupOffsets::default(),
             group_members: self.group_members.clone(),
             group_bytes: self.group_bytes.clone(),
             refusals: self.refusals.clone(),
@@ -116,14 +116,13 @@ impl DerivedState {
         }
     }
 
-    /// About the memory of those parts that have changed since `earlier`, in bytes.
+    /// About the memory of [`Self::rest`] that `earlier` does not share, in bytes.
     pub(crate) fn memory_beside(&self, earlier: &Self) -> usize {
         /// The smallest map.
         const MAP_BYTES: usize = 1024;
         let of_map = |has_changed: bool, bytes| usize::from(has_changed) * (MAP_BYTES + bytes);
-        let (offsets, members) = (&self.group_offsets, &self.group_members);
-        of_map(*offsets != earlier.group_offsets, 4 * offsets.bytes())
-            + of_map(*members != earlier.group_members, members.bytes())
+        let members = &self.group_members;
+        of_map(*members != earlier.group_members, members.bytes())
             + of_map(
                 self.refusals != earlier.refusals,
                 128 * self.refusals.count(),

@@ -7,13 +7,16 @@
 use crate::log::derived::DerivedState;
 use crate::log::producers::ProducerChanges;
 use crate::log::voter_sets::{LoggedSet, voters_in};
-use quorate_format::{BatchHeader, is_state_check};
+use quorate_format::{BatchHeader, CommittedOffset, group_offset_in, is_state_check};
 use quorate_raft::{Offset, OffsetAndEpoch};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// For all points.
-const MEMORY_BYTES_MAX: usize = 8 << 20;
+const MEMORY_BYTES_MAX: usize = 32 << 20;
+
+/// Each plan of a snapshot copies the list of the points.
+const POINTS_MAX: usize = 32 * 1024;
 
 /// The log after a point is at least so many times its memory. This bounds the time for copies.
 const LOG_PER_MEMORY: usize = 16;
@@ -31,7 +34,9 @@ pub(crate) struct Point {
     pub timed_from: Offset,
     /// Since the point before.
     pub producers: ProducerChanges,
-    /// The state without its producers.
+    /// The groups whose offsets have changed since then. `None`: it is deleted.
+    pub group_offsets: Box<[(String, Option<CommittedOffset>)]>,
+    /// The other parts of the state.
     pub rest: DerivedState,
     /// The memory of `rest` that the point before does not share.
     rest_bytes: usize,
@@ -41,12 +46,18 @@ pub(crate) struct Point {
 
 impl Point {
     fn memory_bytes(&self) -> usize {
-        size_of::<Self>() + self.producers.memory_bytes() + self.rest_bytes
+        let groups = self.group_offsets.iter().map(|entry @ (group, offset)| {
+            size_of_val(entry) + group.len() + offset.as_ref().map_or(0, |one| one.metadata.len())
+        });
+        size_of::<Self>() + self.producers.memory_bytes() + groups.sum::<usize>() + self.rest_bytes
     }
 
     /// This point, if the one before it is removed.
     fn after(&self, earlier: &Self) -> Self {
+        let mut group_offsets: BTreeMap<_, _> = earlier.group_offsets.iter().cloned().collect();
+        group_offsets.extend(self.group_offsets.iter().cloned());
         Self {
+            group_offsets: group_offsets.into_iter().collect(),
             producers: self.producers.after(&earlier.producers),
             rest: self.rest.clone(),
             rest_bytes: self.rest_bytes.max(earlier.rest_bytes),
@@ -65,6 +76,8 @@ pub struct Outline {
     end: Offset,
     points: VecDeque<Arc<Point>>,
     voter_sets: Vec<LoggedSet>,
+    /// Their offsets may have changed since the last point.
+    changed_groups: BTreeSet<String>,
     timed_from: Offset,
     /// Bytes of log between two points, at least.
     interval: usize,
@@ -87,6 +100,7 @@ impl Outline {
             end: start,
             points: VecDeque::new(),
             voter_sets: Vec::new(),
+            changed_groups: BTreeSet::new(),
             timed_from: start,
             interval,
             open_bytes: 0,
@@ -111,6 +125,8 @@ impl Outline {
         }
         if header.is_control() {
             self.voter_sets.extend(voters_in(batch));
+            let group = group_offset_in(batch).map(|(group, _)| group);
+            self.changed_groups.extend(group);
         }
         // A state machine saves itself after a check.
         if self.open_bytes >= self.due_bytes || header.is_control() && is_state_check(batch) {
@@ -129,7 +145,9 @@ impl Outline {
             return self.restart(end);
         }
         while self.points.back().is_some_and(|last| last.end.offset > end) {
-            self.remove(self.points.len() - 1);
+            let last = self.remove(self.points.len() - 1);
+            let groups = last.group_offsets.iter().map(|(group, _)| group.clone());
+            self.changed_groups.extend(groups);
         }
         self.voter_sets.retain(|set| set.offset < end);
         (self.end, self.timed_from) = (end, self.timed_from.min(end));
@@ -162,19 +180,25 @@ impl Outline {
     fn add_point(&mut self, header: &BatchHeader, state: &DerivedState) {
         let last = self.points.back();
         let from = last.map_or(self.start, |last| last.end.offset);
+        let groups = std::mem::take(&mut self.changed_groups).into_iter();
+        let group_offsets = groups.map(|group| {
+            let offset = state.group_offsets.get(&group).cloned();
+            (group, offset)
+        });
         let point = Point {
             end: OffsetAndEpoch::new(self.end, header.epoch),
             timestamp: header.max_timestamp,
             timed_from: self.timed_from,
             producers: state.producers.changes_from(from),
-            rest: state.without_producers(),
+            group_offsets: group_offsets.collect(),
+            rest: state.rest(),
             rest_bytes: last.map_or(0, |last| state.memory_beside(&last.rest)),
             log_bytes: std::mem::take(&mut self.open_bytes),
         };
         let copied = point.memory_bytes() - size_of::<Point>();
         self.due_bytes = self.interval.max(copied * LOG_PER_MEMORY);
         self.insert(self.points.len(), point);
-        while self.memory_bytes > MEMORY_BYTES_MAX {
+        while self.memory_bytes > MEMORY_BYTES_MAX || self.points.len() > POINTS_MAX {
             match self.points.len() > POINTS_MIN {
                 true => self.thin(),
                 false => self.restart(self.end),
@@ -244,7 +268,10 @@ mod tests {
             outline.follow(&header(offset), &[], &live);
         }
         let memory: usize = outline.points().map(Point::memory_bytes).sum();
-        assert!(memory <= MEMORY_BYTES_MAX, "{memory} bytes");
+        assert_eq!(
+            (memory, outline.points.len()),
+            (outline.memory_bytes, POINTS_MAX)
+        );
         let mut from = 0;
         for point in outline.points() {
             let end = point.end.offset.0;

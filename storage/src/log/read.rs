@@ -64,7 +64,7 @@ pub enum Reader {
     /// A replica that catches up, or loads a snapshot.
     Replica,
     Scrub,
-    /// The next snapshot. It may need the records twice, so it uses the page cache.
+    /// The next snapshot.
     Snapshot,
 }
 
@@ -162,11 +162,12 @@ impl ReadPlan {
         go_on: &mut impl FnMut(usize) -> bool,
     ) -> Result<Offset, ReadError> {
         let is_large = self.max_bytes >= LARGE_READ_BYTES;
-        let is_repeated =
-            self.reader == Reader::Snapshot || state.history.has(self.base, self.from);
+        // Work that must keep up with the log reads ahead, which needs the page cache.
+        let is_cached = matches!(self.reader, Reader::Snapshot | Reader::Replica)
+            || state.history.has(self.base, self.from);
         let mode = if self.is_last {
             OpenMode::Direct
-        } else if is_large && !is_repeated {
+        } else if is_large && !is_cached {
             OpenMode::ReadDirect
         } else {
             OpenMode::Read

@@ -115,7 +115,8 @@ fn group_offset(rng: &mut Rng) -> Vec<u8> {
         time_ms: 5,
         metadata: String::new(),
     };
-    group_offset_batch(&rng.below(4).to_string(), Some(&offset), 5)
+    let offset = rng.chance(80).then_some(&offset);
+    group_offset_batch(&rng.below(300).to_string(), offset, 5)
 }
 
 fn voters(rng: &mut Rng) -> Vec<u8> {
@@ -146,7 +147,7 @@ fn retention_reads_only_from_the_last_point_of_the_outline_also_after_truncation
         let plan = log.plan(before.as_ref(), Cleanup::Delete, -1);
         let made = log.make(plan.with_expired_end(end));
         // Of about 120,000 bytes. Offsets of groups move the points apart.
-        assert!(made.log_bytes < 50_000, "{} bytes", made.log_bytes);
+        assert!(made.log_bytes < 25_000, "{} bytes", made.log_bytes);
         before = made.info;
     }
 }

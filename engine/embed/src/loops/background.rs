@@ -9,7 +9,8 @@
 //! | scans | does the large reads of consumers, while a CPU is idle |
 //! | checks | decompresses and checks batches of clients |
 //! | snapshots | makes snapshots |
-//! | repairs | scrubs the log, and repairs damaged segments |
+//! | scrub | reads the log and the snapshot to find damage |
+//! | repairs | repairs damaged segments |
 //! | downloads | stores snapshots that the leader sends, removes old ones, and searches by time |
 //! | names | starts a thread for each look-up of a host name |
 //! | watch | checks every few seconds the log directory and the free space of its disk |
@@ -260,38 +261,45 @@ impl Background {
     }
 
     pub(crate) fn read(&self, id: ReadId, plan: ReadPlan) {
-        if plan.may_wait() {
-            return self.scans.read(id, plan, Arc::clone(&self.results));
+        match plan.reader() {
+            Reader::Replica => self.read_for_replica(id, move |disk, worker| {
+                plan.run_with(disk, &mut worker.reads, &mut |_| true)
+            }),
+            Reader::Scrub => self.scrub(id, move || plan.run(&FileDisk)),
+            _ => self.scans.read(id, plan, Arc::clone(&self.results)),
         }
-        self.run_read(id, plan.reader(), move |worker| {
-            plan.run_with(&FileDisk, &mut worker.reads, &mut |_| true)
-        });
     }
 
     pub(crate) fn read_snapshot(&self, id: ReadId, read: SnapshotRead) {
-        self.run_read(id, read.reader(), move |_| read.run(&FileDisk));
+        match read.reader() {
+            Reader::Replica => self.read_for_replica(id, move |disk, _| read.run(disk)),
+            Reader::Scrub => self.scrub(id, move || read.run(&FileDisk)),
+            _ => self.run(Thread::Reads, move |_| Done::Read {
+                id,
+                result: read.run(&FileDisk),
+            }),
+        }
     }
 
-    fn run_read(
+    fn scrub(&self, id: ReadId, read: impl FnOnce() -> Result<Bytes, ReadError> + Send + 'static) {
+        let budget = Arc::clone(&self.shared.budget);
+        self.run(Thread::Scrub, move |worker| Done::Read {
+            id,
+            result: worker.scrub.run(&budget, read),
+        });
+    }
+
+    fn read_for_replica(
         &self,
         id: ReadId,
-        reader: Reader,
-        read: impl FnOnce(&mut Worker) -> Result<Bytes, ReadError> + Send + 'static,
+        read: impl FnOnce(&SlicedDisk, &mut Worker) -> Result<Bytes, ReadError> + Send + 'static,
     ) {
-        let (thread, share) = match reader {
-            Reader::Replica => (Thread::CatchUp, Arc::clone(&self.shared.catch_up)),
-            Reader::Scrub => (Thread::Repairs, Share::new(&self.shared.budget, 0)),
-            Reader::Node | Reader::Consumer | Reader::Snapshot => {
-                return self.run(Thread::Reads, move |worker| Done::Read {
-                    id,
-                    result: read(worker),
-                });
-            }
-        };
+        let share = Arc::clone(&self.shared.catch_up);
         let deadline = share.deadline();
-        self.run(thread, move |worker| {
+        self.run(Thread::CatchUp, move |worker| {
+            share.resume();
             let _step = share.next_step(deadline);
-            let result = read(worker);
+            let result = read(&SlicedDisk(Arc::clone(&share)), worker);
             share.advance(result.as_ref().map_or(0, Bytes::len) as u64);
             Done::Read { id, result }
         });

@@ -8,6 +8,7 @@
 //! Work that must keep up with the log does not pause while it is behind (`share.rs`).
 
 pub(crate) mod delays;
+pub(crate) mod scrub;
 pub(crate) mod share;
 pub(crate) mod sliced_disk;
 pub(crate) mod zeros;

@@ -149,6 +149,28 @@ pub fn a_full_xfs_refuses_until_there_is_room() -> TestResult {
     refuses_until_there_is_room(Kind::Xfs)
 }
 
+/// XFS needs much more room for a new file than the file takes.
+pub fn voters_on_full_xfs_elect_a_leader() -> TestResult {
+    let mut nodes = match OnDisks::format(3, Kind::Xfs) {
+        Ok(nodes) => nodes,
+        Err(why) => return skip(&why),
+    };
+    let voters = &mut nodes.voters;
+    voters.start_all()?;
+    voters.append("kept\n")?;
+    for (id, disk) in (1..).zip(&nodes.disks) {
+        voters.wait_until_caught_up(id)?;
+        let spare = voters.log_dir(id).join("segment.spare");
+        wait_for("the next segment", s(20), || spare.exists().then_some(()));
+        disk.fill(0);
+    }
+    let leader = voters.leader()?;
+    voters.kill(leader.leader_id)?;
+    voters.leader_after(leader.leader_epoch)?;
+    assert_eq!(read_all(&voters.bootstrap()).len(), 1);
+    Ok(())
+}
+
 pub fn a_full_btrfs_refuses_until_there_is_room() -> TestResult {
     refuses_until_there_is_room(Kind::Btrfs)
 }

@@ -51,6 +51,7 @@ fn main() -> ExitCode {
         dev_file_systems::dev_runs_in_the_layer_of_a_container,
         dev_file_systems::dev_switches_copy_on_write_off_on_btrfs,
         full_disk::a_full_ext4_refuses_until_there_is_room,
+        full_disk::voters_on_full_xfs_elect_a_leader,
         full_disk::a_full_xfs_refuses_until_there_is_room,
         full_disk::a_full_btrfs_refuses_until_there_is_room,
         full_disk::a_file_system_that_becomes_read_only_stops_the_node,

@@ -14,7 +14,7 @@ use quorate_raft::{
 use quorate_storage::{Download, DownloadError, LogCommand, ReadError, SnapshotRead};
 
 /// A replica that has loaded a snapshot goes on from its end within this time.
-const LOADED_MS: u64 = 1_000;
+const LOADED_MS: u64 = 3_000;
 
 /// The snapshot that this replica sends, and the one that it loads.
 #[derive(Debug, Default)]

@@ -24,8 +24,8 @@ const ASK_LEADER_MS: u64 = 60_000;
 /// A replica that asked for something so long ago is not there any more.
 pub(super) const PRESENT_MS: u64 = 10_000;
 
-/// The log may be so many times as large as it is when a snapshot is due, for replicas that read
-/// it.
+/// For replicas that read it, the log may be so many times as large as the snapshot and the log
+/// between two snapshots. With less, a replica on a slow disk loads one snapshot after the other.
 const HELD_MAX: u64 = 2;
 
 /// How much of the log is kept, and what there is of snapshots.
@@ -357,7 +357,7 @@ impl Replica {
             return;
         }
         let (start, end) = (self.index.log_start(), newest.id.offset);
-        let held_bytes = HELD_MAX * self.snapshots.interval();
+        let held_bytes = HELD_MAX * (newest.bytes + self.snapshots.interval());
         let mut limit = match self.index.bytes() > held_bytes || self.is_space_scarce() {
             true => end,
             false => end.min(self.read_from(now, start)),

@@ -5,7 +5,7 @@ use crate::disk::Disk;
 use crate::log::events::LogEvent;
 use crate::log::job::Kind;
 use crate::log::shorten::{NextSegment, Replace, Trim};
-use crate::log::spare::{Spare, SpareInProgress};
+use crate::log::spare::{STEP_BYTES_MAX, Spare, SpareInProgress};
 use crate::segment::Layout;
 use quorate_raft::{Generation, OffsetAndEpoch};
 use std::mem;
@@ -65,7 +65,11 @@ impl<D: Disk> LogWriter<D> {
         let next = SpareState::Preparing(SpareInProgress::new(layout, self.identity));
         let spare = match mem::replace(&mut self.spare, next) {
             SpareState::Ready(spare) => NextSegment::Ready(spare),
-            SpareState::Preparing(spare) => NextSegment::InProgress(spare),
+            SpareState::Preparing(mut spare) => {
+                // The leader keeps the records after its snapshot only for a moment.
+                spare.skips_zeros = spare.bytes_left() > STEP_BYTES_MAX;
+                NextSegment::InProgress(spare)
+            }
             SpareState::InFlight => unreachable!("nothing is prepared"),
         };
         let replace = Replace {

@@ -51,6 +51,9 @@ impl Summary {
         let mut last = None;
         for point in ahead.take_while(may_pass) {
             self.state.producers.apply(&point.producers);
+            for (group, offset) in &point.group_offsets {
+                self.state.group_offsets.set(group.clone(), offset.clone());
+            }
             last = Some(point);
         }
         let Some(last) = last else {
@@ -61,6 +64,7 @@ impl Summary {
         }
         let before = std::mem::replace(&mut self.state, last.rest.clone());
         self.state.producers = before.producers;
+        self.state.group_offsets = before.group_offsets;
         for set in outline.voter_sets() {
             if (from..last.end.offset).contains(&set.offset) {
                 self.take_voters(set.voters.clone());

@@ -2,6 +2,7 @@
 
 use super::{BackgroundCounts, Done, Mailbox};
 use crate::crew;
+use crate::loops::disk_budget::scrub::ScrubRest;
 use quorate_format::Decompressor;
 use quorate_ring::give_way_to_loops;
 use quorate_storage::ReadState;
@@ -25,11 +26,12 @@ pub(super) const RESULTS_MAX: usize = 4 * STEPS_MAX;
 const SPARE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The name of each thread, and whether it gives way to the loops.
-const THREADS: [(&str, bool); 9] = [
+const THREADS: [(&str, bool); 10] = [
     ("votes", false),
     ("files", false),
     ("reads", true),
     ("catch-up", true),
+    ("scrub", true),
     ("snapshots", true),
     ("repairs", true),
     ("downloads", true),
@@ -44,6 +46,7 @@ pub(crate) enum Thread {
     Files,
     Reads,
     CatchUp,
+    Scrub,
     Snapshots,
     Repairs,
     Downloads,
@@ -58,6 +61,7 @@ pub(crate) enum Thread {
 pub(crate) struct Worker {
     pub decompressor: Decompressor,
     pub reads: ReadState,
+    pub scrub: ScrubRest,
 }
 
 /// A step, whose result goes to a loop.
@@ -79,7 +83,7 @@ impl Counted {
     fn gauge(&self) -> &AtomicI64 {
         match self.0 {
             Thread::Votes | Thread::Files | Thread::Spare => &self.1.files,
-            Thread::Reads | Thread::CatchUp => &self.1.reads,
+            Thread::Reads | Thread::CatchUp | Thread::Scrub => &self.1.reads,
             Thread::Snapshots | Thread::Repairs | Thread::Downloads => &self.1.snapshots,
             Thread::Checks => &self.1.checks,
             Thread::Names => &self.1.names,

@@ -12,6 +12,9 @@ const FAR_BEHIND_BYTES: i64 = 8 << 20;
 /// Work counts as at most so far ahead or behind.
 const DISTANCE_BYTES_MAX: i64 = 2 * FAR_BEHIND_BYTES;
 
+/// Work without a step for this long had nothing to do.
+const IDLE_MS: u64 = 1_000;
+
 /// Between two checks during a pause.
 const CHECK: Duration = Duration::from_millis(5);
 
@@ -23,6 +26,7 @@ pub(crate) struct Share {
     per_log_byte: u64,
     seen_log_bytes: AtomicU64,
     behind_bytes: AtomicI64,
+    resumed_ns: AtomicU64,
 }
 
 impl Share {
@@ -32,6 +36,7 @@ impl Share {
             per_log_byte,
             seen_log_bytes: budget.log_bytes.load(Relaxed).into(),
             behind_bytes: AtomicI64::new(0),
+            resumed_ns: AtomicU64::new(0),
         })
     }
 
@@ -47,8 +52,18 @@ impl Share {
         behind
     }
 
-    pub(super) fn is_far_behind(&self) -> bool {
-        self.advance(0) >= FAR_BEHIND_BYTES
+    /// The bytes that it may have in flight beside one short request.
+    pub(super) fn extra_bytes(&self) -> u64 {
+        u64::try_from(self.advance(0) - FAR_BEHIND_BYTES).unwrap_or(0)
+    }
+
+    /// Work that comes and goes owes nothing for the time in which it had nothing to do.
+    pub(crate) fn resume(&self) {
+        let now = self.budget.clock.instant();
+        if now.ms_since(Instant(self.resumed_ns.swap(now.0, Relaxed))) > IDLE_MS {
+            self.advance(0);
+            self.behind_bytes.store(0, Relaxed);
+        }
     }
 
     /// A step that is asked for now begins at this time at the latest.
@@ -57,6 +72,7 @@ impl Share {
     }
 
     /// Waits for the next step, and begins it.
+    #[allow(clippy::disallowed_methods)] // on a background thread
     pub(crate) fn next_step(&self, deadline: Instant) -> Step<'_> {
         while let Some(pause) = self.pause_at(self.budget.clock.instant(), deadline) {
             std::thread::sleep(pause.min(CHECK));
@@ -77,18 +93,18 @@ mod tests {
     #[test]
     fn work_pauses_only_while_it_keeps_up_with_the_log() {
         let budget = Arc::new(DiskBudget::default());
-        let (snapshot, scrub) = (Share::new(&budget, 2), Share::new(&budget, 0));
+        let (snapshot, download) = (Share::new(&budget, 2), Share::new(&budget, 0));
         let (now, deadline) = (Instant(0), Instant(1));
-        let pauses = || [&snapshot, &scrub].map(|one| one.pause_at(now, deadline).is_some());
+        let pauses = || [&snapshot, &download].map(|one| one.pause_at(now, deadline).is_some());
         assert_eq!(pauses(), [false, false]);
         budget.charge(now, 1_000_000);
         assert_eq!(pauses(), [true, true]);
         budget.log_bytes.store(5 << 20, Relaxed);
-        assert!(snapshot.is_far_behind());
+        assert_eq!(snapshot.extra_bytes(), 2 << 20);
         snapshot.advance(9 << 20);
-        assert_eq!((pauses(), snapshot.is_far_behind()), ([false, true], false));
+        assert_eq!((pauses(), snapshot.extra_bytes()), ([false, true], 0));
         snapshot.advance(1 << 20);
         assert_eq!(pauses(), [true, true]);
-        assert_eq!(scrub.pause_at(deadline, deadline), None);
+        assert_eq!(download.pause_at(deadline, deadline), None);
     }
 }

@@ -1,5 +1,5 @@
-//! The disk as snapshots use it: one short request at a time, so that no commit waits behind a long
-//! one.
+//! The disk for snapshots and lagging replicas: one short request at a time, so that no commit
+//! waits behind a long one.
 //!
 //! A busy disk serves its users by the bytes that they have in flight. So work that is far behind
 //! the log reads ahead, and leaves its writes to the next fsync.
@@ -16,9 +16,6 @@ use std::sync::Arc;
 /// Cloud volumes count up to this much as one request.
 const SLICE_BYTES: usize = 256 << 10;
 
-/// Several times the largest usual group.
-const READ_AHEAD_BYTES: u64 = 8 << 20;
-
 #[derive(Clone)]
 pub(crate) struct SlicedDisk(pub Arc<Share>);
 
@@ -33,8 +30,11 @@ impl Disk for SlicedDisk {
     type File = SlicedFile;
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SlicedFile> {
+        let file = FileDisk.open(path, mode)?;
+        // The kernel would read several megabytes ahead at once.
+        let _ = fadvise(file.fd(), 0, None, Advice::Random);
         Ok(SlicedFile {
-            file: FileDisk.open(path, mode)?,
+            file,
             share: (!mode.is_direct()).then(|| Arc::clone(&self.0)),
         })
     }
@@ -64,20 +64,26 @@ impl Disk for SlicedDisk {
     }
 }
 
+impl SlicedFile {
+    fn extra_bytes(&self) -> u64 {
+        self.share.as_deref().map_or(0, Share::extra_bytes)
+    }
+}
+
 impl DiskFile for SlicedFile {
     fn read_at(&self, buf: &mut [u8], pos: u64) -> io::Result<usize> {
-        if self.share.as_deref().is_some_and(Share::is_far_behind) {
-            // The kernel shortens a longer hint.
-            for start in (pos..pos + READ_AHEAD_BYTES).step_by(SLICE_BYTES) {
-                let bytes = NonZero::new(SLICE_BYTES as u64);
-                let _ = fadvise(self.file.fd(), start, bytes, Advice::WillNeed);
-            }
+        // Each file begins gently, because the disk may not be the reason for the lag.
+        let ahead = self.extra_bytes().min(4 * pos);
+        // The kernel shortens a longer hint.
+        for start in (pos..pos + ahead).step_by(SLICE_BYTES) {
+            let bytes = NonZero::new(SLICE_BYTES as u64);
+            let _ = fadvise(self.file.fd(), start, bytes, Advice::WillNeed);
         }
         self.file.read_at(buf, pos)
     }
 
     fn write_at(&self, buf: &[u8], pos: u64) -> io::Result<usize> {
-        if self.share.as_deref().is_none_or(Share::is_far_behind) {
+        if self.share.is_none() || self.extra_bytes() > 0 {
             return self.file.write_at(buf, pos);
         }
         // Up to the end of a slice, so that no page is written twice.

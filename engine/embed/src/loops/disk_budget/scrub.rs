@@ -1,0 +1,59 @@
+//! The scrub's share of the disk. Nothing waits for the scrub, so it yields more than other work.
+
+use super::DiskBudget;
+use crate::crew;
+use quorate_raft::Instant;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+/// Beside appends, the scrub reads for one part in so many of the time.
+const TIME_PER_READING: u64 = 20;
+
+/// A stall of the disk must not stop the scrub for long.
+const REST_MAX_MS: u64 = 5_000;
+
+/// Between two checks whether the node stops.
+const CHECK: Duration = Duration::from_millis(20);
+
+#[derive(Debug, Default)]
+pub(crate) struct ScrubRest {
+    until: Instant,
+}
+
+impl ScrubRest {
+    /// Runs `read` once the rest after the last one is over.
+    #[allow(clippy::disallowed_methods)] // on the scrub's own thread
+    pub(crate) fn run<T>(&mut self, budget: &DiskBudget, read: impl FnOnce() -> T) -> T {
+        while budget.clock.instant() < self.until && !crew::is_over() {
+            std::thread::sleep(CHECK);
+        }
+        std::thread::sleep(budget.pause());
+        let _step = budget.others.begin();
+        let (start, log_bytes) = (budget.clock.instant(), budget.log_bytes.load(Relaxed));
+        let result = read();
+        if budget.log_bytes.load(Relaxed) > log_bytes {
+            let read_ms = budget.clock.instant().ms_since(start);
+            self.until = start.plus_ms((read_ms * TIME_PER_READING).min(REST_MAX_MS));
+        }
+        result
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::disallowed_methods)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scrub_rests_only_after_a_read_beside_appends() {
+        let (budget, mut rest) = (DiskBudget::default(), ScrubRest::default());
+        let read_beside = |appended| {
+            budget.log_bytes.fetch_add(appended, Relaxed);
+            std::thread::sleep(Duration::from_millis(5));
+        };
+        rest.run(&budget, || read_beside(0));
+        assert_eq!(rest.until, Instant(0));
+        rest.run(&budget, || read_beside(1));
+        assert!(rest.run(&budget, || budget.clock.instant()) >= Instant(0).plus_ms(100));
+    }
+}
