@@ -27,7 +27,10 @@ fn newcomer() -> Replica {
 
 /// Node 1, for which 2 and 3 have voted. Only its own log names the voters.
 fn first_leader() -> Replica {
-    let mut leader = newcomer();
+    elect(newcomer())
+}
+
+fn elect(mut leader: Replica) -> Replica {
     let empty = leader.raft.stamp();
     for id in [2, 3] {
         leader.raft.on_introduced(leader.now, id, &process(key(id)));
@@ -70,6 +73,21 @@ fn nothing_is_committed_until_each_voter_has_the_first_records() {
     fetch(&mut leader, key(3), at(end.0, 1));
     assert_eq!(leader.raft.high_watermark(), Some(end));
     assert_eq!(leader.raft.awaited_voters(leader.now), []);
+}
+
+/// After a crash it would have no records, and its vote would make no majority.
+#[test]
+fn nothing_is_committed_until_the_leader_has_flushed_the_first_records_too() {
+    let mut stalled = newcomer();
+    stalled.is_stalled = true;
+    let mut leader = elect(stalled);
+    let end = leader.raft.log_end_offset();
+    for id in [2, 3] {
+        fetch(&mut leader, key(id), at(end.0, 1));
+    }
+    assert_eq!(leader.raft.high_watermark(), None);
+    leader.act(|raft, now, out| raft.on_flushed(now, raft.generation(), end, out));
+    assert_eq!(leader.raft.high_watermark(), Some(end));
 }
 
 #[test]

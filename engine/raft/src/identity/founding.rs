@@ -20,6 +20,7 @@ use crate::output::Outputs;
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::replication::quorum::Tally;
+use crate::roles::leader::Leader;
 use crate::types::{DirectoryId, Epoch, Instant, NodeId, Offset, Voter, VoterSet};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -328,10 +329,9 @@ impl Raft {
         self.append_voters(now, self.located(voters), None, &[], out);
     }
 
-    /// The voters that a leader waits for before the first commit of its quorum. Each of them could
-    /// still take part in a second founding. One that was emptied since its vote observes.
-    pub(crate) fn founders_without_record(&self, now: Instant) -> impl Iterator<Item = NodeId> {
-        let first = match &self.state {
+    /// A leader before the first commit of its quorum, and the offset of the founders' record.
+    fn open_founding(&self) -> Option<(&Leader, Offset)> {
+        match &self.state {
             State::Leader(leader) if leader.high_watermark.is_none() && self.is_founder() => {
                 let is_open = self.stays_newcomer(self.committed.unwrap_or_default())
                     && !leader.voters.values().any(knows_of_commit);
@@ -339,7 +339,20 @@ impl Raft {
                 record.map(|record| (leader, record.offset))
             }
             _ => None,
-        };
+        }
+    }
+
+    /// Whether the first commit waits for the disk of a founder. The leader is one of them.
+    pub(crate) fn awaits_founders(&self, now: Instant) -> bool {
+        self.open_founding().is_some_and(|(_, record)| {
+            self.log.flushed() <= record || self.founders_without_record(now).next().is_some()
+        })
+    }
+
+    /// The voters that a leader waits for before the first commit of its quorum. Each of them could
+    /// still take part in a second founding. One that was emptied since its vote observes.
+    pub(crate) fn founders_without_record(&self, now: Instant) -> impl Iterator<Item = NodeId> {
+        let first = self.open_founding();
         first.into_iter().flat_map(move |(leader, record)| {
             let observes = move |id| leader.observers.active(now).any(|one| one.key.id == id);
             let voters = leader.voters.values();

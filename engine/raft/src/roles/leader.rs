@@ -530,7 +530,7 @@ impl Raft {
         } else {
             self.log.flushed()
         };
-        if self.founders_without_record(now).next().is_some() && self.gap() == Gap::Settled {
+        if self.awaits_founders(now) && self.gap() == Gap::Settled {
             return;
         }
         let majority = self.voters().majority();

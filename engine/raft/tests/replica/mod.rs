@@ -10,6 +10,8 @@ pub struct Replica {
     next_token: u64,
     /// What it did since the last look, without disk writes.
     pub done: Vec<Output>,
+    /// Appends are not flushed.
+    pub is_stalled: bool,
 }
 
 pub fn endpoint(id: NodeId) -> Endpoint {
@@ -106,6 +108,7 @@ impl Replica {
             now,
             next_token: 1,
             done: Vec::new(),
+            is_stalled: false,
         };
         replica.settle(out);
         replica
@@ -145,7 +148,9 @@ impl Replica {
                     Output::AppendFetched { .. }
                     | Output::AppendLeaderChange { .. }
                     | Output::AppendVoters { .. }
-                    | Output::Truncate { .. } => {
+                    | Output::Truncate { .. }
+                        if !self.is_stalled =>
+                    {
                         let (generation, end) =
                             (self.raft.generation(), self.raft.log_end_offset());
                         self.done.push(output);

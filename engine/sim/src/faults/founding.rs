@@ -63,6 +63,20 @@ impl World {
         Ok(())
     }
 
+    /// Whether all voters that knew of the first commit are down. The others cannot tell that from
+    /// a founder without the first records, so their leader rightly waits for all voters.
+    pub(crate) fn is_first_commit_unknown(&self) -> bool {
+        let voters = &self.nodes[..self.scenario.voters];
+        let mut running = voters.iter().filter_map(|node| node.running.as_ref());
+        self.voters.are_logged
+            && self.leader().is_some()
+            && voters.iter().any(|node| node.running.is_none())
+            && running.all(|running| {
+                let raft = running.member.replica.raft();
+                raft.is_in_founding() && raft.high_watermark().is_none()
+            })
+    }
+
     fn role_of(&self, node: usize) -> Option<Role> {
         let running = self.nodes[node].running.as_ref()?;
         Some(running.member.replica.raft().role())

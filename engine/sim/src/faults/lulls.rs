@@ -70,6 +70,10 @@ impl World {
         }
         let timeout = self.scenario.election_timeout_ms * MS;
         if self.now > since + RESTART_MAX + ELECTION_TIMEOUTS_MAX * timeout {
+            if self.is_first_commit_unknown() {
+                self.end_lull();
+                return Ok(());
+            }
             return Err(Violation::NoCommit {
                 waited_ms: (self.now - since) / MS,
                 nodes: self.describe_nodes(),
