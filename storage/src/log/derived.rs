@@ -16,6 +16,7 @@ use quorate_format::{
     group_offset_in,
 };
 use quorate_raft::{Instant, Offset};
+use std::sync::LazyLock;
 pub(crate) use stored::PRODUCERS_FILE_BYTES_MAX;
 pub use stored::StateAt;
 
@@ -105,9 +106,11 @@ impl DerivedState {
 
     /// A copy without producers and offsets of groups. It shares its memory until a part changes.
     pub(crate) fn rest(&self) -> Self {
+        // A new one would allocate.
+        static NO_OFFSETS: LazyLock<GroupOffsets> = LazyLock::new(GroupOffsets::default);
         Self {
             producers: Producers::new(self.producers.limits(), Offset(0)),
-            group_offsets: GroupOffsets::default(),
+            group_offsets: NO_OFFSETS.clone(),
             group_members: self.group_members.clone(),
             group_bytes: self.group_bytes.clone(),
             refusals: self.refusals.clone(),
