@@ -93,8 +93,9 @@ impl Raft {
 
     /// The rule of the current state, for a request of this epoch.
     fn vote(&mut self, now: Instant, request: &VoteRequest) -> bool {
-        let is_up_to_date =
-            self.log.is_no_longer_than(request.last) && self.may_support(now, request);
+        let is_up_to_date = self.log.is_no_longer_than(request.last)
+            && self.may_support(now, request)
+            && self.ms_until_first_election(now) == 0;
         if request.pre_vote {
             return self.pre_vote(now, request.replica, is_up_to_date);
         }

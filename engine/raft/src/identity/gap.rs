@@ -103,11 +103,18 @@ impl Raft {
         epoch
     }
 
-    /// Puts the first election off until the second is over in which the log begins.
+    /// The time until the second is over in which a restored log begins. No voter stands or votes
+    /// before that, so one wrong clock cannot shorten it.
+    pub(crate) fn ms_until_first_election(&self, now: Instant) -> u64 {
+        let is_first = self.gap() == Gap::Settled && self.is_at_origin();
+        let wall_ms = self.wall_ms(now).filter(|_| is_first);
+        wall_ms.map_or(0, |ms| ms_until_after(self.history.origin_epoch(), ms))
+    }
+
+    /// Puts the own candidacy off by that time.
     pub(crate) fn waits_for_clock(&mut self, now: Instant) -> bool {
-        let first = self.history.origin_epoch();
-        let wait_ms = self.wall_ms(now).map_or(0, |ms| ms_until_after(first, ms));
-        let waits = wait_ms > 0 && self.gap() == Gap::Settled && self.is_at_origin();
+        let wait_ms = self.ms_until_first_election(now);
+        let waits = wait_ms > 0;
         if waits {
             self.stand_soon(now, wait_ms);
         }
