@@ -67,10 +67,11 @@ impl World {
     /// a founder without the first records, so their leader rightly waits for all voters.
     pub(crate) fn is_first_commit_unknown(&self) -> bool {
         let voters = &self.nodes[..self.scenario.voters];
-        let mut running = voters.iter().filter_map(|node| node.running.as_ref());
+        let sound = voters.iter().filter(|node| node.outage.is_none());
+        let mut running = sound.filter_map(|node| node.running.as_ref());
         self.voters.are_logged
             && self.leader().is_some()
-            && voters.iter().any(|node| node.running.is_none())
+            && voters.iter().any(|node| node.outage.is_some())
             && running.all(|running| {
                 let raft = running.member.replica.raft();
                 raft.is_in_founding() && raft.high_watermark().is_none()
