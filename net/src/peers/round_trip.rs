@@ -14,8 +14,8 @@ const RESPONSES_MIN: u32 = 16;
 /// microsecond for this many bytes of small records.
 const BYTES_PER_US: u64 = 50;
 
-/// The disk rests while a large response is made, sent and checked. So many responses of a size
-/// count as a round trip of this length. The smaller size keeps a pipeline, but begins none.
+/// The disk rests while a large response is made, sent and checked. Frequent responses of each
+/// size count as the round trip beside it. The smaller size keeps a pipeline, but begins none.
 const LARGE_AS_US: [(u64, u64); 2] = [(64 << 10, 400), (128 << 10, 800)];
 
 #[derive(Default)]

@@ -18,7 +18,7 @@ const PERIOD_MS: u64 = 250;
 /// A log that writes for less than this part of its time is quiet. It always gets zeros.
 const QUIET_PART: u64 = 4;
 
-/// So many zeros give a new measurement of their cost.
+/// The cost is measured again after this amount of zeros.
 const SAMPLE_BYTES: u64 = 8 << 20;
 
 /// Without zeros, their cost falls to this part in each period, until they are tried again.
