@@ -164,19 +164,25 @@ fn an_emptied_first_member_with_another_token_gets_no_keys() {
     let start_empty = |members: &mut Members, token| {
         members.kill(2);
         std::fs::remove_dir_all(members.path("m2.etcd")).unwrap();
+        std::fs::remove_file(members.path("m2.log")).unwrap();
         members.flags = format!("--initial-cluster-token={token}");
         members.start(2);
     };
-    start_empty(&mut members, "staging");
-    until("the refusal", || {
-        members
-            .log("m2")
-            .contains("its quorum has another name")
-            .then_some(())
-    });
-    assert_has(&members.curl(2, "/v3/kv/range", r#"{"key":"YQ=="}"#), "503");
-    start_empty(&mut members, "staging --initial-cluster-state=existing");
-    assert_has(&members.curl(2, "/v3/kv/range", r#"{"key":"YQ=="}"#), "503");
+    for token in ["staging", "staging --initial-cluster-state=existing"] {
+        start_empty(&mut members, token);
+        until("the refusal", || {
+            members
+                .log("m2")
+                .contains("its quorum has another name")
+                .then_some(())
+        });
+        // The client port opens some time after the process has started.
+        let response = until("the client port", || {
+            let response = members.curl(2, "/v3/kv/range", r#"{"key":"YQ=="}"#);
+            (response != "000").then_some(response)
+        });
+        assert_has(&response, "503");
+    }
     start_empty(&mut members, "production");
     members.session(2).run("get {key: a} => {kvs: [a]}");
 }
