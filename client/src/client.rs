@@ -158,6 +158,7 @@ mod groups;
 mod keys;
 mod log_settings;
 mod pipeline;
+pub(crate) mod reassignment;
 mod voters;
 pub(crate) mod watch;
 

@@ -56,6 +56,8 @@ mod transport;
 mod tries;
 
 pub use bytes::Bytes;
+#[doc(hidden)]
+pub use client::reassignment::{ReassignmentWatch, listed};
 pub use client::watch::Watch;
 pub use client::{Client, ClientBuilder, ClientOptions};
 pub use entries::{Change, Condition, Entry, Listing, Lookup, Write};

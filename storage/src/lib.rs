@@ -74,9 +74,12 @@ pub use snapshot::make::{Pace, SnapshotError, SnapshotPlan, snapshot_producers};
 pub use snapshot::mutant::SnapshotMutant;
 pub use snapshot::read::SnapshotRead;
 pub use snapshot::room::keep_snapshot_room;
-pub use snapshot::state::{StateReader, StateSave, read_state};
 pub use snapshot::times::{TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 pub use snapshot::write::{remove_older_snapshots, remove_snapshot};
+pub use snapshot::{
+    digest::StateDigest,
+    state::{StateReader, StateSave, read_state},
+};
 pub use tools::backup::{
     Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, state_in_snapshot,
 };

@@ -7,6 +7,7 @@
 //! first and last batch. A file gets its name when all of it is durable.
 
 pub(crate) mod check;
+pub(crate) mod digest;
 pub(crate) mod download;
 mod expiry;
 pub(crate) mod info;

@@ -1,9 +1,12 @@
 //! A node as a value of a program.
 
+mod admin;
 pub(crate) mod backup;
 pub(crate) mod config;
+mod contact;
 mod directory;
 mod free_port;
+mod life;
 pub(crate) mod node;
 pub(crate) mod test_quorum;
 mod threads;

@@ -2,7 +2,7 @@
 //!
 //! Implement [`StateMachine`], and start a [`Node`] in each of three processes. A proposal on any
 //! of them is applied once on all of them. docs/embedding.md leads through the steps, and
-//! `examples` has two whole programs. [`TestQuorum`] runs a quorum inside a test.
+//! `examples` has three whole programs. [`TestQuorum`] runs a quorum inside a test.
 //!
 //! A node takes no signal, panic hook, logger or limit of the process. It logs through `tracing`.
 
@@ -31,6 +31,6 @@ pub use process::{Controls, Process, StopRequest};
 pub use quorate_ring::use_built_in_resolver;
 #[doc(inline)]
 pub use quorate_state::{
-    Applied, Committed, Error, Fault, Health, Pending, Proposal, Record, Save, Snapshot,
+    Applied, Committed, Error, Fault, Health, Peer, Pending, Proposal, Record, Save, Snapshot,
     StateMachine, Status,
 };

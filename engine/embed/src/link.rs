@@ -3,10 +3,12 @@
 use crate::machine::file_system::FileSystem;
 use crate::process::Controls;
 use crossbeam_queue::{ArrayQueue, SegQueue};
+use quorate_observe::admin::Pages;
 use quorate_security::Guard;
 use quorate_state::driver::{Call, Order, Progress, Promise, Report, Spec};
+use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 pub(crate) struct Link {
     pub spec: Spec,
@@ -14,11 +16,16 @@ pub(crate) struct Link {
     /// The limit of open calls bounds them, and the window of orders bounds the reports.
     pub calls: SegQueue<Call>,
     pub reports: SegQueue<Report>,
+    /// The thread of the state takes these between any two orders.
+    pub local_reads: SegQueue<Order>,
+    /// The program has stopped the node, which lets the open calls finish first.
+    pub is_stopping: AtomicBool,
     /// Emptied lists on their way back to the loop.
     pub spare_orders: ArrayQueue<Vec<Order>>,
     pub controls: OnceLock<Controls>,
     pub guard: OnceLock<Arc<Guard>>,
     pub file_system: OnceLock<FileSystem>,
+    pub pages: OnceLock<Weak<Pages>>,
 }
 
 impl Link {
@@ -28,10 +35,13 @@ impl Link {
             progress,
             calls: SegQueue::new(),
             reports: SegQueue::new(),
+            local_reads: SegQueue::new(),
+            is_stopping: AtomicBool::new(false),
             spare_orders: ArrayQueue::new(4),
             controls: OnceLock::new(),
             guard: OnceLock::new(),
             file_system: OnceLock::new(),
+            pages: OnceLock::new(),
         })
     }
 

@@ -19,7 +19,6 @@ mod manual;
 mod node;
 mod output;
 mod policy;
-mod reassignment;
 mod recover;
 mod security;
 mod snapshot;

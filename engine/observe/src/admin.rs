@@ -47,7 +47,7 @@ use serde::Serialize;
 pub use status::ShownProblem;
 use std::net::TcpListener;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
@@ -148,61 +148,68 @@ pub fn bind(endpoint: &Endpoint) -> io::Result<TcpListener> {
     Ok(quorate_ring::bind_all(&endpoint.host, endpoint.port)?.swap_remove(0))
 }
 
-/// The work of the thread, which ends once `is_over`.
-/// `traffic` has the counts of the links to peers.
-///
-/// # Errors
-/// If it cannot be started.
+/// The pages of one node. The listener's thread and an embedding program share them.
 #[doc(hidden)]
-pub fn prepare(
-    sockets: Vec<TcpListener>,
-    admin: Admin,
-    traffic: Arc<Traffic>,
-    file_system: FileSystemFacts,
-    log_queue: fn() -> LogQueue,
-    is_over: fn() -> bool,
-) -> io::Result<impl FnOnce() + Send> {
-    let connections = Connections::new(sockets)?;
-    let listener = Listener {
-        files: FileCounter::start(admin.facts.log_dir.clone())?,
-        admin,
-        traffic,
-        file_system,
-        log_queue,
-        history: History::default(),
-        asked: None,
-    };
-    Ok(move || listener.run(connections, is_over))
-}
+pub struct Pages(Mutex<Listener>);
 
-/// The thread.
-struct Listener {
-    admin: Admin,
-    traffic: Arc<Traffic>,
-    file_system: FileSystemFacts,
-    log_queue: fn() -> LogQueue,
-    files: FileCounter,
-    history: History,
-    /// When the state was asked for last, and what came of it.
-    asked: Option<(quorate_raft::Instant, Option<Silence>)>,
-}
+impl Pages {
+    /// `traffic` has the counts of the links to peers.
+    #[must_use]
+    pub fn new(
+        admin: Admin,
+        traffic: Arc<Traffic>,
+        file_system: FileSystemFacts,
+        log_queue: fn() -> LogQueue,
+    ) -> Arc<Self> {
+        Arc::new(Self(Mutex::new(Listener {
+            admin,
+            traffic,
+            file_system,
+            log_queue,
+            files: None,
+            history: History::default(),
+            asked: None,
+        })))
+    }
 
-impl Listener {
+    /// The text of `/metrics`. It waits for the raft loop, and for the disk.
+    #[must_use]
+    pub fn metrics(&self) -> String {
+        self.lock().metrics()
+    }
+
+    /// The work of the listener's thread, which ends once `is_over`.
+    ///
+    /// # Errors
+    /// If the sockets cannot be polled.
+    pub fn serve(
+        self: Arc<Self>,
+        sockets: Vec<TcpListener>,
+        is_over: fn() -> bool,
+    ) -> io::Result<impl FnOnce() + Send> {
+        let connections = Connections::new(sockets)?;
+        self.lock().start_file_counter();
+        Ok(move || self.run(connections, is_over))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Listener> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     #[allow(clippy::disallowed_methods)] // this loop is where its time comes in
-    fn run(mut self, mut connections: Connections, is_over: fn() -> bool) {
+    fn run(&self, mut connections: Connections, is_over: fn() -> bool) {
         // Scrapes can wait; commits cannot.
         quorate_ring::give_way_to_loops();
         let mut next_sample = Instant::now();
         while !is_over() {
             let begun = Instant::now();
             if begun >= next_sample {
-                let wall_ms = self.admin.clock.read().wall_ms;
-                self.history.take(wall_ms, &self.admin.metrics);
+                let Listener { history, admin, .. } = &mut *self.lock();
+                history.take(admin.clock.read().wall_ms, &admin.metrics);
                 next_sample = begun + history::INTERVAL;
             }
-            let turned =
-                connections.turn(next_sample, Instant::now, |request| self.respond(request));
-            if let Err(error) = turned {
+            let respond = |request: &Request| self.lock().respond(request);
+            if let Err(error) = connections.turn(next_sample, Instant::now, respond) {
                 tracing::error!(
                     %error,
                     "the admin listener stops, because its sockets cannot be polled. Restart the \
@@ -212,11 +219,37 @@ impl Listener {
             }
         }
     }
+}
+
+/// Makes the responses.
+struct Listener {
+    admin: Admin,
+    traffic: Arc<Traffic>,
+    file_system: FileSystemFacts,
+    log_queue: fn() -> LogQueue,
+    /// Its thread starts when it is needed.
+    files: Option<FileCounter>,
+    history: History,
+    /// When the state was asked for last, and what came of it.
+    asked: Option<(quorate_raft::Instant, Option<Silence>)>,
+}
+
+impl Listener {
+    /// Without a thread, the metrics of the files are left out until the next try.
+    fn start_file_counter(&mut self) {
+        if self.files.is_none() {
+            self.files = FileCounter::start(self.admin.facts.log_dir.clone()).ok();
+        }
+    }
+
+    fn metrics(&mut self) -> String {
+        let now = self.ask();
+        self.start_file_counter();
+        let files = self.files.as_mut().and_then(FileCounter::count);
+        self.scrape(now, files).text()
+    }
 
     fn respond(&mut self, request: &Request) -> Response {
-        if let Some(id) = self.admin.inquirer.cluster_id.get() {
-            self.admin.facts.cluster_id.clone_from(id);
-        }
         match &*request.path {
             "/" => Response::new(200, HTML, PAGE),
             "/livez" => {
@@ -229,11 +262,7 @@ impl Listener {
                 let problems = self.admin.shared.problems.current(now.instant);
                 verdict(&self.readiness(now), &problems, request.has("verbose"))
             }
-            "/metrics" => {
-                let now = self.ask();
-                let files = self.files.count();
-                Response::new(200, METRICS, self.scrape(now, files).text())
-            }
+            "/metrics" => Response::new(200, METRICS, self.metrics()),
             "/api/status" => self.status(),
             "/api/history" => {
                 let from = request.value("from").and_then(|from| from.parse().ok());
@@ -249,6 +278,9 @@ impl Listener {
 
     /// Asks the raft loop, unless that was done a moment ago.
     fn ask(&mut self) -> Now {
+        if let Some(id) = self.admin.inquirer.cluster_id.get() {
+            self.admin.facts.cluster_id.clone_from(id);
+        }
         let now = self.admin.clock.read();
         let is_fresh = |at: quorate_raft::Instant| now.instant.ms_since(at) < FRESH_MS;
         if !self

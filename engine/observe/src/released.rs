@@ -17,7 +17,7 @@ pub mod logging {
 
 #[allow(missing_docs)] // hidden where they are exported
 pub(crate) mod admin_start {
-    use crate::admin::{Admin, prepare};
+    use crate::admin::{Admin, Pages};
     use crate::metrics::LogQueue;
     use quorate_net::peers::Traffic;
     use quorate_terminal::logging::{dropped_lines, waiting_lines};
@@ -38,14 +38,8 @@ pub(crate) mod admin_start {
             waiting: waiting_lines(),
             dropped: dropped_lines(),
         };
-        let serve = prepare(
-            sockets,
-            admin,
-            traffic,
-            Default::default(),
-            log_queue,
-            || false,
-        )?;
+        let pages = Pages::new(admin, traffic, Default::default(), log_queue);
+        let serve = pages.serve(sockets, || false)?;
         std::thread::Builder::new()
             .name("admin".into())
             .spawn(serve)

@@ -1,6 +1,6 @@
 //! A leader that hands its leadership to a voter of its choice: because an operator says so,
-//! because another is preferred (`quorum.leader.priorities`), or because its disk is slower than
-//! the others'.
+//! because another is preferred (`quorum.leader.priorities`), or because its disk or its state
+//! machine is slower than the others'.
 //!
 //! The successor must be heard first, so that nobody waits for a dead one. Then the leader takes no
 //! appends until all of its log is committed and on the successor's disk, and resigns in its
@@ -66,6 +66,7 @@ pub(crate) enum Cause {
     FullDisk,
     DamagedLog,
     Removal,
+    SlowState,
 }
 
 impl Cause {
@@ -82,6 +83,7 @@ impl Cause {
             Self::FullDisk => "the disk is full",
             Self::DamagedLog => "records of the log cannot be read here",
             Self::Removal => "this voter is to be removed",
+            Self::SlowState => "the state machine of this node does not keep up",
         }
     }
 }
@@ -168,6 +170,18 @@ impl Raft {
             Some(id) if id == self.local_id() => self.respond_to_end(token, None, out),
             _ => self.respond_to_end(token, Some(ErrorCode::INVALID_VOTER_KEY), out),
         }
+    }
+
+    /// The state machine of this leader is far behind that of `successor`. Another hand-over that
+    /// is under way goes on.
+    #[doc(hidden)]
+    pub fn hand_over_for_state(&mut self, now: Instant, successor: NodeId, out: &mut Outputs) {
+        if matches!(&self.state, State::Leader(leader) if leader.transfer.is_none())
+            && self.other_voters().any(|voter| voter == successor)
+        {
+            self.begin_transfer(now, successor, Cause::SlowState, None, out);
+        }
+        self.settle(now, out);
     }
 
     /// Begins to hand over, in place of a hand-over that is under way.

@@ -17,6 +17,7 @@ pub(crate) mod produce_request;
 pub(crate) mod program;
 pub(crate) mod readers;
 pub(crate) mod slow_reader;
+pub(crate) mod two_versions;
 pub(crate) mod workload;
 
 use crate::checkers::OpId;

@@ -12,6 +12,7 @@ pub(crate) mod releases;
 pub(crate) mod sequels;
 pub(crate) mod strays;
 pub(crate) mod thin_links;
+pub(crate) mod upgrades;
 pub(crate) mod voters;
 pub(crate) mod wipes;
 

@@ -6,37 +6,60 @@ use quorate_state::{Committed, Proposal, Record, Save, Snapshot, StateMachine};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 
-/// A checksum of all commands in their order.
+/// The header of a command that only version 2 of [`Chain`] knows.
+pub(crate) const NEW_COMMAND: &str = "new";
+
+/// A checksum of all commands in their order. Version 2 also counts its new commands.
 #[derive(Default)]
-pub(crate) struct Chain(u32);
+pub(crate) struct Chain<const VERSION: u16 = 1> {
+    checksum: u32,
+    new_commands: u32,
+}
 
-impl StateMachine for Chain {
+impl<const VERSION: u16> StateMachine for Chain<VERSION> {
     const NAME: &'static str = "chain";
-    type Output = u32;
+    const VERSION: u16 = VERSION;
+    const OLDEST_VERSION: Option<u16> = if VERSION > 1 { Some(1) } else { None };
+    type Output = (u32, u32);
 
-    fn apply(&mut self, batch: &Committed<'_>) -> io::Result<u32> {
-        self.0 = crc32c(
-            &[
-                &self.0.to_be_bytes()[..],
-                &batch.end.to_be_bytes(),
-                batch.value,
-            ]
-            .concat(),
-        );
-        Ok(self.0)
+    fn apply(&mut self, batch: &Committed<'_>) -> io::Result<(u32, u32)> {
+        let headers = &batch.records[0].1.headers;
+        if headers.iter().any(|(name, _)| name == NEW_COMMAND) {
+            if VERSION == 1 {
+                return Err(io::Error::other("version 1 has got a command of version 2"));
+            }
+            self.new_commands += 1;
+        }
+        let before = self.checksum.to_be_bytes();
+        self.checksum = crc32c(&[&before[..], &batch.end.to_be_bytes(), batch.value].concat());
+        Ok((self.checksum, self.new_commands))
     }
 
     fn snapshot(&self) -> Option<Save> {
+        self.snapshot_as(VERSION)
+    }
+
+    fn snapshot_as(&self, version: u16) -> Option<Save> {
+        let mut bytes = Vec::new();
+        if version > 1 {
+            bytes.extend(self.new_commands.to_be_bytes());
+        }
         // Enough bytes for several requests of a download.
-        let bytes = self.0.to_be_bytes().repeat(2500);
+        bytes.extend(self.checksum.to_be_bytes().repeat(2500));
         Some(Box::new(move |out| out.write_all(&bytes)))
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
-        let mut bytes = [0; 4];
-        snapshot
-            .read_exact(&mut bytes)
-            .map(|()| self.0 = u32::from_be_bytes(bytes))
+        let has_count = snapshot.version > 1;
+        let mut read = || {
+            let mut bytes = [0; 4];
+            snapshot
+                .read_exact(&mut bytes)
+                .map(|()| u32::from_be_bytes(bytes))
+        };
+        self.new_commands = if has_count { read()? } else { 0 };
+        self.checksum = read()?;
+        Ok(())
     }
 }
 

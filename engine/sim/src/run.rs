@@ -2,7 +2,8 @@
 
 use crate::checkers::Violation;
 use crate::clients::program::Program;
-use crate::machines::{Chain, Latest, command};
+use crate::clients::two_versions::TwoVersions;
+use crate::machines::{Latest, command};
 use crate::scenario::Scenario;
 use crate::stats::Stats;
 use crate::subject::{Subject, Typed};
@@ -40,7 +41,7 @@ pub fn run(scenario: Scenario, tell: bool) -> Outcome {
     }
     let subject: Box<dyn Subject> = match scenario.seed % 3 {
         0 => Box::new(Typed::new(Rc::new(Latest::default), Rc::new(command))),
-        _ => Box::new(Typed::new(Rc::new(Chain::default), Rc::new(command))),
+        _ => Box::new(TwoVersions::new()),
     };
     let Outcome {
         violation,

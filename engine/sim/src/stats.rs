@@ -103,6 +103,12 @@ counts! {
     state_reads: "reads of states",
     /// Snapshots that a state has restored.
     state_restores: "restored states",
+    /// Nodes that started with the new program of their state.
+    upgrades: "upgraded programs",
+    /// Nodes that went back to the old one.
+    rollbacks: "programs taken back",
+    /// Calls that raised the version of a state.
+    raised_versions: "raised versions",
     /// Reads by key that were checked.
     key_reads: "reads by key",
     /// Conditional writes that were stored.

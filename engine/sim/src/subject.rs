@@ -9,7 +9,7 @@ use quorate_state::{
 };
 use quorate_storage::sim_disk::SimDisk;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::io;
 use std::rc::Rc;
@@ -17,19 +17,22 @@ use std::sync::Arc;
 
 /// A state machine without its type. Errors are texts for its author.
 pub(crate) trait Subject {
-    fn spec(&self) -> Spec;
+    /// That of the program which `node` runs.
+    fn spec(&self, node: usize) -> Spec;
     fn is_compacted(&self) -> bool;
     /// Gives a node a new state.
     fn start(&mut self, node: usize) -> Arc<Progress>;
     fn command(&self, random: u64) -> Proposal<'static>;
     fn propose(
         &self,
+        node: usize,
         calls: &Calls,
         proposal: &Proposal<'_>,
         time_ms: i64,
     ) -> Result<(Call, Pending<Applied<()>>), Error>;
     /// A read of how far the state has come.
-    fn read(&self, calls: &Calls) -> Result<(Call, Pending<u64>), Error>;
+    fn read(&self, node: usize, calls: &Calls) -> Result<(Call, Pending<u64>), Error>;
+    fn snapshot_now(&self, calls: &Calls) -> Result<(Call, Pending<u64>), Error>;
     /// The end of the last proposal that any node has applied.
     fn newest_applied(&self) -> u64;
     /// The reference takes the next committed batch.
@@ -42,6 +45,22 @@ pub(crate) trait Subject {
     ) -> Result<Option<Report>, String>;
     /// The node has applied the whole log, which ends at `end`.
     fn check_final(&self, node: usize, end: Offset) -> Result<(), String>;
+    /// The programs of the nodes, if the state has two versions.
+    fn rollout(&mut self) -> Option<&mut Rollout> {
+        None
+    }
+}
+
+/// Which nodes run the newer of two programs.
+#[derive(Default)]
+pub(crate) struct Rollout {
+    pub(crate) upgraded: BTreeSet<usize>,
+    /// The committed version of the log. It is 0 before the first commit.
+    pub(crate) active: u16,
+    /// Calls that may raise the version, or may have raised it.
+    pub(crate) raises: u32,
+    /// When the last of them was refused, in ns.
+    pub(crate) refused_at: Option<u64>,
 }
 
 /// A state that keeps its outputs for the check.
@@ -54,6 +73,7 @@ struct Watched<S: StateMachine> {
 impl<S: StateMachine> StateMachine for Watched<S> {
     const NAME: &'static str = S::NAME;
     const VERSION: u16 = S::VERSION;
+    const OLDEST_VERSION: Option<u16> = S::OLDEST_VERSION;
     const COMPACTED: bool = S::COMPACTED;
     type Output = ();
 
@@ -67,6 +87,10 @@ impl<S: StateMachine> StateMachine for Watched<S> {
 
     fn snapshot(&self) -> Option<Save> {
         self.state.snapshot()
+    }
+
+    fn snapshot_as(&self, version: u16) -> Option<Save> {
+        self.state.snapshot_as(version)
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
@@ -110,6 +134,16 @@ impl<S: StateMachine> Typed<S> {
             sums: BTreeMap::new(),
         }
     }
+
+    pub(crate) fn propose_with_version(
+        &self,
+        calls: &Calls,
+        proposal: &Proposal<'_>,
+        version: u16,
+        time_ms: i64,
+    ) -> Result<(Call, Pending<Applied<()>>), Error> {
+        calls.propose::<Watched<S>>(proposal, version, time_ms)
+    }
 }
 
 /// The checksum of a snapshot of `state`, if it makes one.
@@ -140,7 +174,7 @@ const SAME_BYTES: &str = "The same proposals must lead to the same bytes, in the
 const WHOLE_STATE: &str = "It was just restored, and restore must replace the whole state";
 
 impl<S: StateMachine<Output: PartialEq + Debug>> Subject for Typed<S> {
-    fn spec(&self) -> Spec {
+    fn spec(&self, _: usize) -> Spec {
         Spec::of::<S>().unwrap_or_else(|fault| panic!("{fault}"))
     }
 
@@ -164,14 +198,19 @@ impl<S: StateMachine<Output: PartialEq + Debug>> Subject for Typed<S> {
 
     fn propose(
         &self,
+        _: usize,
         calls: &Calls,
         proposal: &Proposal<'_>,
         time_ms: i64,
     ) -> Result<(Call, Pending<Applied<()>>), Error> {
-        calls.propose::<Watched<S>>(proposal, time_ms)
+        self.propose_with_version(calls, proposal, 1, time_ms)
     }
 
-    fn read(&self, calls: &Calls) -> Result<(Call, Pending<u64>), Error> {
+    fn snapshot_now(&self, calls: &Calls) -> Result<(Call, Pending<u64>), Error> {
+        calls.snapshot::<S>()
+    }
+
+    fn read(&self, _: usize, calls: &Calls) -> Result<(Call, Pending<u64>), Error> {
         calls.read(false, |state: &Watched<S>| state.end)
     }
 

@@ -121,6 +121,8 @@ pub(crate) enum Sequel {
     EndSecondHistory,
     /// The node gets the current release again.
     NewRelease(usize),
+    /// The node has stopped in this life, because the log needs the new version of its state.
+    NewProgram(usize, u64),
     /// The wall clock is corrected.
     SetClock(usize),
 }

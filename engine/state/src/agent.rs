@@ -4,31 +4,40 @@
 //! The driver passes any number of inputs, calls [`Agent::turn`] before the member ends its turn,
 //! and empties [`Agent::out`].
 
+mod admin;
+mod admission;
 mod backups;
 mod chores;
 pub(crate) mod context;
 mod feed;
 mod hashes;
 mod leading;
+mod pace;
 mod proposals;
 mod reads;
 mod requests;
+mod roster;
+mod status;
+mod tasks;
 mod turn;
 mod uplink;
+mod versions;
+mod window;
 
 use crate::call::{Call, Kind};
 use crate::error::Error;
-use crate::order::{Progress, Report};
+use crate::order::Report;
+use crate::progress::Progress;
 use crate::record::TIMEOUT;
 use crate::spec::Spec;
 use context::{Context, FIRST_ID, Limits, Outbox, Setup};
 use proposals::Open;
 use quorate_net::connection_set::Origin;
-use quorate_raft::Instant;
+use quorate_raft::{Instant, Offset};
 use quorate_replica::Now;
 use quorate_replica::client_service::Lane;
 use quorate_replica::replica::{Fault, Replica};
-use quorate_wire::{ApiRequest, ApiResponse};
+use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 use reads::Read;
 use requests::Own;
 use std::sync::Arc;
@@ -97,6 +106,22 @@ impl Agent {
         self.parts.feed.has_begun
     }
 
+    /// Whether a call of the program has no result yet.
+    #[must_use]
+    pub fn has_open_calls(&self) -> bool {
+        self.parts.has_open_calls()
+    }
+
+    /// An alarm of differing states has lasted since before this start.
+    pub fn resume_alarm(&mut self, differs_at: Offset) {
+        self.parts.hashes.differs_at = Some(differs_at);
+    }
+
+    /// The operator has ended that alarm.
+    pub fn dismiss_alarm(&mut self) {
+        self.parts.hashes.dismiss();
+    }
+
     /// When to take a turn at the latest.
     #[must_use]
     pub fn deadline(&self, replica: &Replica) -> Option<Instant> {
@@ -146,18 +171,21 @@ impl Agent {
                 Kind::Propose {
                     batch,
                     only_in_epoch,
+                    needs_version,
                     caller,
                     ..
                 } => {
-                    parts.proposals.take(
-                        cx,
-                        Open {
-                            batch,
-                            only_in_epoch,
-                            deadline,
-                            caller,
-                        },
-                    );
+                    let open = Open {
+                        batch,
+                        only_in_epoch,
+                        deadline,
+                        admitted_at: now.instant,
+                        caller,
+                    };
+                    let (versions, reads) = (&parts.versions, &mut parts.reads);
+                    parts
+                        .admission
+                        .take(cx, open, needs_version, versions, reads);
                 }
                 Kind::Read {
                     query,
@@ -170,8 +198,8 @@ impl Agent {
                         caller,
                     };
                     match is_stale {
-                        true => parts.running.start_read(cx, read),
-                        false => parts.reads.take(Some(read)),
+                        true => parts.running.start_local_read(cx, read),
+                        false => _ = parts.reads.take(Some(read)),
                     }
                 }
                 Kind::Ask(request, caller) => parts.requests.take_own(Own {
@@ -179,6 +207,7 @@ impl Agent {
                     deadline,
                     caller,
                 }),
+                Kind::Admin(call) => parts.admin.take(now.instant, call, deadline),
             }
             Ok(())
         });
@@ -201,8 +230,17 @@ impl Agent {
         }
         self.with(now, replica, |parts, cx| {
             match request {
+                ApiRequest::Propose(request) if !request.tasks.is_empty() => {
+                    match cx.sender(request.epoch, request.node_id, request.start) {
+                        Ok(_) => {
+                            let response = parts.serve_task(cx, &request.tasks[0]);
+                            cx.out.respond(to, response);
+                        }
+                        Err(text) => cx.out.send_away(to, ApiKey::Propose, text),
+                    }
+                }
                 ApiRequest::Propose(request) => {
-                    let own = (!request.states.is_empty()).then(|| parts.hashes.own_state(cx));
+                    let own = (!request.states.is_empty()).then(|| parts.own_state(cx));
                     parts.leading.take(cx, to, request, own);
                 }
                 ApiRequest::AskState(request) => parts.requests.take(cx, to, request),
@@ -230,7 +268,12 @@ impl Agent {
                 );
                 return Ok(());
             }
-            parts.on_proposed(cx, id, response.and_then(|one| one.try_into().ok()))
+            let response = response.and_then(|one| one.try_into().ok());
+            if parts.admin.awaits(id) {
+                parts.admin.on_response(now.instant, id, response);
+                return Ok(());
+            }
+            parts.on_proposed(cx, id, response)
         });
     }
 
@@ -242,6 +285,10 @@ impl Agent {
                     parts.hashes.on_view(Arc::clone(&view));
                     cx.replica.save_state(now, view);
                 }
+                Report::NoView(end) => {
+                    parts.viewless_at = end;
+                    parts.hashes.on_save_at_rest(now.instant, false);
+                }
                 Report::Response(id, bytes) => parts.requests.on_served(cx, id, bytes),
                 Report::Loaded(hash) => {
                     parts
@@ -251,6 +298,7 @@ impl Agent {
                     let end = parts.feed.next.offset;
                     let copied = (!cx.setup.spec.is_compacted).then_some(end);
                     parts.hashes.on_loaded(copied.unwrap_or_default(), hash);
+                    parts.versions.on_loaded();
                     parts.uplink.state_at = now.instant;
                 }
                 Report::Unreadable(error) => {
@@ -274,10 +322,10 @@ impl Agent {
     /// Ends all open calls, unless the agent is closed already.
     pub fn close(&mut self, reason: String) {
         if self.closed.is_none() {
-            let mut status = self.progress.published();
-            (status.leader, status.leads) = (None, false);
-            (status.health.is_current, status.health.fault) = (false, Some(Fault::Stopped));
-            drop(status);
+            self.progress.publish(|status| {
+                (status.leader, status.leads) = (None, false);
+                (status.health.is_current, status.health.fault) = (false, Some(Fault::Stopped));
+            });
             self.parts
                 .close(&mut self.out, &Error::Stopped(reason.clone()));
             self.closed = Some(reason);

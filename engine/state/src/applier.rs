@@ -1,8 +1,9 @@
 //! Owns the state, and carries the agent's orders out. Each order may block.
 
-use crate::machine::{Save, Snapshot, StateMachine};
-use crate::order::{Order, Progress, Report, Step};
+use crate::machine::{Save, Snapshot, StateMachine, Status};
+use crate::order::{Order, Report, Step, hash_of};
 use crate::pending::{Caller, Promise};
+use crate::progress::Progress;
 use crate::record::{Applied, Committed, Record};
 use quorate_format::{BatchHeader, Decompressor, SavedState, StateBatch};
 use quorate_raft::Offset;
@@ -21,6 +22,13 @@ pub fn panic_text(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or(panic.downcast_ref().copied())
         .unwrap_or("no message")
+}
+
+/// Runs code of the program that must not change the replicated state. Its panic would repeat on
+/// each other node, so it stops none.
+fn forgive<T>(method: &str, run: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(run))
+        .map_err(|panic| format!("{method} panicked: {}", panic_text(&*panic)))
 }
 
 /// Applies a batch of the log. `None`: it has nothing for a state.
@@ -113,39 +121,10 @@ impl<S: StateMachine> Applier<S> {
             Step::Apply(batch, caller) => self.apply(&batch, caller.as_deref())?,
             Step::Read(query) => query(&self.state),
             Step::Request(number, request) => {
-                self.running = ("on_request", self.next);
-                return Ok(Some(Report::Response(
-                    number,
-                    self.state.on_request(&request),
-                )));
+                return Ok(Some(Report::Response(number, self.respond(&request))));
             }
-            Step::Status(mut status) => {
-                self.running = ("on_status", self.next);
-                status.applied = self.next.0.cast_unsigned();
-                status.committed = self
-                    .progress
-                    .committed
-                    .load(Ordering::Acquire)
-                    .max(status.applied);
-                self.state.on_status(&status);
-                if status.leads {
-                    self.progress
-                        .led_epoch
-                        .store(status.epoch, Ordering::Release);
-                }
-            }
-            Step::Save => {
-                self.running = ("snapshot", self.next);
-                let saved = SavedState {
-                    end: self.next,
-                    version: S::VERSION,
-                };
-                let view = self
-                    .state
-                    .snapshot()
-                    .map(|save| StateSave::new(saved, self.guarded(save)));
-                return Ok(view.map(|view| Report::View(Arc::new(view))));
-            }
+            Step::Status(status) => self.tell(*status),
+            Step::Save(version) => return Ok(Some(self.take_view(version))),
             Step::Load(path, info) => {
                 let loaded = read_state(disk, &path, &info, |reader| self.load(&info, reader));
                 let with_path = |error| io::Error::other(format!("{}: {error}", path.display()));
@@ -156,18 +135,36 @@ impl<S: StateMachine> Applier<S> {
         Ok(None)
     }
 
-    /// A panic of `save` stops the node like one of any method.
-    fn guarded(&self, save: Save) -> Save {
-        let (progress, offset, name) = (self.progress(), self.next, S::NAME);
-        Box::new(move |out| {
-            catch_unwind(AssertUnwindSafe(|| save(out))).unwrap_or_else(|panic| {
-                let cause = panic_text(&*panic);
-                let text = format!("Save of {name:?} panicked at offset {offset}: {cause}");
-                Err(io::Error::other(
-                    progress.failure.get_or_init(|| text).clone(),
-                ))
-            })
-        })
+    fn respond(&mut self, request: &[u8]) -> Result<Vec<u8>, String> {
+        self.progress.is_in_request.store(true, Ordering::Release);
+        let response = forgive("on_request", || self.state.on_request(request));
+        self.progress.is_in_request.store(false, Ordering::Release);
+        response.inspect_err(|text| tracing::error!("{text}. The request fails"))
+    }
+
+    fn tell(&mut self, mut status: Status) {
+        status.applied = self.next.0.cast_unsigned();
+        let committed = self.progress.committed.load(Ordering::Acquire);
+        status.committed = committed.max(status.applied);
+        if let Err(text) = forgive("on_status", || self.state.on_status(&status)) {
+            tracing::error!("{text}. The state may have missed a change of the leader");
+        }
+        if status.leads {
+            self.progress.on_state_leads(status.epoch);
+        }
+    }
+
+    /// A panic here or in the view is a snapshot that fails.
+    fn take_view(&self, version: u16) -> Report {
+        let end = self.next;
+        let Some(view) = forgive("snapshot", || self.state.snapshot_as(version)).transpose() else {
+            return Report::NoView(end);
+        };
+        let save: Save = Box::new(move |out| {
+            let saved = view.and_then(|save| forgive("Save", || save(out)));
+            saved.map_err(|text| io::Error::other(format!("at offset {end}, {text}")))?
+        });
+        Report::View(Arc::new(StateSave::new(SavedState { end, version }, save)))
     }
 
     fn reach(&mut self, next: Offset) {
@@ -181,6 +178,10 @@ impl<S: StateMachine> Applier<S> {
     fn apply(&mut self, batch: &[u8], caller: Option<&dyn Caller>) -> io::Result<()> {
         let header = BatchHeader::parse(batch).map_err(io::Error::other)?;
         if header.end_offset() <= self.next {
+            assert!(
+                caller.is_none(),
+                "a new proposal follows all that the state has"
+            );
             return Ok(());
         }
         if header.base_offset < self.next {
@@ -257,9 +258,8 @@ impl<S: StateMachine> Applier<S> {
         }
         self.unused = kept..info.id.offset;
         self.reach(info.id.offset);
-        let own = info
-            .state
-            .filter(|saved| saved.version == S::VERSION && saved.end == self.next);
-        Ok(Report::Loaded(own.map(|saved| (saved.end, reader.hash))))
+        let whole = info.state.filter(|saved| saved.end == self.next);
+        let hash = whole.map(|saved| hash_of(saved.end, saved.version, reader.digest));
+        Ok(Report::Loaded(hash))
     }
 }

@@ -4,6 +4,7 @@ use crate::applier::panic_text;
 use crate::error::Error;
 use crate::machine::StateMachine;
 use crate::order::Query;
+use crate::peer::Peer;
 use crate::pending::{Caller, Pending, Promise, Share};
 use crate::record::{Applied, Proposal};
 use bytes::Bytes;
@@ -17,6 +18,8 @@ use std::time::Duration;
 const CALL_BYTES: usize = 512;
 /// The part of a frame that is not batches, at most.
 pub(crate) const FRAME_EXTRA_BYTES: usize = 1024;
+/// A call that administers the quorum counts as this large, so that few can be open.
+const ADMIN_BYTES: usize = 16 * 1024;
 const REQUEST_BYTES_MAX: usize = 32 * 1024;
 
 /// A call on its way to the agent.
@@ -26,6 +29,7 @@ pub(crate) enum Kind {
     Propose {
         batch: Vec<u8>,
         only_in_epoch: Option<u32>,
+        needs_version: u16,
         timeout: Duration,
         caller: Arc<dyn Caller>,
     },
@@ -35,6 +39,24 @@ pub(crate) enum Kind {
         caller: Arc<dyn Caller>,
     },
     Ask(Bytes, Arc<Promise<Vec<u8>>>),
+    Admin(Admin),
+}
+
+/// A call that administers the quorum.
+pub(crate) enum Admin {
+    RaiseVersion(u16, Arc<Promise<()>>),
+    Snapshot(Arc<Promise<u64>>),
+    Peers(Arc<Promise<Vec<Peer>>>),
+}
+
+impl Admin {
+    pub(crate) fn caller(&self) -> &dyn Caller {
+        match self {
+            Self::RaiseVersion(_, caller) => &**caller,
+            Self::Snapshot(caller) => &**caller,
+            Self::Peers(caller) => &**caller,
+        }
+    }
 }
 
 impl Call {
@@ -43,6 +65,7 @@ impl Call {
         match self.0 {
             Kind::Propose { caller, .. } | Kind::Read { caller, .. } => caller.fail(error),
             Kind::Ask(_, caller) => caller.fail(error),
+            Kind::Admin(call) => call.caller().fail(error),
         }
     }
 }
@@ -76,12 +99,14 @@ impl Calls {
             .ok_or(Error::Busy)
     }
 
-    /// A proposal with the time of now, in ms since 1970.
+    /// A proposal with the time of now, in ms since 1970. Version 1 is always active.
     pub fn propose<S: StateMachine>(
         &self,
         proposal: &Proposal<'_>,
+        needs_version: u16,
         time_ms: i64,
     ) -> Made<Applied<S::Output>> {
+        check_version::<S>(needs_version)?;
         let batch = proposal
             .encode(time_ms, self.batch_bytes_max, S::COMPACTED)
             .map_err(Error::Invalid)?;
@@ -95,6 +120,7 @@ impl Calls {
             Call(Kind::Propose {
                 batch,
                 only_in_epoch,
+                needs_version,
                 timeout,
                 caller,
             }),
@@ -145,5 +171,40 @@ impl Calls {
             Call(Kind::Ask(Bytes::copy_from_slice(request), caller)),
             pending,
         ))
+    }
+
+    /// A call that makes `version` the active one.
+    pub fn raise_version<S: StateMachine>(&self, version: u16) -> Made<()> {
+        check_version::<S>(version)?;
+        self.admin(|caller| Admin::RaiseVersion(version, caller))
+    }
+
+    /// A call that has all nodes save their states.
+    pub fn snapshot<S: StateMachine>(&self) -> Made<u64> {
+        if S::COMPACTED {
+            let text = "a compacted state has no snapshots of its own. Its log is compacted";
+            return Err(Error::Invalid(text.to_owned()));
+        }
+        self.admin(Admin::Snapshot)
+    }
+
+    /// A call for the leader's view of all nodes.
+    pub fn peers(&self) -> Made<Vec<Peer>> {
+        self.admin(Admin::Peers)
+    }
+
+    fn admin<T>(&self, call: impl FnOnce(Arc<Promise<T>>) -> Admin) -> Made<T> {
+        let (caller, pending) = Promise::holding(Some(self.share(ADMIN_BYTES)?));
+        Ok((Call(Kind::Admin(call(caller))), pending))
+    }
+}
+
+fn check_version<S: StateMachine>(version: u16) -> Result<(), Error> {
+    match (1..=S::VERSION).contains(&version) {
+        true => Ok(()),
+        false => Err(Error::Invalid(format!(
+            "the call names version {version}. Use one from 1 to this program's VERSION, {}",
+            S::VERSION
+        ))),
     }
 }

@@ -24,6 +24,19 @@ pub enum Error {
     /// The call is wrong, so it would fail again.
     #[error("{0}")]
     Invalid(String),
+    /// The proposal needs a version of the state machine that the quorum does not use yet. It is
+    /// not committed.
+    #[error(
+        "the proposal needs version {needed} of the state machine, but the quorum uses version \
+         {active}. Upgrade all voters, and raise the version"
+    )]
+    #[non_exhaustive]
+    NeedsVersion {
+        /// The version that the proposal has named.
+        needed: u16,
+        /// The active version of the quorum.
+        active: u16,
+    },
     /// The node has stopped, or is stopping.
     #[error("the node has stopped: {0}")]
     Stopped(String),

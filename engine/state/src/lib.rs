@@ -12,12 +12,15 @@ mod call;
 mod error;
 mod machine;
 mod order;
+mod peer;
 mod pending;
+mod progress;
 mod record;
 mod spec;
 
 pub use error::Error;
 pub use machine::{Save, Snapshot, StateMachine, Status};
+pub use peer::Peer;
 pub use pending::Pending;
 #[doc(inline)]
 pub use quorate_replica::replica::{Fault, Health};
@@ -30,7 +33,8 @@ pub mod driver {
     pub use crate::agent::context::{Limits, Outbox};
     pub use crate::applier::{Applier, apply_batch, panic_text};
     pub use crate::call::{Call, Calls};
-    pub use crate::order::{Order, Progress, Report, WINDOW_BYTES};
+    pub use crate::order::{Order, Report, WINDOW_BYTES};
     pub use crate::pending::{Promise, forbid_waiting, may_wait};
+    pub use crate::progress::Progress;
     pub use crate::spec::Spec;
 }

@@ -7,8 +7,11 @@ use std::io::{self, Read, Write};
 /// The state that all nodes of a quorum keep.
 ///
 /// One thread of the node owns the state, and calls these methods and all reads in turn. A slow
-/// method delays the results of this node, and on a leader each `Node::ask_leader`. It never delays
-/// a commit. An error or a panic stops only this node.
+/// state delays the calls of its own node. Slow states on a majority delay all proposals. A leader
+/// whose state is 10 s behind hands over to a voter whose state keeps up.
+///
+/// An error or a panic in a method that changes the replicated state stops this node. After a panic
+/// in any other method, the node goes on.
 #[allow(unused_variables)]
 pub trait StateMachine: Send + 'static {
     /// The log stores this name, and refuses each other state machine. It has 1 to 255 ASCII
@@ -16,6 +19,11 @@ pub trait StateMachine: Send + 'static {
     const NAME: &'static str;
     /// Raise it for a new command, and whenever the bytes of a snapshot change. It begins at 1.
     const VERSION: u16 = 1;
+    /// The oldest version in which [`snapshot_as`](Self::snapshot_as) can save the state. The
+    /// quorum then keeps its active version until `Node::raise_version`, so each node can go back.
+    ///
+    /// With `None`, a node saves its own version, and the active one rises with the last voter.
+    const OLDEST_VERSION: Option<u16> = None;
     /// The state is the latest record of each key. The log is then compacted, so the state needs
     /// no [`snapshot`](Self::snapshot). This cannot change for an existing log.
     const COMPACTED: bool = false;
@@ -40,6 +48,15 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
+    /// As [`snapshot`](Self::snapshot), but with the bytes that the program of `version` would
+    /// write. A node calls this with the active version, from
+    /// [`OLDEST_VERSION`](Self::OLDEST_VERSION) to [`VERSION`](Self::VERSION).
+    ///
+    /// The default is right only if all these versions write the same bytes.
+    fn snapshot_as(&self, version: u16) -> Option<Save> {
+        self.snapshot()
+    }
+
     /// Replaces the whole state by a snapshot, at a start or when this node is far behind. The
     /// checksums of the snapshot are checked before.
     ///
@@ -52,7 +69,8 @@ pub trait StateMachine: Send + 'static {
     /// For a state with its own files: the last [`Committed::end`], [`Snapshot::end`] or offset of
     /// [`on_backup_restored`](Self::on_backup_restored) that it has stored. Applies begin there.
     ///
-    /// The state must store that offset atomically with its data. It needs no fsync.
+    /// The state must store that offset atomically with its data. It may store both only now and
+    /// then. A start applies the rest again, and restores a snapshot only if the log lacks it.
     fn next_offset(&self) -> u64 {
         0
     }
@@ -62,7 +80,8 @@ pub trait StateMachine: Send + 'static {
     fn on_status(&mut self, status: &Status) {}
 
     /// Responds to `Node::ask_leader`, with at most 1 MiB. Only a leader gets the call, after a
-    /// majority has confirmed it. It must not change the replicated part of the state.
+    /// majority has confirmed it. It must not change the replicated part of the state. After a
+    /// panic, the caller gets [`Error::Invalid`](crate::Error::Invalid).
     fn on_request(&mut self, request: &[u8]) -> Vec<u8> {
         Vec::new()
     }
@@ -90,14 +109,14 @@ pub trait StateMachine: Send + 'static {
 /// Writes a view of the state. The writer is buffered.
 ///
 /// Equal states of one version must write equal bytes, because replicas compare their hashes.
-/// After an error the log keeps its records, and the node tries again. A panic stops the node.
+/// After an error or a panic, the log keeps its records, and the node tries again.
 pub type Save = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// The bytes that a [`Save`] has written, on this node or on another one. Use [`Read`].
 pub struct Snapshot<'a> {
     /// The saved state had applied all records before this offset. A compacted state gets 0.
     pub end: u64,
-    /// The [`StateMachine::VERSION`] that has saved it. It is never above the running one.
+    /// The version in which it was saved. It is never above the running [`StateMachine::VERSION`].
     pub version: u16,
     pub(crate) bytes: &'a mut dyn Read,
 }
@@ -128,9 +147,25 @@ pub struct Status {
     pub committed: u64,
     /// The state has applied the records before this offset.
     pub applied: u64,
-    /// All voters run this [`StateMachine::VERSION`] or a later one, and none can go back. It is 0
-    /// until this node has caught up.
+    /// The active version. All voters run this [`StateMachine::VERSION`] or a later one, and none
+    /// can go back below it. It is 0 until this node has caught up.
     pub lowest_version: u16,
     /// Whether this node can serve, and why not. It follows a change within 0.1 s.
     pub health: Health,
+}
+
+impl Status {
+    /// Whether anything differs apart from the two offsets.
+    pub(crate) fn differs_from(&self, other: &Self) -> bool {
+        let facts = |status: &Self| {
+            let leadership = (status.leader, status.leads, status.epoch);
+            (
+                leadership,
+                status.is_voter,
+                status.lowest_version,
+                status.health,
+            )
+        };
+        facts(self) != facts(other) || self.voters != other.voters
+    }
 }

@@ -129,6 +129,12 @@ impl<T> Promise<T> {
         pending
     }
 
+    /// Whether its [`Pending`] still exists. The caller must have the only other handle.
+    #[must_use]
+    pub fn is_awaited(self: &Arc<Self>) -> bool {
+        Arc::strong_count(self) > 1
+    }
+
     /// Ends the call, unless it has ended.
     pub fn finish(&self, result: Result<T, Error>) {
         if self.is_done.swap(true, Ordering::AcqRel) {

@@ -13,6 +13,7 @@ use std::panic::catch_unwind;
 pub struct Spec {
     pub(crate) name: &'static str,
     pub(crate) version: u16,
+    pub(crate) oldest_version: Option<u16>,
     pub(crate) is_compacted: bool,
     pub(crate) admits: Admits,
 }
@@ -29,6 +30,12 @@ impl Spec {
         if S::VERSION == 0 {
             return Err("VERSION is 0. Begin with 1".to_owned());
         }
+        if let Some(oldest) = S::OLDEST_VERSION.filter(|own| !(1..=S::VERSION).contains(own)) {
+            return Err(format!(
+                "OLDEST_VERSION is {oldest}. Use a version from 1 to VERSION, which is {}",
+                S::VERSION
+            ));
+        }
         let admits: Admits = |record| {
             (record.key.is_some() || !S::COMPACTED)
                 && catch_unwind(|| S::admits(&Record::of(record))).unwrap_or(false)
@@ -36,6 +43,7 @@ impl Spec {
         Ok(Self {
             name,
             version: S::VERSION,
+            oldest_version: S::OLDEST_VERSION,
             is_compacted: S::COMPACTED,
             admits,
         })

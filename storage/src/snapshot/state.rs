@@ -3,11 +3,10 @@
 use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::scan::ScanError;
+use crate::snapshot::digest::{Digester, StateDigest};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::scan::SnapshotScanner;
 use quorate_format::{SavedState, StateBatch};
-use siphasher::sip::SipHasher13;
-use std::hash::Hasher;
 use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -22,7 +21,7 @@ type Save = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 pub struct StateSave {
     pub state: SavedState,
     save: Mutex<Option<Save>>,
-    hash: OnceLock<u64>,
+    digest: OnceLock<StateDigest>,
 }
 
 impl fmt::Debug for StateSave {
@@ -36,13 +35,13 @@ impl StateSave {
         Self {
             state,
             save: Mutex::new(Some(save)),
-            hash: OnceLock::new(),
+            digest: OnceLock::new(),
         }
     }
 
-    /// The hash of its bytes, once all are written.
-    pub fn hash(&self) -> Option<u64> {
-        self.hash.get().copied()
+    /// The hashes of its bytes, once all are written.
+    pub fn digest(&self) -> Option<StateDigest> {
+        self.digest.get().copied()
     }
 
     /// Has the state write itself, and passes each piece to `store`.
@@ -60,19 +59,19 @@ impl StateSave {
             .take();
         let mut pieces = Pieces {
             piece: Vec::new(),
-            hasher: SipHasher13::new(),
+            digester: Digester::default(),
             store,
             failure: None,
         };
         let saved = save.expect("a view is written once")(&mut pieces).and_then(|()| pieces.pass());
         pieces.failure.map_or(Ok(()), Err)?;
-        Ok(saved.map(|()| _ = self.hash.set(pieces.hasher.finish())))
+        Ok(saved.map(|()| _ = self.digest.set(pieces.digester.finish())))
     }
 }
 
 struct Pieces<F, E> {
     piece: Vec<u8>,
-    hasher: SipHasher13,
+    digester: Digester,
     store: F,
     failure: Option<E>,
 }
@@ -86,7 +85,7 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> Pieces<F, E> {
         if self.failure.is_some() {
             return Err(io::Error::other("the node has given this snapshot up"));
         }
-        self.hasher.write(&self.piece);
+        self.digester.add(&self.piece);
         self.piece.clear();
         Ok(())
     }
@@ -112,8 +111,8 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> Write for Pieces<F, E> {
 pub struct StateReader<'a> {
     /// Puts the next batch into the buffer, or nothing at the end.
     scan: &'a mut dyn FnMut(&mut Vec<u8>) -> io::Result<()>,
-    /// The hash of the state.
-    pub hash: u64,
+    /// The hashes of the state.
+    pub digest: StateDigest,
     piece: io::Cursor<Vec<u8>>,
     batch: Vec<u8>,
     /// `batch` follows the state, and was not handed out yet.
@@ -171,7 +170,7 @@ pub fn read_state<D: Disk, T>(
         .open(path, OpenMode::Read)
         .during(Operation::Open, path)?;
     let begin = || SnapshotScanner::of_records(&file, info).during(Operation::Read, path);
-    let (mut scanner, mut hasher) = (begin()?, SipHasher13::new());
+    let (mut scanner, mut digester) = (begin()?, Digester::default());
     loop {
         let position = scanner.position();
         let failed = |error| StorageError::new(Operation::Read, path, position, cause(error));
@@ -179,7 +178,7 @@ pub fn read_state<D: Disk, T>(
             break;
         };
         if let Some(StateBatch::Piece(bytes)) = StateBatch::decode(batch.bytes) {
-            hasher.write(bytes);
+            digester.add(bytes);
         }
     }
     let mut scanner = begin()?;
@@ -194,7 +193,7 @@ pub fn read_state<D: Disk, T>(
             );
             Ok(())
         },
-        hash: hasher.finish(),
+        digest: digester.finish(),
         piece: io::Cursor::default(),
         batch: Vec::new(),
         is_ahead: false,

@@ -1,17 +1,17 @@
 //! The handle of an embedded node.
 
 use super::config::Config;
+use super::contact::Contact;
+use super::life::Life;
 use super::threads;
 use crate::link::{Link, STOPPED_BY_PROGRAM};
 use crate::machine::file_system::FileSystem;
-use quorate_client::{Client, ClientOptions, ListenerKind};
-use quorate_raft::Endpoint;
+use quorate_client::{Client, ClientOptions};
 use quorate_state::driver::{Applier, Call, Calls, Promise, Spec, may_wait, panic_text};
 use quorate_state::{Applied, Error, Health, Pending, Proposal, StateMachine, Status};
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{Ordering, fence};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -20,30 +20,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// No call blocks but [`start`](Self::start). Dropping the last clone stops the node, and blocks
 /// until it has stopped.
 pub struct Node<S> {
-    handle: Arc<Handle>,
+    pub(super) handle: Arc<Handle>,
     state: PhantomData<fn() -> S>,
 }
 
-struct Handle {
-    life: Arc<Life>,
-    calls: Calls,
-    address: Endpoint,
-    topic: String,
+pub(super) struct Handle {
+    pub life: Arc<Life>,
+    pub calls: Calls,
+    pub contact: Arc<Contact>,
     thread: Option<JoinHandle<()>>,
-}
-
-/// The handles share this with the node's first thread.
-struct Life {
-    link: Arc<Link>,
-    /// Why calls are refused.
-    refusal: OnceLock<String>,
-    end: Mutex<End>,
-}
-
-#[derive(Default)]
-struct End {
-    result: Option<Result<(), Error>>,
-    waiting: Vec<Arc<Promise<()>>>,
 }
 
 impl<S: StateMachine> Node<S> {
@@ -65,22 +50,17 @@ impl<S: StateMachine> Node<S> {
             Error::Setup(format!("next_offset panicked: {}", panic_text(&*panic)))
         })?;
         let link = Link::new(spec, applier.progress());
-        let life = Arc::new(Life {
-            link: Arc::clone(&link),
-            refusal: OnceLock::new(),
-            end: Mutex::default(),
-        });
+        let life = Life::new(Arc::clone(&link));
         let mut handle = Handle {
             life: Arc::clone(&life),
             calls: Calls::new(server.in_flight_bytes_max, server.frame_bytes_max),
-            address: server.raft_listener().advertised.clone(),
-            topic: server.topic_name.clone(),
+            contact: Contact::new(server, Arc::clone(&link)),
             thread: None,
         };
         let (begun, started) = Promise::pair();
         let run = move || {
             let on_loop_end = |result: &Result<(), String>| {
-                life.refuse_calls(
+                life.on_loop_end(
                     result
                         .as_ref()
                         .err()
@@ -106,9 +86,24 @@ impl<S: StateMachine> Node<S> {
     /// Any node takes it, and sends it again after a change of the leader. It is applied at most
     /// once. The proposals of one node are applied in the order of their calls.
     ///
+    /// It waits in this node while `apply` is behind, here or on a majority. After half of its
+    /// timeout it is then refused with [`Error::NotCommitted`].
+    ///
     /// # Errors
     /// After [`Error::Unknown`] it may be committed. After each other error it is not.
     pub fn propose<'a>(&self, proposal: impl Into<Proposal<'a>>) -> Pending<Applied<S::Output>> {
+        self.propose_with_version(1, proposal)
+    }
+
+    /// As [`propose`](Self::propose), for a command that programs before `version` do not know.
+    ///
+    /// # Errors
+    /// Also [`Error::NeedsVersion`], until the quorum has [raised](Self::raise_version) its version.
+    pub fn propose_with_version<'a>(
+        &self,
+        version: u16,
+        proposal: impl Into<Proposal<'a>>,
+    ) -> Pending<Applied<S::Output>> {
         #[allow(clippy::disallowed_methods)] // the time of the call
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
@@ -116,7 +111,7 @@ impl<S: StateMachine> Node<S> {
         self.send(
             self.handle
                 .calls
-                .propose::<S>(&proposal.into(), now.as_millis() as i64),
+                .propose::<S>(&proposal.into(), version, now.as_millis() as i64),
         )
     }
 
@@ -133,7 +128,8 @@ impl<S: StateMachine> Node<S> {
     }
 
     /// Reads the state as this node has it, without the network. It can be of any age. After a
-    /// restart it can be older than before.
+    /// restart it can be older than before. It does not wait for the commands that `apply` has yet
+    /// to do.
     ///
     /// # Errors
     /// As [`read`](Self::read).
@@ -150,7 +146,8 @@ impl<S: StateMachine> Node<S> {
     /// After a failure the request is sent again, so states may get it more than once.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] after 10 s. A state may have got the request.
+    /// [`Error::Unavailable`] after 10 s. A state may have got the request. [`Error::Invalid`] if
+    /// `on_request` panics; all nodes go on.
     pub fn ask_leader(&self, request: impl AsRef<[u8]>) -> Pending<Vec<u8>> {
         self.send(self.handle.calls.ask(request.as_ref()))
     }
@@ -159,6 +156,15 @@ impl<S: StateMachine> Node<S> {
     #[must_use]
     pub fn status(&self) -> Status {
         self.handle.life.link.progress.status()
+    }
+
+    /// Waits until the status differs from `known` in more than its two offsets, and returns it.
+    /// It has no timeout. Changes that follow each other quickly may give one result.
+    ///
+    /// # Errors
+    /// [`Error::Stopped`] if `known` is the last status of a node that has stopped.
+    pub fn status_change(&self, known: &Status) -> Pending<Status> {
+        self.handle.life.link.progress.status_change(known)
     }
 
     /// The health of [`status`](Self::status), for a caller that asks often.
@@ -171,7 +177,7 @@ impl<S: StateMachine> Node<S> {
     /// [`Config::new`], it has the port that the system has chosen.
     #[must_use]
     pub fn address(&self) -> String {
-        self.handle.address.to_string()
+        self.handle.contact.address.to_string()
     }
 
     /// The file system of the log, and whether it may lose acknowledged records.
@@ -190,29 +196,12 @@ impl<S: StateMachine> Node<S> {
     /// # Panics
     /// Outside a runtime of tokio. No other call needs one.
     pub async fn client(&self) -> Result<Client, Error> {
-        let Handle {
-            life,
-            address,
-            topic,
-            ..
-        } = &*self.handle;
-        life.check_running()?;
-        let builder = Client::builder(
-            &[(address.host.to_string(), address.port)],
-            ListenerKind::Controller,
-        )
-        .options(ClientOptions {
-            topic: topic.clone(),
-            ..ClientOptions::default()
-        })
-        .security(life.link.guard.get().expect("the node has started").peers());
-        builder
-            .connect()
-            .await
-            .map_err(|error| Error::Unavailable(error.to_string()))
+        self.handle.life.check_running()?;
+        self.handle.contact.connect(ClientOptions::default()).await
     }
 
-    /// Stops the node. A leader hands over first. Later calls get [`Error::Stopped`].
+    /// Stops the node. The calls in flight get 3 s to finish, or 1 s without a leader. A leader then
+    /// hands over. Later calls get [`Error::Stopped`].
     ///
     /// # Errors
     /// As [`stopped`](Self::stopped).
@@ -227,29 +216,18 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// [`Error::Stopped`] with the cause, if the node has stopped by itself.
     pub fn stopped(&self) -> Pending<()> {
-        let (mut end, (promise, pending)) = (self.handle.life.end(), Promise::pair());
-        end.waiting.retain(|promise| Arc::strong_count(promise) > 1);
-        match &end.result {
-            Some(result) => promise.finish(result.clone()),
-            None => end.waiting.push(promise),
-        }
-        pending
+        self.handle.life.stopped()
     }
 
-    fn send<T>(&self, made: Result<(Call, Pending<T>), Error>) -> Pending<T> {
+    pub(super) fn send<T>(&self, made: Result<(Call, Pending<T>), Error>) -> Pending<T> {
         let life = &self.handle.life;
-        let (call, pending) = match life.check_running().and(made) {
-            Ok(made) => made,
-            Err(error) => return Promise::ended(Err(error)),
-        };
-        life.link.calls.push(call);
-        life.link.wake_loop();
-        // Either this sees the end of the loop, or that end sees the call.
-        fence(Ordering::SeqCst);
-        life.refusal
-            .get()
-            .inspect(|reason| life.refuse_calls(reason));
-        pending
+        match life.check_running().and(made) {
+            Ok((call, pending)) => {
+                life.send(call);
+                pending
+            }
+            Err(error) => Promise::ended(Err(error)),
+        }
     }
 }
 
@@ -268,46 +246,6 @@ impl<S: StateMachine> std::fmt::Debug for Node<S> {
             .field(&S::NAME)
             .field(&self.status())
             .finish()
-    }
-}
-
-impl Life {
-    fn check_running(&self) -> Result<(), Error> {
-        self.refusal
-            .get()
-            .map_or(Ok(()), |reason| Err(Error::Stopped(reason.clone())))
-    }
-
-    fn refuse_calls(&self, reason: &str) {
-        let reason = self.refusal.get_or_init(|| reason.to_owned());
-        fence(Ordering::SeqCst);
-        while let Some(call) = self.link.calls.pop() {
-            call.refuse(Error::Stopped(reason.clone()));
-        }
-    }
-
-    fn stop(&self) {
-        self.refusal.get_or_init(|| STOPPED_BY_PROGRAM.to_owned());
-        self.link
-            .controls
-            .get()
-            .inspect(|controls| controls.stop.graceful.store(true, Ordering::Release));
-        self.link.wake_loop();
-    }
-
-    fn finish(&self, result: &Result<(), Error>) {
-        let end = End {
-            result: Some(result.clone()),
-            waiting: Vec::new(),
-        };
-        let waiting = std::mem::replace(&mut *self.end(), end).waiting;
-        waiting
-            .iter()
-            .for_each(|promise| promise.finish(result.clone()));
-    }
-
-    fn end(&self) -> MutexGuard<'_, End> {
-        self.end.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

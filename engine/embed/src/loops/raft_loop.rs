@@ -5,6 +5,7 @@
 //! completions and queues, step the [`Member`], carry its actions out, submit once. Sends to
 //! followers are pushed ahead of the disk write, so that all disks work at once.
 
+mod alarm;
 mod cluster_refusals;
 mod deadlines;
 mod error;

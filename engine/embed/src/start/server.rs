@@ -39,7 +39,7 @@ use quorate_net::connection_set::descriptors::ConnectionShares;
 use quorate_net::connection_set::{ConnectionSet, SetLimits};
 use quorate_net::peers::directory::Directory;
 use quorate_net::peers::{PeerOptions, Peers, Traffic};
-use quorate_observe::admin::{self, Admin, Facts, FileSystemFacts, Shared, inquiry};
+use quorate_observe::admin::{Admin, Facts, FileSystemFacts, Pages, Shared, inquiry};
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::{LogQueue, Metrics};
 use quorate_replica::client_service::{ClientService, ProducerIds};
@@ -166,6 +166,17 @@ pub(crate) fn run_with(
     node.run(admin_listener, process)
 }
 
+fn start_admin(sockets: Vec<TcpListener>, pages: Arc<Pages>) -> Result<(), ServerError> {
+    let os = ServerError::os("start the admin listener");
+    for socket in &sockets {
+        let address = socket.local_addr().map_err(os)?;
+        tracing::info!("admin listener on http://{address}/");
+        let socket = socket.try_clone().map_err(os)?;
+        crew::wake_at_end(move || _ = rustix::net::shutdown(&socket, rustix::net::Shutdown::Read));
+    }
+    spawn("admin", pages.serve(sockets, crew::is_over).map_err(os)?)
+}
+
 fn check_file_size_limit(needed: u64) -> Result<(), ServerError> {
     match getrlimit(Resource::Fsize).current {
         Some(limit) if limit < needed => Err(ServerError::FileSizeLimit { limit, needed }),
@@ -237,8 +248,13 @@ impl Node {
         }
         let (inquirer, respondent) = inquiry::inquiry(Arc::clone(&waker));
         // Before the log is opened, which may take long.
+        let pages = self.pages(inquirer, P::log_queue);
+        if let Some(LoopEnd { link, .. }) = &self.state {
+            link.pages.get_or_init(|| Arc::downgrade(&pages));
+            crew::keep(Arc::clone(&pages));
+        }
         if !admin_listener.is_empty() {
-            self.start_admin(admin_listener, inquirer, P::log_queue)?;
+            start_admin(admin_listener, pages)?;
         }
         let own = DirectoryId(self.meta.directory_id);
         let (config, voters) = (&self.config, self.voter_ids());
@@ -269,17 +285,7 @@ impl Node {
         }
     }
 
-    fn start_admin(
-        &self,
-        sockets: Vec<TcpListener>,
-        inquirer: inquiry::Inquirer,
-        log_queue: fn() -> LogQueue,
-    ) -> Result<(), ServerError> {
-        let os = ServerError::os("start the admin listener");
-        for socket in &sockets {
-            let address = socket.local_addr().map_err(os)?;
-            tracing::info!("admin listener on http://{address}/");
-        }
+    fn pages(&self, inquirer: inquiry::Inquirer, log_queue: fn() -> LogQueue) -> Arc<Pages> {
         let admin = Admin {
             facts: Facts {
                 node_id: self.config.node_id,
@@ -295,24 +301,11 @@ impl Node {
             inquirer,
             clock: self.clock,
         };
-        for socket in &sockets {
-            let socket = socket.try_clone().map_err(os)?;
-            crew::wake_at_end(move || {
-                _ = rustix::net::shutdown(&socket, rustix::net::Shutdown::Read)
-            });
-        }
-        let serve = admin::prepare(
-            sockets,
-            admin,
-            Arc::clone(&self.traffic),
-            FileSystemFacts {
-                name: self.file_system.name.clone(),
-                risk: self.file_system.risk,
-            },
-            log_queue,
-            crew::is_over,
-        );
-        spawn("admin", serve.map_err(os)?)
+        let file_system = FileSystemFacts {
+            name: self.file_system.name.clone(),
+            risk: self.file_system.risk,
+        };
+        Pages::new(admin, Arc::clone(&self.traffic), file_system, log_queue)
     }
 
     /// The newest snapshot with what it says of producers.
@@ -457,11 +450,8 @@ impl Node {
         let session = random_u64().map_err(random_failed)?;
         let state = self.state.take().map(|end| {
             let (spec, progress) = (end.link.spec, Arc::clone(&end.link.progress));
-            State {
-                agent: Agent::new(&mut replica, spec, self.state_limits(), progress, session),
-                end,
-                has_disputed_file: false,
-            }
+            let agent = Agent::new(&mut replica, spec, self.state_limits(), progress, session);
+            State::new(agent, end, &self.config.log_dir)
         });
 
         let identity = Arc::new(self.identity());

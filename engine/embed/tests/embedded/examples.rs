@@ -1,44 +1,7 @@
 //! The examples as processes, and the page that shows one.
 
+use crate::example::Example;
 use crate::quorum::{Quorum, until};
-use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, Command, Stdio};
-
-/// It gets SIGKILL with its value.
-struct Example(Child);
-
-impl Example {
-    fn start(name: &str, quorum: &Quorum, id: usize) -> Self {
-        let program = std::env::current_exe()
-            .unwrap()
-            .with_file_name(format!("../examples/{name}"));
-        let mut command = Command::new(program);
-        command.args([id.to_string(), quorum.voters()]);
-        command.current_dir(quorum.dir(0).parent().unwrap());
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        Self(child.expect("`cargo test` without a target builds the examples"))
-    }
-
-    fn ask(&mut self, line: &str) -> String {
-        writeln!(self.0.stdin.as_ref().unwrap(), "{line}").unwrap();
-        BufReader::new(self.0.stdout.as_mut().unwrap())
-            .lines()
-            .next()
-            .unwrap()
-            .unwrap()
-    }
-
-    fn kill(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
-}
-
-impl Drop for Example {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
 
 #[test]
 fn the_counter_survives_kills_of_each_node_and_of_all() {
@@ -80,6 +43,59 @@ fn the_controller_fences_a_silent_worker_and_keeps_a_live_one() {
         assert_eq!(nodes[(id + 1) % 3].ask(&live), all);
         assert_eq!(nodes[(id + 1) % 3].ask(&silent), "fenced");
     }
+}
+
+#[test]
+fn the_stored_counters_survive_kills_and_restore_nothing_that_their_files_have() {
+    let quorum = Quorum::of(3);
+    let start = |id| Example::start("stored_counters", &quorum, id);
+    let mut nodes = [0, 1, 2].map(start);
+    assert_eq!(nodes[0].numbers("add a 2500"), [2500]);
+    assert_eq!(nodes[1].numbers("work"), [2500, 2, 0]);
+    nodes[1].kill();
+    nodes[1] = start(1);
+    assert_eq!(nodes[1].numbers("work"), [500, 0, 0]);
+
+    // The snapshot ends after the last command, and so after the offset in the file.
+    let [_] = nodes[2].numbers("snapshot");
+    nodes[2].kill();
+    nodes[2] = start(2);
+    let [commands, _, restores] = nodes[2].numbers("work");
+    assert_eq!((commands, restores), (0, 0));
+
+    for killed in [0..1, 1..2, 2..3, 0..3] {
+        let (first, [before]) = (killed.start, nodes[0].numbers("get b"));
+        nodes[first].tell("add b 20000");
+        until("some of them", || {
+            (nodes[(first + 1) % 3].numbers("get b") > [before]).then_some(())
+        });
+        nodes[killed.clone()].iter_mut().for_each(Example::kill);
+        killed.for_each(|id| nodes[id] = start(id));
+        let sum = nodes[first].numbers::<1>("add b 1");
+        for node in &mut nodes {
+            assert_eq!(
+                (node.numbers("get a"), node.numbers("get b")),
+                ([2500], sum)
+            );
+        }
+    }
+}
+
+#[test]
+fn a_stored_counter_without_its_file_restores_the_snapshot() {
+    let quorum = Quorum::of(1);
+    let mut node = Example::start("stored_counters", &quorum, 0);
+    assert_eq!(
+        (node.numbers("add a 7"), node.numbers("add b 3")),
+        ([7], [3])
+    );
+    let [_] = node.numbers("snapshot");
+    assert_eq!(node.numbers("add a 1"), [8]);
+    drop(node);
+    std::fs::remove_file(quorum.dir(0).with_file_name("counters-0.redb")).unwrap();
+    let mut node = Example::start("stored_counters", &quorum, 0);
+    assert_eq!((node.numbers("get a"), node.numbers("get b")), ([8], [3]));
+    assert_eq!(node.numbers("work"), [1, 1, 1]);
 }
 
 #[test]

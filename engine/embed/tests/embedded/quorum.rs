@@ -1,6 +1,6 @@
 //! A quorum of counters.
 
-use quorate_engine::{Committed, Config, Node, Record, Save, Snapshot, StateMachine};
+use quorate_engine::{Committed, Config, Node, Record, Save, Snapshot, StateMachine, Status};
 use quorate_testbed::{Network, PortBlock};
 use std::io::{self, Read};
 use std::path::PathBuf;
@@ -16,6 +16,8 @@ pub struct Counter<const VERSION: u16 = 1> {
     /// As if the state had its own files.
     pub stored_end: u64,
     pub flaw: Option<Flaw>,
+    /// The time of each `apply`.
+    pub delay: Duration,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -26,6 +28,7 @@ pub enum Flaw {
     SavePanics,
     RestoreForgets,
     NextOffsetPanics,
+    StatusPanics,
 }
 
 pub const FLAW: &str = "flaw";
@@ -43,6 +46,8 @@ impl<const VERSION: u16> StateMachine for Counter<VERSION> {
     type Output = u64;
 
     fn apply(&mut self, batch: &Committed<'_>) -> io::Result<u64> {
+        #[allow(clippy::disallowed_methods)] // no loop runs on this thread
+        std::thread::sleep(self.delay);
         self.count += match self.flaw.filter(|_| batch.value == FLAW.as_bytes()) {
             Some(Flaw::Panics) => panic!("on purpose"),
             Some(Flaw::CountsTwice) => 2,
@@ -75,7 +80,12 @@ impl<const VERSION: u16> StateMachine for Counter<VERSION> {
         self.stored_end
     }
 
+    fn on_status(&mut self, status: &Status) {
+        assert!(!status.leads || self.flaw != Some(Flaw::StatusPanics));
+    }
+
     fn on_request(&mut self, request: &[u8]) -> Vec<u8> {
+        assert!(request != FLAW.as_bytes(), "on purpose");
         [request, self.count.to_string().as_bytes()].concat()
     }
 
@@ -208,4 +218,27 @@ pub fn add(node: &Node<Counter>) -> u64 {
 
 pub fn count(node: &Node<Counter>) -> u64 {
     node.read(|state| state.count).wait().unwrap()
+}
+
+/// The value of a metric without labels.
+pub fn metric(node: &Node<impl StateMachine>, name: &str) -> i64 {
+    let text = node.metrics().wait().unwrap();
+    let value = text
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value
+        .unwrap_or_else(|| panic!("no {name} in {text}"))
+        .parse()
+        .unwrap()
+}
+
+/// Has all `nodes` save their states, and waits until each has compared them or has an alarm.
+pub fn check_states<S: StateMachine>(nodes: &[Node<S>]) {
+    let end = nodes[0].snapshot_now().wait().unwrap().cast_signed();
+    for node in nodes {
+        until("a comparison", || {
+            let is_checked = metric(node, "quorate_state_checked_offset") >= end;
+            (is_checked || metric(node, "quorate_state_differs") == 1).then_some(())
+        });
+    }
 }

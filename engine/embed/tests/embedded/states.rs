@@ -5,24 +5,31 @@ use quorate_engine::{Config, Fault, Node};
 use std::sync::mpsc;
 
 #[test]
-fn a_blocked_state_of_the_leader_delays_no_commit() {
+fn a_blocked_state_of_the_leader_delays_no_commit_and_the_leader_hands_over() {
     let quorum = Quorum::of(3);
     let mut nodes = quorum.start_all();
-    let leader = nodes.remove(leader(&nodes));
+    let old = nodes.remove(leader(&nodes));
     let (release, gate) = mpsc::channel::<()>();
-    let blocked = leader.read_stale(move |_| gate.recv());
-    for expected in 1..=200 {
+    let blocked = old.read_stale(move |_| gate.recv());
+    for expected in 1..=600 {
         assert_eq!(add(&nodes[0]), expected);
     }
-    assert!(leader.status().applied < nodes[0].status().applied);
-    let fault = until("a fault", || leader.health().fault);
+    assert!(old.status().applied < nodes[0].status().applied);
+    let fault = until("a fault", || old.health().fault);
     assert_eq!(fault, Fault::StateStalled);
+    leader(&nodes);
+    assert_eq!(nodes[0].ask_leader("count ").wait().unwrap(), b"count 600");
+    until("the fault among the peers", || {
+        let peers = nodes[1].peers().wait().unwrap();
+        peers
+            .iter()
+            .find(|peer| peer.fault == Some(fault))
+            .map(drop)
+    });
     release.send(()).unwrap();
     drop(blocked);
-    assert_eq!(count(&leader), 200);
-    until("its health", || {
-        leader.health().fault.is_none().then_some(())
-    });
+    assert_eq!(count(&old), 600);
+    until("its health", || old.health().fault.is_none().then_some(()));
 }
 
 #[test]
@@ -91,18 +98,6 @@ async fn two_wrong_restores_do_not_outvote_a_node_that_kept_running() {
     quorum.fill(1, &nodes[1]);
     compared().await;
     assert_eq!(count(&nodes[0]), count(&nodes[1]) + 1);
-}
-
-#[test]
-fn a_panic_in_save_stops_the_node_and_names_the_offset() {
-    let quorum = Quorum::of(1);
-    let node = quorum.start(0, Some(Flaw::SavePanics));
-    until("the stop", || node.propose(vec![0; 20_000]).wait().err());
-    let cause = node.stopped().wait().unwrap_err().to_string();
-    assert!(
-        cause.contains("Save of \"counter\" panicked at offset"),
-        "{cause}"
-    );
 }
 
 #[test]

@@ -5,8 +5,7 @@ use super::CliError;
 use super::args::{Addresses, Bootstrap, ReassignArgs, VoterArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
-use super::reassignment::{Watch, listed};
-use quorate_client::{Client, QuorumInfo, TargetInfo, TargetWait};
+use quorate_client::{Client, QuorumInfo, ReassignmentWatch, TargetInfo, TargetWait, listed};
 use std::time::Duration;
 
 /// How often a command that waits looks at the quorum.
@@ -58,7 +57,7 @@ pub(super) fn reassign(args: &ReassignArgs) -> Result<(), CliError> {
             None if args.cancel => client.reassign_voters(None).await?,
             None => {}
         }
-        let (mut watch, began_ms) = (Watch::new(args.voters.as_deref()), unix_ms());
+        let (mut watch, began_ms) = (ReassignmentWatch::new(args.voters.as_deref()), unix_ms());
         let mut before = Vec::new();
         loop {
             let info = client.quorum_info().await?;

@@ -34,7 +34,7 @@ pub(super) fn write(page: &mut Exposition, report: MachineReport) {
         ),
         (
             "quorate_state_lowest_version",
-            "All voters run this version or a later one.",
+            "The active version. All voters run it or a later one.",
             report.lowest_version.into(),
         ),
         (
@@ -49,7 +49,7 @@ pub(super) fn write(page: &mut Exposition, report: MachineReport) {
         ),
         (
             "quorate_state_differs",
-            "1 if the states of the voters differed at the last check.",
+            "1 while the alarm of differing states lasts.",
             report.differs_at.is_some().into(),
         ),
     ] {

@@ -8,7 +8,7 @@ use crate::work::Work;
 use crate::work::batch_check::Admits;
 use bytes::Bytes;
 use quorate_format::{Cleanup, CleanupPolicy, LoggedMachine};
-use quorate_raft::{ErrorCode, Offset};
+use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_storage::{ReadError, SnapshotPlan, SnapshotRead, StateSave, StorageError};
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub struct MachineReport {
     pub applied: Offset,
     /// The last offset at which a majority of the voters had the hash of this node.
     pub checked: Offset,
-    /// The offset at which hashes differed at the last check.
+    /// The last offset at which hashes differed, while the alarm lasts.
     pub differs_at: Option<Offset>,
 }
 
@@ -66,6 +66,14 @@ impl Replica {
         let is_appended = !self.space.is_log_full && self.append_as_leader(now, batch, 1).is_ok();
         self.obey_condition_settings();
         is_appended
+    }
+
+    /// Hands the leadership to a voter whose state keeps up.
+    pub fn hand_over_for_state(&mut self, now: Now, successor: NodeId) {
+        let (raft, outputs) = (&mut self.raft, &mut self.outputs);
+        raft.hand_over_for_state(now.instant, successor, outputs);
+        self.is_routine = false;
+        self.carry_out(now);
     }
 
     /// Appends a checked proposal of `count` records.

@@ -27,6 +27,8 @@ const LIMITS: Limits = Limits {
 };
 /// This many of 1000 turns of a state come up to some seconds late.
 const STALLS_PER_MILLE: u64 = 1;
+/// This many of 1000 such turns may come so late that a leader hands over.
+const HANGS_PER_MILLE: u64 = 50;
 
 fn result_of<T>(pending: &mut Pending<T>) -> Option<Result<T, Error>> {
     match Pin::new(pending).poll(&mut Context::from_waker(Waker::noop())) {
@@ -46,11 +48,14 @@ impl World {
 
     /// Gives a node that has just started its state and its agent.
     pub(crate) fn embed(&mut self, node: usize) {
+        if self.program.is_some() {
+            self.choose_program(node);
+        }
         let (Some(program), Some(running)) = (&mut self.program, &mut self.nodes[node].running)
         else {
             return;
         };
-        let (spec, progress) = (program.subject.spec(), program.subject.start(node));
+        let (spec, progress) = (program.subject.spec(node), program.subject.start(node));
         let agent = Agent::new(
             &mut running.member.replica,
             spec,
@@ -77,6 +82,8 @@ impl World {
             return self.take_results();
         }
         (0..self.rng.between(1, 3)).for_each(|_| self.propose(node));
+        self.maybe_raise_version(node);
+        self.maybe_administer(node);
         let (kind, program) = (self.rng.below(4), self.program());
         let known = program.subject.newest_applied();
         let made = match kind {
@@ -86,7 +93,7 @@ impl World {
                 .map(|(call, open)| (call, Open::Request(known, open))),
             1 => program
                 .subject
-                .read(&program.calls)
+                .read(node, &program.calls)
                 .map(|(call, open)| (call, Open::Read(known, open))),
             _ => return self.take_results(),
         };
@@ -94,6 +101,23 @@ impl World {
         program.open.push(open);
         self.give(node, Input::Agent(Box::new(AgentInput::Call(call))));
         self.take_results()
+    }
+
+    /// The checks of snapshots and the assertions of the agents judge these calls.
+    fn maybe_administer(&mut self, node: usize) {
+        let (kind, program) = (self.rng.below(400), self.program());
+        let call = match kind {
+            0 => program
+                .subject
+                .snapshot_now(&program.calls)
+                .ok()
+                .map(|made| made.0),
+            1 => program.calls.peers().ok().map(|made| made.0),
+            _ => None,
+        };
+        if let Some(call) = call {
+            self.give(node, Input::Agent(Box::new(AgentInput::Call(call))));
+        }
     }
 
     pub(crate) fn propose(&mut self, node: usize) {
@@ -112,7 +136,9 @@ impl World {
         let time = program
             .proposals
             .on_proposed(node, proposal.only_in_epoch, now_ms);
-        let made = program.subject.propose(&program.calls, &proposal, time);
+        let made = program
+            .subject
+            .propose(node, &program.calls, &proposal, time);
         let (call, open) = made.unwrap_or_else(|error| panic!("a command is invalid: {error}"));
         program.open.push(Open::Proposal(time, open));
         self.give(node, Input::Agent(Box::new(AgentInput::Call(call))));
@@ -131,6 +157,7 @@ impl World {
                     let end = bytes.map(|bytes| bytes.try_into().expect("an offset"));
                     self.on_read(*known, end.ok().map(u64::from_be_bytes))
                 }),
+                Open::Raise(open) => result_of(open).map(|result| self.on_raised(&result)),
             };
             match done {
                 Some(checked) => checked.map_err(Violation::State)?,
@@ -239,11 +266,13 @@ impl World {
             is_leaving,
         );
         if let Some(reason) = agent.closed() {
-            return Err(at_node(node)(reason.to_owned()));
+            self.on_agent_closed(node, reason)?;
         }
         if orders.is_empty() && !agent.out.orders.is_empty() {
             let stalls = self.phase == Phase::Faults && self.rng.chance(STALLS_PER_MILLE);
-            let delay = if stalls {
+            let delay = if stalls && self.rng.chance(HANGS_PER_MILLE) {
+                self.rng.below(16 * S)
+            } else if stalls {
                 self.rng.below(2 * S)
             } else {
                 self.scenario.turn.next(&mut self.rng)

@@ -45,6 +45,7 @@ pub(crate) enum Open {
     /// With the offset that it must see.
     Read(u64, Pending<u64>),
     Request(u64, Pending<Vec<u8>>),
+    Raise(Pending<()>),
 }
 
 /// The part that lives while a node runs.

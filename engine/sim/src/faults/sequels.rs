@@ -17,6 +17,7 @@ impl World {
             Sequel::Probe => return self.probe(),
             Sequel::SetClock(node) => self.set_clock(node),
             Sequel::EndSecondHistory => self.end_second_history(),
+            Sequel::NewProgram(node, life) => self.restart_outdated(node, life),
             Sequel::NewRelease(_) if matches!(self.phase, Phase::Lull { .. }) => {
                 self.later(S, sequel)
             }

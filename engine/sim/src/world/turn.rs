@@ -488,6 +488,7 @@ impl World {
         }
         if entry.is_control {
             self.checkers.states.on_control(entry.content, &batch.bytes);
+            self.check_raise(running.member.replica.raft(), &batch.bytes)?;
         }
         self.checkers.logs[node].on_append(entry, batch.bytes.clone())?;
         let mut asked = running.asked.values_mut();

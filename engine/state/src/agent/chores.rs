@@ -1,7 +1,8 @@
 //! The records that a leader appends by itself: the name of the state machine, the voters, the
-//! policy, the lowest version and the checks.
+//! policy, the active version and the checks.
 
 use super::context::Context;
+use super::versions::oldest_of;
 use quorate_format::{Cleanup, CleanupPolicy, state_check_batch};
 use quorate_raft::{Instant, Offset, start_of_epoch};
 use quorate_wire::propose::NodeState;
@@ -45,23 +46,29 @@ impl Chores {
             .replica
             .logged_machine()
             .map(|machine| machine.lowest_version);
-        let lowest = states.iter().map(|state| state.version).min();
+        let lowest = states.iter().map(oldest_of).min();
         if let Some(version) =
             lowest.filter(|_| lowest > logged && states.len() == cx.raft().voters().len())
         {
             cx.replica
                 .append_for_machine(now, &spec.logged(version).batch(now.wall_ms));
         }
-        if (needs_check || self.is_check_due(cx))
-            && cx
-                .replica
-                .append_for_machine(now, &state_check_batch(now.wall_ms))
-        {
+        if needs_check || self.is_check_due(cx) {
+            self.append_check(cx);
+        }
+    }
+
+    /// Has all nodes save their states here. Returns whether the record is appended.
+    pub(super) fn append_check(&mut self, cx: &mut Context) -> bool {
+        let batch = state_check_batch(cx.now.wall_ms);
+        let is_appended = cx.replica.append_for_machine(cx.now, &batch);
+        if is_appended {
             *self = Self {
                 checked: cx.raft().log_end_offset(),
                 changed_at: None,
             };
         }
+        is_appended
     }
 
     fn is_check_due(&mut self, cx: &Context) -> bool {

@@ -1,6 +1,7 @@
 //! The inputs and outputs of each part of the agent in a turn.
 
-use crate::order::{Order, Progress, Step, WINDOW_BYTES};
+use crate::order::{Order, Step, WINDOW_BYTES};
+use crate::progress::Progress;
 use crate::spec::Spec;
 use quorate_net::connection_set::Origin;
 use quorate_raft::{Epoch, ErrorCode, Instant, NodeId, Offset, Raft, ReplicaKey, Role};
@@ -8,6 +9,7 @@ use quorate_replica::Now;
 use quorate_replica::client_service::{Answer, Forward, Lane, Reply};
 use quorate_replica::replica::Replica;
 use quorate_wire::apis::refusals::with_error;
+use quorate_wire::propose::ProposeRequest;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 use std::sync::atomic::Ordering;
 
@@ -34,6 +36,8 @@ pub struct Limits {
 pub struct Outbox {
     /// To the applier.
     pub orders: Vec<Order>,
+    /// To the applier too. They may pass all other orders.
+    pub local_reads: Vec<Order>,
     /// To the leader, each with its deadline. Requests of one API keep their order.
     pub forwards: Vec<(Forward, Instant)>,
     /// To other nodes and to clients.
@@ -160,6 +164,16 @@ impl Context<'_> {
         found
             .filter(|_| start != 0)
             .ok_or("this node does not fetch from the leader, or the leader refuses it")
+    }
+
+    /// An empty request of this process to the leader of its epoch.
+    pub(super) fn propose_request(&self) -> ProposeRequest {
+        ProposeRequest {
+            epoch: self.raft().epoch(),
+            node_id: self.raft().node_id(),
+            start: self.setup.start.cast_signed(),
+            ..ProposeRequest::default()
+        }
     }
 
     /// Sends a request to the leader. Without an address, it stays without a response.

@@ -4,9 +4,11 @@
 use super::context::{Context, RETRY_MS};
 use super::proposals::Proposals;
 use super::reads::Running;
+use super::versions::Versions;
+use super::window::Window;
 use crate::order::Step;
 use bytes::Bytes;
-use quorate_format::{BatchHeader, is_state_check};
+use quorate_format::{BatchHeader, LoggedMachine, is_state_check};
 use quorate_raft::{Epoch, Instant, Offset, OffsetAndEpoch};
 use quorate_replica::replica::{CommittedRead, ReadId};
 use std::sync::atomic::Ordering;
@@ -14,6 +16,14 @@ use std::sync::atomic::Ordering;
 const READ_BYTES: usize = 512 * 1024;
 /// The pause after a read that has failed. A repair may take seconds.
 const FAILED_MS: u64 = 250;
+
+/// The parts that follow the committed batches.
+pub(super) struct Listeners<'a> {
+    pub proposals: &'a mut Proposals,
+    pub running: &'a mut Running,
+    pub window: &'a mut Window,
+    pub versions: &'a mut Versions,
+}
 
 #[derive(Default)]
 pub(super) struct Feed {
@@ -29,6 +39,8 @@ pub(super) struct Feed {
     pub retry_at: Option<Instant>,
     /// The snapshot of the start was tried, or there is none.
     pub has_begun: bool,
+    /// The last read of the log has failed.
+    is_log_unreadable: bool,
 }
 
 impl Feed {
@@ -55,7 +67,8 @@ impl Feed {
 
     pub(super) fn on_read(&mut self, now: Instant, batches: Option<Bytes>) {
         (self.reading, self.read) = (None, batches.filter(|batches| !batches.is_empty()));
-        self.retry_at = self.read.is_none().then(|| now.plus_ms(FAILED_MS));
+        self.is_log_unreadable = self.read.is_none();
+        self.retry_at = self.is_log_unreadable.then(|| now.plus_ms(FAILED_MS));
     }
 
     pub(super) fn on_loaded(&mut self, now: Instant, is_loaded: bool, proposals: &mut Proposals) {
@@ -70,19 +83,19 @@ impl Feed {
     }
 
     /// Orders all that is committed, as far as the applier has room.
-    pub(super) fn advance(
-        &mut self,
-        cx: &mut Context,
-        proposals: &mut Proposals,
-        running: &mut Running,
-    ) {
-        self.note_commit(cx);
+    pub(super) fn advance(&mut self, cx: &mut Context, listeners: &mut Listeners) {
         self.retry_at.take_if(|at| *at <= cx.now.instant);
         if !self.has_begun && !self.is_loading() {
-            self.has_begun = !self.load_snapshot(cx);
+            // A state with its own files continues in the log, which costs less than a restore.
+            let next = self.next.offset;
+            let continues = next > Offset(0) && next >= cx.raft().log_start_offset();
+            self.has_begun = continues || !self.load_snapshot(cx);
+        }
+        if std::mem::take(&mut self.is_log_unreadable) {
+            self.load_snapshot(cx);
         }
         if let Some(batches) = self.read.take() {
-            self.order(cx, batches, proposals, running);
+            self.order(cx, batches, listeners);
         }
         while self.next.offset < self.committed
             && self.reading.is_none()
@@ -96,7 +109,7 @@ impl Feed {
             {
                 CommittedRead::Records(mut parts) if !parts.is_empty() => {
                     for batches in parts.drain(..) {
-                        self.order(cx, batches, proposals, running);
+                        self.order(cx, batches, listeners);
                     }
                     cx.replica.recycle(parts);
                 }
@@ -107,7 +120,7 @@ impl Feed {
         }
     }
 
-    fn note_commit(&mut self, cx: &Context) {
+    pub(super) fn note_commit(&mut self, cx: &Context) {
         let raft = cx.raft();
         let mut known = raft.known_committed().max(raft.log_start_offset());
         // A log that ends in the leader's epoch is the beginning of the leader's log.
@@ -136,13 +149,13 @@ impl Feed {
         self.is_loading()
     }
 
-    fn order(
-        &mut self,
-        cx: &mut Context,
-        mut batches: Bytes,
-        proposals: &mut Proposals,
-        running: &mut Running,
-    ) {
+    fn order(&mut self, cx: &mut Context, mut batches: Bytes, listeners: &mut Listeners) {
+        let Listeners {
+            proposals,
+            running,
+            window,
+            versions,
+        } = listeners;
         while !batches.is_empty() {
             let header = BatchHeader::parse(&batches).expect("the log gives whole batches");
             let (batch, end) = (batches.split_to(header.size), header.end_offset());
@@ -153,13 +166,19 @@ impl Feed {
             );
             self.next = OffsetAndEpoch::new(end, header.epoch);
             let caller = proposals.on_committed(cx, &header).map(|open| {
+                window.on_committed(cx.now.instant, end, open.admitted_at);
                 running.add_proposal(open.deadline, open.caller.clone());
                 open.caller
             });
             let is_check = header.is_control() && is_state_check(&batch);
+            if header.is_control()
+                && let Some(machine) = LoggedMachine::in_batch(&batch)
+            {
+                versions.on_fed(machine.lowest_version);
+            }
             cx.out.order(Step::Apply(batch, caller));
             if is_check {
-                cx.out.order(Step::Save);
+                versions.order_save(cx);
             }
         }
     }

@@ -1,15 +1,20 @@
 //! A leader serves the Propose requests of other nodes. All of this is forgotten with its epoch.
 
 use super::context::{Context, HOLD_MS, NO_MAJORITY, NOT_LEADER, Outbox, Requester, number_of};
+use super::pace::{Pace, STALL_MS};
+use super::roster::Roster;
 use quorate_format::inspect_proposed;
 use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Round};
 use quorate_replica::replica::ProduceError;
 use quorate_wire::ApiKey;
 use quorate_wire::propose::{NodeState, Numbers, ProposeRequest, ProposeResponse};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::Ordering;
 
 /// Rows of refused proposals that a node may leave unacknowledged.
 const REFUSED_MAX: usize = 256;
+/// The pause after a hand-over that has not ended this leadership.
+const HAND_OVER_AGAIN_MS: u64 = 3_000;
 
 /// The proposals of one process.
 #[derive(Default)]
@@ -32,8 +37,8 @@ struct Waiting {
 pub(super) struct Leading {
     sessions: BTreeMap<(NodeId, i64), Session>,
     waiting: VecDeque<Waiting>,
-    /// Those of the other voters, each with the start id of its process.
-    states: BTreeMap<NodeId, (u64, NodeState)>,
+    pub roster: Roster,
+    hand_over_at: Instant,
 }
 
 impl Leading {
@@ -49,23 +54,9 @@ impl Leading {
             Ok(sender) => sender,
             Err(text) => return cx.out.send_away(to, ApiKey::Propose, text),
         };
-        if let Some(state) = request
-            .states
-            .pop()
-            .filter(|_| cx.raft().voters().contains(sender))
-        {
-            self.states.insert(
-                sender.id,
-                (
-                    request.start.cast_unsigned(),
-                    NodeState {
-                        node_id: sender.id,
-                        ..state
-                    },
-                ),
-            );
-        }
-        let states = own.map_or(Vec::new(), |own| self.states_of_voters(cx, own));
+        let is_voter = cx.raft().voters().contains(sender);
+        self.roster.hear(cx.now.instant, &mut request, is_voter);
+        let states = own.map_or(Vec::new(), |own| self.roster.states_of_voters(cx, own));
         // Before the appends, so that their acknowledgements count for it.
         let round = request
             .has_reads
@@ -93,27 +84,40 @@ impl Leading {
         });
     }
 
-    /// The states that the present processes of the voters have sent, and `own`.
-    pub(super) fn states_of_voters(&mut self, cx: &Context, own: NodeState) -> Vec<NodeState> {
-        let raft = cx.raft();
-        self.states.retain(|id, (start, _)| {
-            raft.replica_with_start(cx.now.instant, *id, *start)
-                .is_some_and(|key| raft.voters().contains(key))
-        });
-        self.states
-            .values()
-            .map(|(_, state)| state.clone())
-            .chain([own])
-            .collect()
+    /// Hands over to the voter whose state is furthest, if the `own` state is far behind.
+    pub(super) fn maybe_hand_over(&mut self, cx: &mut Context, own: Pace) {
+        let now = cx.now.instant;
+        if own.lag_ms < STALL_MS || now < self.hand_over_at {
+            return;
+        }
+        // A request that blocks one state may block the next. So it gets only one other chance.
+        let needed = match cx.progress.is_in_request.load(Ordering::Acquire) {
+            true => cx.raft().voters().majority(),
+            false => 1,
+        };
+        if self.roster.successors(now).count() >= needed
+            && let Some((_, successor)) = self.roster.successors(now).max()
+        {
+            tracing::warn!(
+                lag_ms = own.lag_ms,
+                successor,
+                "the state of this leader does not keep up, so it hands the leadership over"
+            );
+            self.hand_over_at = now.plus_ms(HAND_OVER_AGAIN_MS);
+            cx.replica.hand_over_for_state(cx.now, successor);
+        }
     }
 
     /// Responds to the requests that are committed and confirmed, or late.
-    pub(super) fn respond(&mut self, cx: &mut Context) {
+    pub(super) fn respond(&mut self, cx: &mut Context, majority_applied: Option<Offset>) {
         let committed = cx.committed_as_leader();
         self.waiting.retain_mut(|one| {
             let is_confirmed = || one.round.is_none_or(|round| cx.raft().is_confirmed(round));
             match committed.filter(|committed| *committed >= one.end && is_confirmed()) {
-                Some(committed) => one.response.committed = committed,
+                Some(committed) => {
+                    one.response.committed = committed;
+                    one.response.applied = majority_applied.unwrap_or(Offset(-1));
+                }
                 None if one.deadline > cx.now.instant => return true,
                 None => {
                     one.response.error_code = ErrorCode::REQUEST_TIMED_OUT;
@@ -172,6 +176,11 @@ impl Session {
             }
             self.handled = number;
         }
+        assert!(
+            self.refused
+                .last()
+                .is_none_or(|row| row.last <= self.handled)
+        );
         Ok(())
     }
 }

@@ -3,6 +3,9 @@
 //! Proposals have rising numbers. They are sent to the leader of one epoch, which appends each
 //! number once, in their order, and only in that epoch (`leading.rs`). So the first committed batch
 //! of a later epoch proves that the missing ones are lost. Only then are they sent again.
+//!
+//! The numbers keep the order `handled <= in_flight <= last` and `sent <= last`. A proposal above
+//! `sent` is in no log, so only such a one may end as not committed without a proof.
 
 use super::context::{Context, View, number_of};
 use crate::error::Error;
@@ -23,12 +26,14 @@ pub(super) struct Open {
     pub batch: Vec<u8>,
     pub only_in_epoch: Option<u32>,
     pub deadline: Instant,
+    /// When it got its number.
+    pub admitted_at: Instant,
     pub caller: Arc<dyn Caller>,
 }
 
 impl Open {
     /// Why it cannot be appended any more.
-    fn fence(&self, view: View) -> Option<Error> {
+    pub(super) fn fence(&self, view: View) -> Option<Error> {
         let epoch = self
             .only_in_epoch
             .filter(|epoch| !view.leads || *epoch != view.epoch.0.cast_unsigned())?;
@@ -43,6 +48,8 @@ pub(super) struct Proposals {
     /// By their numbers, until they are committed.
     open: VecDeque<(i64, Open)>,
     last: i64,
+    /// The last one that the log has committed.
+    committed: i64,
     /// The proposals up to `sent` may be in the log of this epoch.
     epoch: Epoch,
     sent: i64,
@@ -57,12 +64,31 @@ impl Proposals {
             return open.caller.fail(error);
         }
         self.last += 1;
+        open.admitted_at = cx.now.instant;
         mark_proposed(
             &mut open.batch,
             cx.setup.session,
             self.last as i32 & i32::MAX,
         );
         self.open.push_back((self.last, open));
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.open.len()
+    }
+
+    pub(super) fn assert_invariants(&self) {
+        assert!(0 <= self.handled && self.handled <= self.in_flight);
+        assert!(self.in_flight <= self.last && self.sent <= self.last);
+        // `sent` falls to 0 when a later epoch has settled all that was sent.
+        assert!(self.sent == 0 || self.in_flight <= self.sent);
+        if let (Some((first, _)), Some((last, _))) = (self.open.front(), self.open.back()) {
+            let span = usize::try_from(last - first + 1).unwrap_or(0);
+            assert!(
+                *last <= self.last && self.open.len() <= span,
+                "numbers rise"
+            );
+        }
     }
 
     /// Ends each proposal for which `error` has one. It gets the number, and whether it was sent.
@@ -175,12 +201,17 @@ impl Proposals {
             return None;
         }
         let number = number_of(header.base_sequence, self.last);
+        assert!(number > self.committed, "proposals commit once, in order");
+        self.committed = number;
         while let Some((_, skipped)) = self.open.pop_front_if(|(other, _)| *other < number) {
             skipped.caller.fail(Error::NotCommitted(QUOTA.to_owned()));
         }
-        self.open
-            .pop_front_if(|(other, _)| *other == number)
-            .map(|(_, open)| open)
+        let (_, open) = self.open.pop_front_if(|(other, _)| *other == number)?;
+        assert!(
+            number <= self.sent && header.epoch == self.epoch,
+            "an open proposal commits only in the epoch for which it was sent"
+        );
+        Some(open)
     }
 
     /// The state skips the batches up to the end of a snapshot in `epoch`.

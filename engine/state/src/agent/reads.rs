@@ -2,10 +2,13 @@
 //!
 //! A linearizable read waits for a round of the leader that began after the call. The round gives a
 //! high watermark, and the read runs when the state has reached that.
+//!
+//! Reads have rising numbers, and `confirmed <= asked <= last`. Only those above `confirmed` wait
+//! for a round.
 
 use super::context::Context;
 use crate::error::Error;
-use crate::order::{Query, Step};
+use crate::order::{Order, Query, Step};
 use crate::pending::Caller;
 use quorate_raft::{Instant, Offset, Round};
 use std::collections::VecDeque;
@@ -25,6 +28,8 @@ pub(super) struct Reads {
     /// The reads up to these numbers have a round, and a confirmed one.
     asked: u64,
     confirmed: u64,
+    /// The highest high watermark of all confirmed rounds.
+    confirmed_end: Offset,
     /// The rounds of this leader, each with its last read.
     rounds: VecDeque<(Round, u64)>,
     /// With the offsets that they wait for.
@@ -34,10 +39,33 @@ pub(super) struct Reads {
 }
 
 impl Reads {
-    /// Without a read, only the round is asked for.
-    pub(super) fn take(&mut self, read: Option<Read>) {
+    /// Returns the number of the read. Without a read, only the round is asked for.
+    pub(super) fn take(&mut self, read: Option<Read>) -> u64 {
         self.last += 1;
         self.unconfirmed.extend(read.map(|read| (self.last, read)));
+        self.last
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.unconfirmed.is_empty() && self.behind.is_empty()
+    }
+
+    /// An offset that the read with this number may wait for, once its round is confirmed.
+    pub(super) fn end_of(&self, number: u64) -> Option<Offset> {
+        (number <= self.confirmed).then_some(self.confirmed_end)
+    }
+
+    pub(super) fn assert_invariants(&self) {
+        assert!(self.confirmed <= self.asked && self.asked <= self.last);
+        let first = self.unconfirmed.front().map(|(number, _)| *number);
+        assert!(first.is_none_or(|first| first > self.confirmed));
+        assert!(
+            self.rounds
+                .back()
+                .is_none_or(|(_, last)| *last <= self.asked)
+        );
+        let newest = self.behind.back().map(|(end, _)| *end);
+        assert!(newest.is_none_or(|end| end <= self.confirmed_end));
     }
 
     /// The rounds in flight may be lost.
@@ -52,7 +80,9 @@ impl Reads {
     }
 
     pub(super) fn on_confirmed(&mut self, last: u64, committed: Offset) {
+        assert!(last <= self.asked, "a round confirms only reads before it");
         self.confirmed = self.confirmed.max(last);
+        self.confirmed_end = self.confirmed_end.max(committed);
         self.first_end.get_or_insert(committed);
         while let Some((_, read)) = self.unconfirmed.pop_front_if(|(number, _)| *number <= last) {
             self.behind.push_back((committed, read));
@@ -108,6 +138,16 @@ impl Running {
     pub(super) fn start_read(&mut self, cx: &mut Context, read: Read) {
         cx.out.order(Step::Read(read.query));
         self.0.push_back((read.deadline, false, read.caller));
+    }
+
+    /// A read of any age need not wait for the batches that the applier has.
+    pub(super) fn start_local_read(&mut self, cx: &mut Context, read: Read) {
+        cx.out.local_reads.push(Order(Step::Read(read.query)));
+        self.0.push_back((read.deadline, false, read.caller));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     pub(super) fn forget_finished(&mut self) {

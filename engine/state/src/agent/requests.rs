@@ -12,6 +12,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
+/// The request itself is at fault. After any other code, a node sends it again, also in release 0.3.
+const FAILED: ErrorCode = ErrorCode::MESSAGE_TOO_LARGE;
 /// The requests that a node has in flight, and that a leader holds.
 const SENT_MAX: usize = 256;
 const SERVED_MAX: usize = 4096;
@@ -44,6 +46,11 @@ pub(super) struct Requests {
 impl Requests {
     pub(super) fn take_own(&mut self, own: Own) {
         self.unsent.push_back(own);
+    }
+
+    /// Whether no call of this node is open.
+    pub(super) fn is_empty(&self) -> bool {
+        self.unsent.is_empty() && self.sent.is_empty()
     }
 
     pub(super) fn take(&mut self, cx: &mut Context, to: Requester, request: AskStateRequest) {
@@ -119,17 +126,18 @@ impl Requests {
         }
     }
 
-    /// The state of this node has responded.
-    pub(super) fn on_served(&mut self, cx: &mut Context, id: u64, bytes: Vec<u8>) {
+    /// The state of this node has responded, or has panicked.
+    pub(super) fn on_served(&mut self, cx: &mut Context, id: u64, served: Result<Vec<u8>, String>) {
+        let served = served.and_then(|bytes| match bytes.len() {
+            ..=RESPONSE_BYTES_MAX => Ok(bytes),
+            count => Err(format!(
+                "on_request has returned {count} bytes, and the limit is {RESPONSE_BYTES_MAX}"
+            )),
+        });
         let mut response = AskStateResponse::default();
-        if bytes.len() <= RESPONSE_BYTES_MAX {
-            response.response = Some(bytes.into());
-        } else {
-            response.error_code = ErrorCode::MESSAGE_TOO_LARGE;
-            response.error_message = Some(format!(
-                "on_request has returned {} bytes, and the limit is {RESPONSE_BYTES_MAX}",
-                bytes.len()
-            ));
+        match served {
+            Ok(bytes) => response.response = Some(bytes.into()),
+            Err(text) => (response.error_code, response.error_message) = (FAILED, Some(text)),
         }
         match self.senders.remove(&id) {
             Some(to) => cx.out.respond(to, response),
@@ -154,7 +162,7 @@ impl Requests {
             Some((ErrorCode::NONE, done)) => own
                 .caller
                 .finish(Ok(done.response.unwrap_or_default().into())),
-            Some((ErrorCode::MESSAGE_TOO_LARGE, failed)) => {
+            Some((FAILED, failed)) => {
                 own.caller.finish(Err(Error::Invalid(
                     failed.error_message.unwrap_or_default(),
                 )));

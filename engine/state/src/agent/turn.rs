@@ -1,62 +1,62 @@
 //! The parts of the agent, and the order in which a turn serves them.
 
+use super::admin::{Admin, Effects};
+use super::admission::{Admission, Progression};
 use super::backups::Backups;
 use super::chores::{Chores, name_machine};
-use super::context::{Context, NO_MAJORITY, Outbox, RETRY_MS, View};
-use super::feed::Feed;
+use super::context::{Context, HOLD_MS, NO_MAJORITY, Outbox, RETRY_MS, View};
+use super::feed::{Feed, Listeners};
 use super::hashes::Hashes;
 use super::leading::Leading;
+use super::pace::{Pace, Speedometer};
 use super::proposals::Proposals;
 use super::reads::{Reads, Running};
 use super::requests::Requests;
-use super::uplink::Uplink;
+use super::status::OwnStatus;
+use super::tasks;
+use super::uplink::{OwnState, Uplink};
+use super::versions::Versions;
 use crate::error::Error;
-use crate::machine::Status;
-use crate::order::Step;
+use crate::peer::number_of_fault;
 use crate::spec::Spec;
 use quorate_raft::{Gap, Instant, Offset, OffsetAndEpoch};
-use quorate_replica::replica::{Fault, Health, MachineReport, Replica, Vitals};
-use quorate_wire::propose::ProposeResponse;
-use std::sync::atomic::Ordering;
+use quorate_replica::replica::{Health, MachineReport, Replica};
+use quorate_wire::propose::{AdminTask, NodeState, PeerState, ProposeRequest, ProposeResponse};
 
 /// Between two looks at the work that no call waits for.
 const TICK_MS: u64 = 100;
 /// Between two snapshots that a repair or a lack of space asks for.
 const SAVE_EVERY_MS: u64 = 1_000;
-const STALL_MS: u64 = 10_000;
 const STATE_IS_BEHIND: &str = "the state of this node is behind";
 
 #[derive(Default)]
 pub(super) struct Parts {
     pub feed: Feed,
+    pub admission: Admission,
     pub proposals: Proposals,
     pub reads: Reads,
     pub running: Running,
     pub requests: Requests,
+    pub admin: Admin,
     pub uplink: Uplink,
     pub leading: Leading,
     pub hashes: Hashes,
+    pub versions: Versions,
     pub backups: Backups,
     chores: Chores,
+    speedometer: Speedometer,
+    status: OwnStatus,
     pub is_leaving: bool,
+    /// The last offset at which the state has given no view for a snapshot.
+    pub viewless_at: Offset,
     /// The earliest deadline of a call.
     pub expire_at: Option<Instant>,
     tick_at: Instant,
     append_at: Option<Instant>,
     save_at: Instant,
-    /// The work that the state had done, and when it last moved or had nothing to do.
-    moved: Option<(u64, Instant)>,
-    /// It has not moved for long.
-    is_stalled: bool,
     view: View,
     /// The high watermark at the last turn.
     seen: Option<Offset>,
-    vitals: Vitals,
-    health: Health,
-    /// As the applier was told.
-    status: Status,
-    /// The lowest version in the log, and an end before which its record stands.
-    version: (u16, Offset),
     /// The state's own files end here, and the quorum has not confirmed that yet.
     unproven: Option<Offset>,
 }
@@ -70,7 +70,8 @@ impl Parts {
             unproven: (next > Offset(0)).then_some(next),
             ..Self::default()
         };
-        parts.unproven.inspect(|_| parts.reads.take(None));
+        // The first round says how far the state must come to have caught up.
+        parts.reads.take(None);
         parts
     }
 
@@ -82,6 +83,7 @@ impl Parts {
         // These parts rest while the replica reads its log again.
         let retries = [
             self.append_at,
+            self.admission.retry_at,
             self.feed.retry_at,
             self.requests.retry_at,
             self.uplink.deadline(),
@@ -96,6 +98,8 @@ impl Parts {
         if std::mem::replace(&mut self.view, view) != view {
             (self.uplink, self.chores) = Default::default();
             self.proposals.on_view(view);
+            self.admission.on_view(view);
+            self.admin.on_view(cx.now.instant);
             self.reads.ask_again();
             self.requests.on_view(cx.out);
             self.leading.end(cx.out);
@@ -122,23 +126,55 @@ impl Parts {
             .on_told(OffsetAndEpoch::new(response.committed, epoch));
         match response.states.is_empty() {
             true => Ok(()),
-            false => self.hashes.compare(cx, &response.states),
+            false => self.compare(cx, &response.states),
         }
+    }
+
+    /// Compares this node with the voters. The error says why it must stop.
+    fn compare(&mut self, cx: &Context, states: &[NodeState]) -> Result<(), String> {
+        let voters = cx.raft().voters().len();
+        self.hashes.compare(cx.setup.spec.version, voters, states);
+        match self.speedometer.has_caught_up {
+            true => self.versions.check(cx, states),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn own_state(&self, cx: &Context) -> NodeState {
+        report(cx, &self.hashes, self.status.health)
+    }
+
+    /// Does a task as the leader.
+    pub(super) fn serve_task(&mut self, cx: &mut Context, task: &AdminTask) -> ProposeResponse {
+        let own = PeerState {
+            node_id: cx.raft().node_id(),
+            is_voter: true,
+            leads: true,
+            is_reachable: true,
+            log_end: cx.raft().log_end_offset(),
+            applied: cx.progress.applied(),
+            version: cx.setup.spec.version,
+            fault: number_of_fault(self.status.health.fault),
+        };
+        tasks::serve(cx, task, (&mut self.leading.roster, &mut self.chores), own)
+    }
+
+    /// Whether a call of this node has no result yet.
+    pub(super) fn has_open_calls(&self) -> bool {
+        !(self.admission.is_empty()
+            && self.proposals.len() == 0
+            && self.reads.is_empty()
+            && self.running.is_empty()
+            && self.requests.is_empty()
+            && self.admin.is_empty())
     }
 
     pub(super) fn turn(&mut self, cx: &mut Context) -> Result<(), String> {
         let now = cx.now.instant;
         (self.seen, self.append_at) = (cx.raft().high_watermark(), None);
         self.running.forget_finished();
-        self.vitals.watch(now, cx.replica);
-        // A node that has just come to serve must not look ill.
-        if self.tick_at <= now || !self.health.is_current {
-            self.health = self.vitals.health(now, cx.replica);
-            if self.is_stalled {
-                self.health.fault.get_or_insert(Fault::StateStalled);
-                self.health.is_current = false;
-            }
-        }
+        self.status
+            .watch(cx, self.tick_at <= now, self.speedometer.is_stalled);
         while let Some((id, read)) = cx.replica.next_lent() {
             match self.feed.awaits(id) {
                 true => self.feed.on_read(now, read.ok()),
@@ -164,10 +200,12 @@ impl Parts {
         if self.expire_at.is_some_and(|at| at <= now) {
             self.expire(cx);
         }
+        self.proposals.assert_invariants();
+        self.reads.assert_invariants();
         let report = MachineReport {
             name: cx.setup.spec.name,
             version: cx.setup.spec.version,
-            lowest_version: self.status.lowest_version,
+            lowest_version: self.versions.active,
             applied: cx.progress.applied(),
             checked: self.hashes.checked,
             differs_at: self.hashes.differs_at,
@@ -182,10 +220,9 @@ impl Parts {
     /// Serves the calls and the other nodes.
     fn serve(&mut self, cx: &mut Context) -> Result<(), String> {
         let now = cx.now.instant;
-        self.feed
-            .advance(cx, &mut self.proposals, &mut self.running);
+        self.feed_state(cx);
         self.tell_status(cx);
-        if self.hashes.collect() {
+        if self.hashes.collect(now, self.feed.next.offset) {
             (self.uplink.state_at, self.tick_at) = (now, now);
         }
         if self.view.leads {
@@ -193,6 +230,49 @@ impl Parts {
         }
         self.prove_own_files(cx)?;
         self.requests.send(cx, self.view);
+        self.serve_proposals(cx)?;
+        while let Some(read) = self.reads.next_ready(self.feed.next.offset) {
+            self.running.start_read(cx, read);
+        }
+        if self.status.told.leads {
+            self.requests.serve(cx, self.feed.next.offset);
+        }
+        if !self.admin.is_empty() {
+            self.serve_admin(cx);
+        }
+        self.backups.begin(cx);
+        Ok(())
+    }
+
+    fn feed_state(&mut self, cx: &mut Context) {
+        self.feed.note_commit(cx);
+        if self.hashes.is_self_checking() {
+            self.feed.retry_at = None;
+            return;
+        }
+        let listeners = &mut Listeners {
+            proposals: &mut self.proposals,
+            running: &mut self.running,
+            window: &mut self.admission.window,
+            versions: &mut self.versions,
+        };
+        self.feed.advance(cx, listeners);
+    }
+
+    /// Admits proposals, and appends or sends them. A follower sends its other news with them.
+    fn serve_proposals(&mut self, cx: &mut Context) -> Result<(), String> {
+        let own = self.speedometer.pace(cx);
+        let states = Progression {
+            own,
+            majority_applied: match self.view.leads {
+                true => self.leading.roster.applied_by_majority(cx, own),
+                false => self.uplink.majority_applied,
+            },
+            fed: self.feed.next.offset,
+        };
+        let gate = (&self.versions, &self.reads);
+        self.admission
+            .release(cx, &states, gate, &mut self.proposals);
         let may_propose = !self.is_leaving
             && self.unproven.is_none()
             && !self.feed.is_loading()
@@ -201,26 +281,56 @@ impl Parts {
             if may_propose {
                 self.append(cx);
             }
-            self.leading.respond(cx);
+            self.leading.respond(cx, states.majority_applied);
         } else if self.view.leader.is_some() {
-            if let Some(id) = self.uplink.overdue(now) {
-                self.on_proposed(cx, id, None)?;
-            }
-            self.uplink.send(
-                cx,
-                may_propose.then_some(&mut self.proposals),
-                &mut self.reads,
-                &self.hashes,
-            );
+            self.send_to_leader(cx, own, may_propose)?;
         }
-        while let Some(read) = self.reads.next_ready(self.feed.next.offset) {
-            self.running.start_read(cx, read);
-        }
-        if self.status.leads {
-            self.requests.serve(cx, self.feed.next.offset);
-        }
-        self.backups.begin(cx);
         Ok(())
+    }
+
+    fn send_to_leader(
+        &mut self,
+        cx: &mut Context,
+        pace: Pace,
+        may_propose: bool,
+    ) -> Result<(), String> {
+        if let Some(id) = self.uplink.overdue(cx.now.instant) {
+            self.on_proposed(cx, id, None)?;
+        }
+        let own = OwnState {
+            pace,
+            fed: self.feed.next.offset,
+            awaits_majority: self.admission.awaits_majority,
+            report: &|cx| report(cx, &self.hashes, self.status.health),
+        };
+        let proposals = may_propose.then_some(&mut self.proposals);
+        self.uplink.send(cx, proposals, &mut self.reads, &own);
+        Ok(())
+    }
+
+    fn serve_admin(&mut self, cx: &mut Context) {
+        let now = cx.now.instant;
+        while self.view.leader.is_some()
+            && !self.is_leaving
+            && let Some((id, task)) = self.admin.next_task(cx)
+        {
+            if self.view.leads {
+                let response = self.serve_task(cx, &task);
+                self.admin.on_response(now, id, Some(response));
+            } else {
+                let request = ProposeRequest {
+                    tasks: vec![task],
+                    ..cx.propose_request()
+                };
+                cx.send(id, request, now.plus_ms(HOLD_MS));
+            }
+        }
+        let effects = Effects {
+            active_version: self.status.told.lowest_version,
+            is_saving: self.hashes.is_saving(),
+            viewless_at: self.viewless_at,
+        };
+        self.admin.finish(cx, &effects);
     }
 
     fn append(&mut self, cx: &mut Context) {
@@ -246,121 +356,75 @@ impl Parts {
         };
         if next > committed {
             // At the next start the log may be long enough.
-            return cx.progress.differs(format!(
+            return Err(cx.progress.differs(format!(
                 "next_offset of the state is {next}, but the log of the quorum ends at \
                  {committed}. The state's own files belong to another log. Remove them, and then \
                  the file state-differs"
-            ));
+            )));
         }
         self.unproven = None;
         Ok(())
     }
 
     fn tell_status(&mut self, cx: &mut Context) {
-        let (raft, fed, told) = (cx.replica.raft(), self.feed.next, &mut self.status);
-        let logged = cx
-            .replica
-            .logged_machine()
-            .map_or(0, |machine| machine.lowest_version);
-        let end = raft.log_end_offset();
-        self.version = (
-            logged,
-            if self.version.0 == logged {
-                self.version.1.min(end)
-            } else {
-                end
-            },
-        );
-        let is_committed = fed.offset.min(self.feed.committed) >= self.version.1;
-        let lowest = told
-            .lowest_version
-            .max(if is_committed { logged } else { 0 });
-        let leads = self.view.leads && fed.epoch == self.view.epoch && lowest > 0;
-        // A follower without a majority keeps going back to its dead leader.
-        let is_heard = raft.following().is_none_or(|own| own.has_fetched);
-        let new = (
-            self.view.leader.filter(|_| is_heard),
-            leads,
-            self.view.epoch.0.cast_unsigned(),
-            lowest,
-        );
-        let voters = raft.voters().voters().iter().map(|voter| voter.key.id);
-        if new != (told.leader, told.leads, told.epoch, told.lowest_version)
-            || (told.is_voter, told.health) != (raft.is_voter(), self.health)
-            || !voters.clone().eq(told.voters.iter().copied())
-        {
-            (told.leader, told.leads, told.epoch, told.lowest_version) = new;
-            (told.voters, told.is_voter) = (voters.collect(), raft.is_voter());
-            told.health = self.health;
-            cx.progress.published().clone_from(told);
-            cx.out.order(Step::Status(Box::new(told.clone())));
-        }
-    }
-
-    fn warn_of_stall(&mut self, cx: &Context) {
-        let (now, done) = (
-            cx.now.instant,
-            cx.progress.done_bytes.load(Ordering::Acquire),
-        );
-        let (before, since) = *self.moved.get_or_insert((done, now));
-        if done != before || cx.backlog() == 0 || self.feed.is_loading() {
-            (self.moved, self.is_stalled) = (None, false);
-        } else if now.ms_since(since) >= STALL_MS {
-            (self.moved, self.is_stalled) = (None, true);
-            tracing::warn!(
-                offset = %cx.progress.applied(),
-                "a method of the state or a read does not return. If this node leads, no \
-                 ask_leader gets a response: run `quorate quorum transfer`"
-            );
-        }
+        let fed = self.feed.next;
+        self.versions.follow(cx, fed.offset, self.feed.committed);
+        self.status
+            .tell(cx, self.view, fed.epoch, self.versions.active);
     }
 
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        cx.progress.failure.get().cloned().map_or(Ok(()), Err)?;
-        self.warn_of_stall(cx);
+        let (committed, is_loading) = (self.feed.committed, self.feed.is_loading());
+        self.speedometer
+            .measure(cx, committed, self.reads.first_end, is_loading);
         if !is_named(cx.replica) || self.is_leaving {
             return Ok(());
         }
-        let (now, fed) = (cx.now.instant, self.feed.next.offset);
-        let saved = cx
-            .replica
-            .snapshot()
-            .map_or(Offset(0), |info| info.id.offset);
-        let may_save = self.save_at <= now
-            && fed <= self.feed.committed
-            && cx.applier_has_room()
-            && !self.feed.is_loading();
-        let needs_save = may_save && cx.replica.needs_saved_state();
-        if needs_save {
-            self.save_at = now.plus_ms(SAVE_EVERY_MS);
-        }
-        if needs_save && fed > saved {
-            cx.out.order(Step::Save);
-        }
+        let needs_check = self.save_if_needed(cx)?;
         if self.view.leads {
-            let states = self.leading.states_of_voters(cx, self.hashes.own_state(cx));
-            self.hashes.compare(cx, &states)?;
-            self.chores.run(
-                cx,
-                &states,
-                needs_save && saved == cx.raft().log_end_offset(),
-            );
+            let own = self.own_state(cx);
+            let states = self.leading.roster.states_of_voters(cx, own);
+            self.compare(cx, &states)?;
+            self.chores.run(cx, &states, needs_check);
+            self.leading.maybe_hand_over(cx, self.speedometer.pace(cx));
         }
         Ok(())
+    }
+
+    /// Orders the snapshots that only this node needs. Returns whether one needs a new end first.
+    fn save_if_needed(&mut self, cx: &mut Context) -> Result<bool, String> {
+        let (now, fed) = (cx.now.instant, self.feed.next.offset);
+        if fed > self.feed.committed || self.feed.is_loading() {
+            return Ok(false);
+        }
+        let is_due = self.hashes.continue_self_check(now);
+        if is_due.map_err(|reason| cx.progress.differs(reason))? && !self.versions.order_save(cx) {
+            self.hashes.on_save_at_rest(now, false);
+        }
+        if now < self.save_at || !cx.applier_has_room() || !cx.replica.needs_saved_state() {
+            return Ok(false);
+        }
+        self.save_at = now.plus_ms(SAVE_EVERY_MS);
+        let saved = cx.replica.snapshot().map(|info| info.id.offset);
+        let saved = saved.unwrap_or_default();
+        if fed > saved {
+            self.versions.order_save(cx);
+        }
+        Ok(saved == cx.raft().log_end_offset())
     }
 
     /// Ends the calls whose time is over, with the likeliest cause.
     fn expire(&mut self, cx: &Context) {
         let now = cx.now.instant;
-        let of_disk = self.health.fault.filter(|fault| fault.is_of_disk());
+        let of_disk = self.status.health.fault.filter(|fault| fault.is_of_disk());
         let of_disk = of_disk.map(|fault| fault.to_string());
         let cause = match &self.uplink.trouble {
             _ if let Some(fault) = &of_disk => fault,
-            _ if self.status.leader.is_none() && cx.raft().awaits_existing_quorum() => {
+            _ if self.status.told.leader.is_none() && cx.raft().awaits_existing_quorum() => {
                 "this node is new, and waits for a quorum that exists. Start the voters with its \
                  log, or recover one. For a new quorum, stop all nodes before you empty them"
             }
-            _ if self.status.leader.is_none() => {
+            _ if self.status.told.leader.is_none() => {
                 "this node knows no leader. A majority must run and accept it"
             }
             _ if cx.replica.logged_machine().is_none() => {
@@ -372,8 +436,11 @@ impl Parts {
             None => "the leader, its state or a majority is too slow",
         };
         let unavailable = |cause: &str| Error::Unavailable(cause.to_owned());
+        let unsent = Error::NotCommitted(format!("its timeout has passed, and {cause}"));
         let next = Instant::earliest([
+            self.admission.expire(now, &unsent),
             self.proposals.expire(now, cause),
+            self.admin.expire(now, cause),
             self.reads.expire(now, &unavailable(cause)),
             self.requests.expire(now, &unavailable(cause)),
             self.running
@@ -387,9 +454,22 @@ impl Parts {
         self.leading.end(out);
         self.requests.on_view(out);
         self.requests.expire(never, stopped);
+        self.admission.expire(never, stopped);
         self.proposals.close(stopped);
+        self.admin.close(stopped);
         self.reads.expire(never, stopped);
         self.running.expire(never, &stopped.to_string(), stopped);
+    }
+}
+
+/// The version, the health and the hashes of this node.
+fn report(cx: &Context, hashes: &Hashes, health: Health) -> NodeState {
+    NodeState {
+        node_id: cx.raft().node_id(),
+        version: cx.setup.spec.version,
+        oldest_version: cx.setup.spec.oldest_version.unwrap_or(0),
+        fault: number_of_fault(health.fault),
+        ..hashes.report()
     }
 }
 

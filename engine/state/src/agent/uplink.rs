@@ -1,18 +1,23 @@
-//! The Propose requests of a node that follows: its proposals, its reads and its hashes.
+//! The Propose requests of a node that follows: its proposals, its reads, its hashes and its
+//! pace.
 
 use super::context::{Context, HOLD_MS, RETRY_MS};
-use super::hashes::Hashes;
+use super::pace::Pace;
 use super::proposals::{Proposals, STEP_BYTES};
 use super::reads::Reads;
+use super::window;
 use crate::call::FRAME_EXTRA_BYTES;
-use quorate_raft::{Epoch, Instant};
-use quorate_wire::propose::{ProposeRequest, ProposeResponse};
+use quorate_raft::{Epoch, Instant, Offset};
+use quorate_wire::propose::{NodeState, ProposeRequest, ProposeResponse};
 use std::collections::VecDeque;
 
 /// Further calls wait, and share the next request.
 const IN_FLIGHT_MAX: usize = 8;
 /// The leader hears of the version and the hashes so often.
 const STATE_EVERY_MS: u64 = 1_000;
+/// The least and the most time between two reports of a state that moves.
+const PACE_MIN_MS: u64 = 5;
+const PACE_MAX_MS: u64 = 250;
 /// A request may travel at 1 Mbit/s.
 const BYTES_PER_MS: usize = 125;
 const RETRY_MAX_MS: u64 = 160;
@@ -24,6 +29,16 @@ struct Flight {
     deadline: Instant,
 }
 
+/// The state of this node, for its reports.
+pub(super) struct OwnState<'a> {
+    pub pace: Pace,
+    /// The applier has orders up to here.
+    pub fed: Offset,
+    /// Proposals of this node wait for news of the other states.
+    pub awaits_majority: bool,
+    pub report: &'a dyn Fn(&Context) -> NodeState,
+}
+
 #[derive(Default)]
 pub(super) struct Uplink {
     flights: VecDeque<Flight>,
@@ -33,12 +48,36 @@ pub(super) struct Uplink {
     pub state_at: Instant,
     /// Why the last request has failed.
     pub trouble: Option<String>,
+    /// The offset of the state in the last request, and when that was sent.
+    paced: (Offset, Instant),
+    /// When to look whether the state has moved.
+    pace_at: Option<Instant>,
+    /// The leader's word on the states of a majority.
+    pub majority_applied: Option<Offset>,
 }
 
 impl Uplink {
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.paused_until
             .or(self.flights.front().map(|first| first.deadline))
+            .or(self.pace_at)
+    }
+
+    /// Whether a request is needed only for the pace. The windows of other nodes depend on it, so a
+    /// voter reports before half of a window has passed.
+    fn is_pace_due(&mut self, cx: &Context, own: &OwnState) -> bool {
+        let (now, (reported, at)) = (cx.now.instant, self.paced);
+        let step = (window::base(cx.progress.apply_ns()) as i64 / 2).max(1);
+        let has_passed =
+            |offset: Offset, step| offset.0 - reported.0 >= step && cx.raft().is_voter();
+        let is_urgent = own.awaits_majority || has_passed(own.pace.applied, step);
+        let look_ms = (own.pace.lag_ms / 8).clamp(1, PACE_MAX_MS);
+        self.pace_at = (is_urgent || has_passed(own.fed, step))
+            .then(|| now.plus_ms(look_ms).max(at.plus_ms(PACE_MIN_MS)));
+        let silent_ms = now.ms_since(at);
+        self.flights.is_empty()
+            && (is_urgent && silent_ms >= PACE_MIN_MS
+                || has_passed(own.pace.applied, 1) && silent_ms >= PACE_MAX_MS)
     }
 
     pub(super) fn send(
@@ -46,23 +85,24 @@ impl Uplink {
         cx: &mut Context,
         mut proposals: Option<&mut Proposals>,
         reads: &mut Reads,
-        hashes: &Hashes,
+        own: &OwnState,
     ) {
         let (now, epoch) = (cx.now.instant, cx.raft().epoch());
         self.paused_until.take_if(|until| *until <= now);
         while self.paused_until.is_none() && self.flights.len() < IN_FLIGHT_MAX {
             let has_proposals = proposals.as_mut().is_some_and(|own| own.has_unsent(epoch));
             let (last_read, has_state) = (reads.ask(), self.state_at <= now);
-            if !has_proposals && last_read.is_none() && !has_state {
+            if !has_proposals && last_read.is_none() && !has_state && !self.is_pace_due(cx, own) {
                 return;
             }
             let mut request = ProposeRequest {
-                epoch,
-                node_id: cx.raft().node_id(),
-                start: cx.setup.start.cast_signed(),
                 has_reads: last_read.is_some(),
-                ..Default::default()
+                applied: own.pace.applied,
+                lag_ms: own.pace.lag_ms.try_into().unwrap_or(i32::MAX),
+                keeps_pace: own.pace.keeps_pace,
+                ..cx.propose_request()
             };
+            self.paced = (own.pace.applied, now);
             if let Some(proposals) = proposals.as_mut().filter(|_| has_proposals) {
                 proposals.fill(
                     &mut request,
@@ -70,7 +110,7 @@ impl Uplink {
                 );
             }
             if has_state {
-                request.states.push(hashes.own_state(cx));
+                request.states.push((own.report)(cx));
                 self.state_at = now.plus_ms(STATE_EVERY_MS);
             }
             let travel_ms = request
@@ -111,7 +151,9 @@ impl Uplink {
         let flight = self
             .flights
             .remove(self.flights.iter().position(|one| one.id == id)?)?;
-        response.inspect(|response| proposals.on_response(flight.epoch, response));
+        if let Some(response) = response {
+            proposals.on_response(flight.epoch, response);
+        }
         let Some(done) = response.filter(|response| response.error_code.is_none()) else {
             let said = response.and_then(|response| response.error_message.clone());
             self.trouble = Some(said.unwrap_or_else(|| "the leader does not respond".to_owned()));
@@ -123,9 +165,10 @@ impl Uplink {
             return None;
         };
         (self.trouble, self.pause_ms) = (None, 0);
-        flight
-            .last_read
-            .inspect(|last| reads.on_confirmed(*last, done.committed));
+        self.majority_applied = (done.applied >= Offset(0)).then_some(done.applied);
+        if let Some(last) = flight.last_read {
+            reads.on_confirmed(last, done.committed);
+        }
         Some(flight.epoch)
     }
 }

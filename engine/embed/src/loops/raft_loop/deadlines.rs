@@ -18,7 +18,7 @@ impl RaftLoop {
     ) -> Result<Now, LoopError> {
         let (mut of_member, wakes) = (self.member.plan_turn(), self.ring.counters().wakes);
         if let Some(state) = &self.state {
-            of_member = Instant::earliest([of_member, state.agent.deadline(&self.member.replica)]);
+            of_member = Instant::earliest([of_member, state.deadline(&self.member.replica)]);
         }
         loop {
             self.submit(now, worked);

@@ -1,50 +1,60 @@
 //! Drives the agent of an embedded node's state machine.
 
 use super::RaftLoop;
+use super::alarm::Alarm;
 use crate::crew;
 use crate::link::{LoopEnd, STOPPED_BY_PROGRAM};
+use quorate_raft::Instant;
 use quorate_replica::Now;
 use quorate_replica::member::Stage;
 use quorate_replica::replica::Replica;
 use quorate_state::driver::{Agent, Spec};
+use std::path::Path;
+use std::sync::atomic::Ordering;
 
 /// Calls of the program in one turn, so that votes and Fetches get theirs.
 const CALLS_PER_TURN: usize = 2048;
-
-/// The first snapshot that differed from another one. The leader's may replace a right state.
-const DISPUTED_FILE: &str = "state-disputed.backup";
+/// A stop waits this long for the open calls, or for a leader that could serve them.
+const DRAIN_MS: u64 = 3_000;
+const DRAIN_WITHOUT_LEADER_MS: u64 = 1_000;
+/// The end of a call wakes no loop.
+const DRAIN_LOOK_MS: u64 = 2;
 
 /// The agent, and the queues around it.
 pub(crate) struct State {
     pub agent: Agent,
-    pub end: LoopEnd,
-    pub has_disputed_file: bool,
+    end: LoopEnd,
+    alarm: Alarm,
+    /// Since when a stop waits for the open calls, and when it looks again.
+    draining: Option<(Instant, Instant)>,
 }
 
 impl State {
-    /// Keeps the disputed snapshot once, on a thread of its own.
-    fn keep_evidence(&mut self, replica: &Replica) {
-        let differs_at = replica
-            .machine_report()
-            .and_then(|report| report.differs_at);
-        if let Some(offset) = differs_at.filter(|_| !self.has_disputed_file)
-            && let Some(info) = replica
-                .snapshot()
-                .filter(|info| info.state.is_some() && info.id.offset >= offset)
-        {
-            let (from, to) = (
-                info.path(replica.log_dir()),
-                replica.log_dir().with_file_name(DISPUTED_FILE),
-            );
-            let link = move || {
-                if !to.exists()
-                    && let Err(error) = std::fs::hard_link(from, to)
-                {
-                    tracing::error!("cannot write {DISPUTED_FILE}: {error}");
-                }
-            };
-            self.has_disputed_file = crew::spawn("evidence", link).is_ok();
+    pub(crate) fn new(mut agent: Agent, end: LoopEnd, dir: &Path) -> Self {
+        Self {
+            alarm: Alarm::resume(dir, &mut agent),
+            agent,
+            end,
+            draining: None,
         }
+    }
+
+    pub(super) fn deadline(&self, replica: &Replica) -> Option<Instant> {
+        let look_at = self.draining.map(|(_, look_at)| look_at);
+        Instant::earliest([self.agent.deadline(replica), look_at])
+    }
+
+    /// Whether the open calls of a node that stops have ended, or have had their time.
+    fn is_drained(&mut self, now: Instant, has_leader: bool) -> bool {
+        let since = self.draining.map_or(now, |(since, _)| since);
+        let limit_ms = match has_leader {
+            true => DRAIN_MS,
+            false => DRAIN_WITHOUT_LEADER_MS,
+        };
+        let has_calls = self.agent.has_open_calls() || !self.end.link.calls.is_empty();
+        let waits = has_calls && now.ms_since(since) < limit_ms;
+        self.draining = waits.then(|| (since, now.plus_ms(DRAIN_LOOK_MS)));
+        !waits
     }
 }
 
@@ -55,8 +65,10 @@ impl RaftLoop {
         let Some(mut state) = self.state.take() else {
             return;
         };
-        state.keep_evidence(&self.member.replica);
-        let State { agent, end, .. } = &mut *state;
+        let State {
+            agent, end, alarm, ..
+        } = &mut *state;
+        alarm.follow(agent, &self.member.replica);
         if crew::is_over() {
             // Another thread has panicked. It may be the one that would close the log.
             self.member.fail(now);
@@ -75,7 +87,11 @@ impl RaftLoop {
             end.link.wake_loop();
         }
         agent.turn(now, replica, is_leaving);
-        if !agent.out.orders.is_empty() {
+        // An empty list of orders wakes the thread of the state too.
+        if !agent.out.orders.is_empty() || !agent.out.local_reads.is_empty() {
+            for read in agent.out.local_reads.drain(..) {
+                end.link.local_reads.push(read);
+            }
             let spare = end.link.spare_orders.pop().unwrap_or_default();
             // The thread of the state ends early only with a panic.
             let _ = end
@@ -100,6 +116,14 @@ impl RaftLoop {
             self.refuse_to_run(now, reason);
         } else if let Some(begun) = end.begun.take_if(|_| agent.has_begun()) {
             begun.finish(Ok(()));
+        }
+        if self.member.stage() != Stage::Running {
+            state.draining = None;
+        } else if state.end.link.is_stopping.load(Ordering::Acquire) {
+            let has_leader = state.end.link.progress.status().leader.is_some();
+            if state.is_drained(now.instant, has_leader) {
+                self.member.stop(now);
+            }
         }
         self.state = Some(state);
     }

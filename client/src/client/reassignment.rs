@@ -1,9 +1,9 @@
-//! Decides when `quorate quorum reassign --wait` is over, and whether it has reached its target.
+//! Decides when the wait for a reassignment is over, and whether it has reached its target.
 //!
 //! The end of a reassignment is no success by itself: somebody may have cancelled or replaced it.
 //! And the leader describes its newest voters, also before they are committed.
 
-use quorate_client::{QuorumInfo, ReplicaInfo};
+use crate::quorum_info::{QuorumInfo, ReplicaInfo};
 use quorate_raft::{Epoch, NodeId, Offset};
 use std::collections::BTreeSet;
 
@@ -14,7 +14,8 @@ const OUTLIVED_MS: i64 = 1_000;
 const DOUBTS_MAX: u32 = 15;
 
 /// Follows one reassignment.
-pub(super) struct Watch {
+#[doc(hidden)]
+pub struct ReassignmentWatch {
     /// `None`: the target of the first description.
     wanted: Option<BTreeSet<NodeId>>,
     epoch: Epoch,
@@ -23,8 +24,8 @@ pub(super) struct Watch {
     doubts: u32,
 }
 
-impl Watch {
-    pub(super) fn new(wanted: Option<&[NodeId]>) -> Self {
+impl ReassignmentWatch {
+    pub fn new(wanted: Option<&[NodeId]>) -> Self {
         Self {
             wanted: wanted.map(|ids| ids.iter().copied().collect()),
             epoch: Epoch(0),
@@ -34,7 +35,7 @@ impl Watch {
     }
 
     /// Whether the wanted voters are committed. The error says why they will not be.
-    pub(super) fn is_reached(&mut self, info: &QuorumInfo) -> Result<bool, String> {
+    pub fn is_reached(&mut self, info: &QuorumInfo) -> Result<bool, String> {
         if info.leader_epoch < self.epoch {
             return Ok(false);
         }
@@ -50,7 +51,7 @@ impl Watch {
         if *wanted != target {
             return Err(format!(
                 "another request cancelled or replaced the reassignment to {}. The voters {} {}. \
-                 Repeat the command if you still want your target",
+                 Ask again if you still want your target",
                 listed(wanted.iter().copied()),
                 if is_moving { "move to" } else { "are" },
                 listed(target.into_iter()),
@@ -65,7 +66,7 @@ impl Watch {
                 true => Ok(false),
                 false => Err(format!(
                     "node {} runs with a new data directory, but its old directory is the voter. \
-                     Repeat the command with --voters to replace it",
+                     Name the voters again to replace it",
                     voter.id
                 )),
             };
@@ -78,7 +79,8 @@ impl Watch {
 }
 
 /// The ids as `--voters` takes them.
-pub(super) fn listed(ids: impl Iterator<Item = NodeId>) -> String {
+#[doc(hidden)]
+pub fn listed(ids: impl Iterator<Item = NodeId>) -> String {
     let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
     ids.join(",")
 }

@@ -1,0 +1,224 @@
+//! Named counters in a redb file: a state that may be larger than memory.
+//!
+//! Changes collect in memory, and one durable transaction stores many of them with their offset.
+//! The log has the rest, so a start applies only the commands after that offset.
+//!
+//! Run it as `stored_counters ID VOTERS`. Any node takes these lines:
+//!
+//! ```text
+//! add NAME COUNT    proposes COUNT commands that each add 1, and prints the last sum
+//! get NAME          prints the sum
+//! snapshot          has all nodes take a snapshot
+//! work              prints the commands, transactions and restores since this start
+//! ```
+
+use quorate_engine::{Committed, Config, Node, Save, Snapshot, StateMachine};
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, BufReader, Read, Write};
+
+const COUNTERS: TableDefinition<&[u8], u64> = TableDefinition::new("counters");
+const NEXT_OFFSET: TableDefinition<(), u64> = TableDefinition::new("next offset");
+/// A start applies at most this number of commands again.
+const COMMANDS_PER_TRANSACTION: u64 = 1_000;
+
+type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The changes that the file lacks.
+#[derive(Default)]
+struct Unstored {
+    counters: BTreeMap<Vec<u8>, u64>,
+    commands: u64,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Work {
+    commands: u64,
+    transactions: u64,
+    restores: u64,
+}
+
+struct Counters {
+    file: Database,
+    /// All commands before this offset are in the file or in `unstored`.
+    next_offset: u64,
+    // `snapshot` stores them too, and has no `&mut self`.
+    unstored: RefCell<Unstored>,
+    work: RefCell<Work>,
+}
+
+impl Counters {
+    fn open(path: &str) -> Outcome<Self> {
+        let file = Database::create(path)?;
+        // Opening a table creates it.
+        let transaction = file.begin_write()?;
+        transaction.open_table(COUNTERS)?;
+        let stored = transaction
+            .open_table(NEXT_OFFSET)?
+            .get(())?
+            .map(|one| one.value());
+        transaction.commit()?;
+        Ok(Self {
+            file,
+            next_offset: stored.unwrap_or(0),
+            unstored: RefCell::default(),
+            work: RefCell::default(),
+        })
+    }
+
+    fn get(&self, name: &[u8]) -> Outcome<u64> {
+        if let Some(sum) = self.unstored.borrow().counters.get(name) {
+            return Ok(*sum);
+        }
+        let table = self.file.begin_read()?.open_table(COUNTERS)?;
+        Ok(table.get(name)?.map_or(0, |sum| sum.value()))
+    }
+
+    fn add(&mut self, name: &[u8], end: u64) -> Outcome<u64> {
+        let sum = self.get(name)? + 1;
+        let unstored = self.unstored.get_mut();
+        unstored.counters.insert(name.to_vec(), sum);
+        unstored.commands += 1;
+        self.next_offset = end;
+        self.work.get_mut().commands += 1;
+        if unstored.commands >= COMMANDS_PER_TRANSACTION {
+            self.store()?;
+        }
+        Ok(sum)
+    }
+
+    fn store(&self) -> Outcome<()> {
+        let transaction = self.file.begin_write()?;
+        let mut table = transaction.open_table(COUNTERS)?;
+        for (name, sum) in &self.unstored.borrow().counters {
+            table.insert(&name[..], sum)?;
+        }
+        drop(table);
+        self.commit(transaction)
+    }
+
+    /// The data and its offset become durable together.
+    fn commit(&self, transaction: WriteTransaction) -> Outcome<()> {
+        transaction
+            .open_table(NEXT_OFFSET)?
+            .insert((), self.next_offset)?;
+        transaction.commit()?;
+        self.unstored.take();
+        self.work.borrow_mut().transactions += 1;
+        Ok(())
+    }
+
+    /// A read transaction is a cheap view: later commands do not change it.
+    fn view(&self) -> Outcome<redb::ReadOnlyTable<&'static [u8], u64>> {
+        self.store()?;
+        Ok(self.file.begin_read()?.open_table(COUNTERS)?)
+    }
+
+    fn replace(&mut self, snapshot: &mut Snapshot<'_>) -> Outcome<()> {
+        self.next_offset = snapshot.end;
+        self.work.get_mut().restores += 1;
+        let transaction = self.file.begin_write()?;
+        transaction.delete_table(COUNTERS)?;
+        let (mut table, mut input) = (transaction.open_table(COUNTERS)?, BufReader::new(snapshot));
+        while !input.fill_buf()?.is_empty() {
+            let mut name = vec![0; read_number(&mut input)?.try_into()?];
+            input.read_exact(&mut name)?;
+            table.insert(&name[..], read_number(&mut input)?)?;
+        }
+        drop(table);
+        self.commit(transaction)
+    }
+}
+
+fn read_number(input: &mut impl Read) -> io::Result<u64> {
+    let mut bytes = [0; 8];
+    input.read_exact(&mut bytes)?;
+    Ok(u64::from_be_bytes(bytes))
+}
+
+/// The table is sorted, so equal states write equal bytes. Their files would differ.
+fn write_table(table: &impl ReadableTable<&'static [u8], u64>, out: &mut dyn Write) -> Outcome<()> {
+    for entry in table.iter()? {
+        let (name, sum) = entry?;
+        out.write_all(&(name.value().len() as u64).to_be_bytes())?;
+        out.write_all(name.value())?;
+        out.write_all(&sum.value().to_be_bytes())?;
+    }
+    Ok(())
+}
+
+impl StateMachine for Counters {
+    const NAME: &'static str = "stored-counters";
+    type Output = u64;
+
+    fn apply(&mut self, batch: &Committed<'_>) -> io::Result<u64> {
+        self.add(batch.value, batch.end).map_err(io::Error::other)
+    }
+
+    fn snapshot(&self) -> Option<Save> {
+        let view = self.view();
+        Some(Box::new(move |out| {
+            let written = view.and_then(|table| write_table(&table, out));
+            written.map_err(io::Error::other)
+        }))
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
+        self.replace(snapshot).map_err(io::Error::other)
+    }
+
+    fn next_offset(&self) -> u64 {
+        self.next_offset
+    }
+
+    fn on_backup_restored(&mut self, offset: u64) -> io::Result<()> {
+        self.next_offset = offset;
+        self.store().map_err(io::Error::other)
+    }
+}
+
+fn serve(node: &Node<Counters>, line: &str) -> Outcome<String> {
+    match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["add", name, count] => {
+            let calls: Vec<_> = (0..count.parse::<u16>()?)
+                .map(|_| node.propose(name))
+                .collect();
+            let mut sum = 0;
+            for call in calls {
+                sum = call.wait()?.output;
+            }
+            Ok(sum.to_string())
+        }
+        ["get", name] => {
+            let name = name.as_bytes().to_vec();
+            Ok(node
+                .read(move |state| state.get(&name))
+                .wait()??
+                .to_string())
+        }
+        ["snapshot"] => Ok(node.snapshot_now().wait()?.to_string()),
+        ["work"] => {
+            let work = node.read(|state| *state.work.borrow()).wait()?;
+            Ok(format!(
+                "{} {} {}",
+                work.commands, work.transactions, work.restores
+            ))
+        }
+        _ => Err("use add, get, snapshot or work".into()),
+    }
+}
+
+fn main() -> Outcome<()> {
+    let arg = |n| std::env::args().nth(n).ok_or("usage: ID VOTERS");
+    let config = Config::new(format!("data-{}", arg(1)?), arg(1)?.parse()?, &arg(2)?);
+    let state = Counters::open(&format!("counters-{}.redb", arg(1)?))?;
+    let node = Node::start(config.format_if_empty().found_with_all(), state)?;
+    for line in io::stdin().lines() {
+        match serve(&node, &line?) {
+            Ok(response) => println!("{response}"),
+            Err(error) => println!("error: {error}"),
+        }
+    }
+    Ok(node.stop().wait()?)
+}

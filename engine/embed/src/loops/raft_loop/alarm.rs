@@ -1,0 +1,127 @@
+//! The files of an alarm of differing states. A thread of its own writes and watches them.
+//!
+//! The alarm lasts as long as its file, so no restart ends it. The operator ends it by removing
+//! the file.
+
+use crate::crew;
+use quorate_config::meta_properties::write_durably;
+use quorate_raft::Offset;
+use quorate_replica::replica::Replica;
+use quorate_state::driver::Agent;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::Duration;
+use std::{fs, io};
+
+const ALARM_FILE: &str = "state-alarm";
+/// The first snapshot that differed from another one. The leader's may replace a right state.
+const DISPUTED_FILE: &str = "state-disputed.backup";
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+
+enum Task {
+    Raise(Offset),
+    End,
+    /// Keep this snapshot as the disputed one.
+    Keep(PathBuf),
+}
+
+pub(super) struct Alarm {
+    dir: PathBuf,
+    /// The tasks of the thread, and its word that the file was removed. It starts at the first alarm.
+    thread: Option<(Sender<Task>, Receiver<()>)>,
+    is_raised: bool,
+    has_disputed_file: bool,
+}
+
+impl Alarm {
+    /// Continues the alarm of an earlier start.
+    pub(super) fn resume(dir: &Path, agent: &mut Agent) -> Self {
+        if let Ok(bytes) = fs::read(dir.join(ALARM_FILE)) {
+            let text = String::from_utf8_lossy(&bytes);
+            let offset = text.split_whitespace().find_map(|word| word.parse().ok());
+            agent.resume_alarm(Offset(offset.unwrap_or(0)));
+            tracing::error!(
+                "the states of the voters differed before this start. The alarm lasts until you \
+                 remove {}",
+                dir.join(ALARM_FILE).display()
+            );
+        }
+        Self {
+            dir: dir.to_owned(),
+            thread: None,
+            is_raised: false,
+            has_disputed_file: false,
+        }
+    }
+
+    /// Follows the agent's last report. Call it before the agent's turn.
+    pub(super) fn follow(&mut self, agent: &mut Agent, replica: &Replica) {
+        let Some(offset) = replica.machine_report().and_then(|one| one.differs_at) else {
+            if std::mem::take(&mut self.is_raised) {
+                self.send(Task::End);
+            }
+            return;
+        };
+        if !self.is_raised {
+            self.is_raised = self.send(Task::Raise(offset));
+        }
+        if !self.has_disputed_file
+            && let Some(info) = replica.snapshot()
+            && info.state.is_some()
+            && info.id.offset >= offset
+        {
+            self.has_disputed_file = self.send(Task::Keep(info.path(replica.log_dir())));
+        }
+        if matches!(&self.thread, Some((_, removals)) if removals.try_recv().is_ok()) {
+            tracing::info!("{ALARM_FILE} was removed, so the alarm of differing states ends");
+            agent.dismiss_alarm();
+            self.is_raised = false;
+        }
+    }
+
+    fn send(&mut self, task: Task) -> bool {
+        if self.thread.is_none() {
+            let ((tasks, to_do), (removed, removals)) = (channel(), channel());
+            let dir = self.dir.clone();
+            let started = crew::spawn("alarm", move || keep_files(&dir, &to_do, &removed));
+            self.thread = started.is_ok().then_some((tasks, removals));
+        }
+        matches!(&self.thread, Some((tasks, _)) if tasks.send(task).is_ok())
+    }
+}
+
+fn keep_files(dir: &Path, tasks: &Receiver<Task>, removed: &Sender<()>) {
+    let (path, disputed) = (dir.join(ALARM_FILE), dir.join(DISPUTED_FILE));
+    let (mut unwritten, mut is_written) = (None, false);
+    loop {
+        match tasks.recv_timeout(WATCH_INTERVAL) {
+            Ok(Task::Raise(offset)) => unwritten = Some(offset),
+            Ok(Task::End) => {
+                (unwritten, is_written) = (None, false);
+                report(ALARM_FILE, fs::remove_file(&path));
+            }
+            Ok(Task::Keep(_)) if disputed.exists() => {}
+            Ok(Task::Keep(snapshot)) => report(DISPUTED_FILE, fs::hard_link(snapshot, &disputed)),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+        if let Some(offset) = unwritten {
+            let text = format!(
+                "The states of the voters differed at offset {offset}\nSee \"Replicas that \
+                 differ\" in docs/state-machines.md. Remove this file to end the alarm.\n"
+            );
+            // A full disk gets another try.
+            is_written = write_durably(dir, ALARM_FILE, text.as_bytes()).is_ok();
+            unwritten.take_if(|_| is_written);
+        } else if is_written && matches!(path.try_exists(), Ok(false)) {
+            is_written = false;
+            let _ = removed.send(());
+        }
+    }
+}
+
+fn report(file: &str, result: io::Result<()>) {
+    if let Err(error) = result {
+        tracing::error!("cannot change {file} in the data directory: {error}");
+    }
+}

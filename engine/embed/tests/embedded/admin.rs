@@ -1,0 +1,127 @@
+//! The calls that administer and watch a quorum. None needs a runtime.
+
+use crate::quorum::{Quorum, add, count, counter, leader, metric, until};
+use quorate_engine::{Config, Error, Fault, Node};
+
+#[test]
+fn a_wait_for_the_status_ends_at_each_change_and_at_the_stop() {
+    let quorum = Quorum::of(1);
+    let node = quorum.start(0, None);
+    let mut status = node.status();
+    while !status.leads || !status.health.is_current {
+        status = node.status_change(&status).wait().unwrap();
+    }
+    let change = node.status_change(&status);
+    assert_eq!(add(&node), 1);
+    assert_eq!(format!("{change:?}"), "Pending { is_done: false }");
+    node.stop().wait().unwrap();
+    assert!(!change.wait().unwrap().leads);
+    assert_eq!(node.status().health.fault, Some(Fault::Stopped));
+    let after = node.status_change(&node.status()).wait();
+    assert!(matches!(after, Err(Error::Stopped(_))), "{after:?}");
+}
+
+#[test]
+fn each_node_sees_its_peers_and_a_stopped_one_is_unreachable() {
+    let quorum = Quorum::of(3);
+    let mut nodes = quorum.start_all();
+    let config = Config::join(quorum.dir(3), 3, &quorum.address(3), &quorum.address(0));
+    nodes.push(Node::start(config.format_if_empty(), counter(None)).unwrap());
+    let end = nodes[3].propose("+1").wait().unwrap().offset + 1;
+    for node in &nodes {
+        let peers = until("all reports", || {
+            let peers = node.peers().wait().unwrap();
+            let are_current = peers.iter().all(|peer| {
+                (peer.is_reachable, peer.fault, peer.version) == (true, None, Some(1))
+                    && peer.applied.min(peer.log_end) >= Some(end)
+            });
+            are_current.then_some(peers)
+        });
+        let roles = Vec::from_iter(peers.iter().map(|peer| (peer.id, peer.is_voter)));
+        assert_eq!(roles, [(0, true), (1, true), (2, true), (3, false)]);
+        assert_eq!(peers.iter().filter(|peer| peer.leads).count(), 1);
+    }
+    drop(nodes.remove(1));
+    until("its absence", || {
+        (!nodes[0].peers().wait().unwrap()[1].is_reachable).then_some(())
+    });
+}
+
+#[test]
+fn any_node_moves_the_leadership_to_any_voter() {
+    let quorum = Quorum::of(3);
+    let nodes = quorum.start_all();
+    leader(&nodes);
+    for (caller, target) in [(0, 1), (1, 2), (1, 2), (2, 0), (1, 1)] {
+        nodes[caller].transfer_leadership(target).wait().unwrap();
+        assert_eq!(nodes[caller].status().leader, Some(target));
+    }
+    let stranger = nodes[0].transfer_leadership(7).wait();
+    assert!(matches!(stranger, Err(Error::Invalid(_))), "{stranger:?}");
+}
+
+#[test]
+fn the_voters_change_and_a_wrong_list_changes_nothing() {
+    let quorum = Quorum::of(1);
+    let first = quorum.start(0, None);
+    add(&first);
+    let others = [1, 2].map(|id| {
+        let config = Config::join(
+            quorum.dir(id),
+            id.into(),
+            &quorum.address(id),
+            &quorum.address(0),
+        );
+        Node::start(config.format_if_empty(), counter(None)).unwrap()
+    });
+    others.iter().for_each(|node| assert_eq!(count(node), 1));
+    for wrong in [&[][..], &[0, 1, 1]] {
+        let result = first.change_voters(wrong).wait();
+        assert!(matches!(result, Err(Error::Invalid(_))), "{result:?}");
+    }
+    let Err(Error::NotCommitted(cause)) = first.change_voters(&[0, 1, 9]).wait() else {
+        panic!("node 9 does not run");
+    };
+    assert!(cause.contains("nodes 9 do not fetch"), "{cause}");
+    others[0].change_voters(&[2, 0, 1]).wait().unwrap();
+    assert_eq!(others[0].status().voters, [0, 1, 2]);
+    first.change_voters(&[1, 2]).wait().unwrap();
+    drop(first);
+    assert_eq!(add(&others[1]), 2);
+}
+
+#[test]
+fn a_snapshot_on_request_is_on_the_disks_and_is_restored() {
+    let quorum = Quorum::of(3);
+    let mut nodes = quorum.start_all();
+    let last = nodes[0].propose("+1").wait().unwrap().offset;
+    let follower = (leader(&nodes) + 1) % 3;
+    let end = nodes[follower].snapshot_now().wait().unwrap();
+    assert!(end > last);
+    let has_file = |id| {
+        let files = quorum.files(id, ".checkpoint");
+        files
+            .iter()
+            .any(|path| path.to_string_lossy().contains(&format!("{end:020}")))
+    };
+    assert!(has_file(follower as u16));
+    until("the other snapshots", || (0..3).all(has_file).then_some(()));
+    drop(nodes.remove(0));
+    let restarted = quorum.start(0, None);
+    let seen = restarted.read_stale(|state| (state.count, state.restores));
+    assert_eq!(seen.wait(), Ok((1, 1)));
+}
+
+#[test]
+fn metrics_need_neither_a_listener_nor_a_leader() {
+    let quorum = Quorum::of(2);
+    let first = quorum.start(0, None);
+    assert_eq!(metric(&first, "quorate_state_applied_offset"), 0);
+    let _second = quorum.start(1, None);
+    let offset = first.propose("+1").wait().unwrap().offset.cast_signed();
+    until("the offset", || {
+        (metric(&first, "quorate_state_applied_offset") > offset).then_some(())
+    });
+    first.stop().wait().unwrap();
+    assert!(matches!(first.metrics().wait(), Err(Error::Stopped(_))));
+}

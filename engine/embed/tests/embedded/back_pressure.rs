@@ -1,0 +1,123 @@
+//! Proposals follow the speed of `apply`, and a stop lets them finish.
+
+use crate::quorum::{Counter, Quorum, add, count, leader, until};
+use quorate_engine::{Error, Node};
+use std::sync::mpsc;
+use std::time::Duration;
+
+/// Starts a voter for each time of `apply`, and waits until all have caught up.
+fn start(quorum: &Quorum, delays_ms: [u64; 3]) -> Vec<Node<Counter>> {
+    let start = |(id, ms)| {
+        let state = Counter {
+            delay: Duration::from_millis(ms),
+            ..Counter::default()
+        };
+        Node::start(quorum.config(id).format_if_empty(), state).unwrap()
+    };
+    let nodes = Vec::from_iter((0..).zip(delays_ms).map(start));
+    nodes.iter().for_each(|node| assert_eq!(count(node), 0));
+    // Each node tells the leader within a second that it has caught up.
+    #[allow(clippy::disallowed_methods)] // no loop runs on this thread
+    std::thread::sleep(Duration::from_millis(1500));
+    nodes
+}
+
+/// Floods the first node with 30 s of work for the last one.
+fn assert_flood_is_slowed(delays_ms: [u64; 3], leader: i32) {
+    let quorum = Quorum::of(3);
+    let nodes = start(&quorum, delays_ms);
+    nodes[0].transfer_leadership(leader).wait().unwrap();
+    until("the reports to the new leader", || {
+        let peers = nodes[0].peers().wait().unwrap();
+        peers
+            .iter()
+            .all(|peer| peer.applied.is_some())
+            .then_some(())
+    });
+    let calls = Vec::from_iter((0..6000).map(|_| nodes[0].propose("+1")));
+    let (mut applied, mut refused, mut backlog_max) = (0, 0, 0);
+    for call in calls {
+        match call.wait() {
+            Ok(done) => {
+                applied += 1;
+                assert_eq!(done.output, applied);
+            }
+            Err(Error::NotCommitted(_)) => refused += 1,
+            Err(error) => panic!("{error}"),
+        }
+        let faster = nodes[1].status().applied.max(nodes[2].status().applied);
+        backlog_max = backlog_max.max(nodes[0].status().committed.saturating_sub(faster));
+    }
+    assert!(applied > 100 && refused > 3000, "{applied} {refused}");
+    assert!(backlog_max < 1000, "{backlog_max}");
+    nodes
+        .iter()
+        .for_each(|node| assert_eq!(count(node), applied));
+}
+
+#[test]
+fn a_flood_on_a_follower_is_slowed_or_refused_and_none_of_it_is_unknown() {
+    assert_flood_is_slowed([5, 5, 5], 1);
+}
+
+#[test]
+fn a_fast_leader_does_not_run_away_from_a_slow_majority() {
+    assert_flood_is_slowed([0, 5, 5], 0);
+}
+
+#[test]
+fn a_fast_follower_does_not_run_away_from_a_slow_majority() {
+    assert_flood_is_slowed([0, 5, 5], 1);
+}
+
+#[test]
+fn one_slow_follower_slows_nobody_and_its_local_reads_pass_its_backlog() {
+    let quorum = Quorum::of(3);
+    let nodes = start(&quorum, [0, 0, 100]);
+    nodes[0].transfer_leadership(0).wait().unwrap();
+    let calls = Vec::from_iter((0..6000).map(|turn| nodes[turn % 2].propose("+1")));
+    calls.into_iter().for_each(|call| _ = call.wait().unwrap());
+    assert_eq!(count(&nodes[1]), 6000);
+    until("its backlog", || {
+        (nodes[2].status().committed > 6000).then_some(())
+    });
+    let seen = nodes[2].read_stale(|state| state.count).wait().unwrap();
+    assert!(seen < 3000, "{seen}");
+}
+
+#[test]
+fn a_stop_lets_the_calls_in_flight_finish() {
+    let quorum = Quorum::of(3);
+    let mut nodes = start(&quorum, [1, 1, 1]);
+    let place = leader(&nodes);
+    nodes.swap(0, place);
+    let mut total = 0;
+    for id in [1, 0] {
+        // The leader stops with the one follower that is left.
+        let node = nodes.remove(id);
+        let calls = Vec::from_iter((0..40).map(|_| node.propose("+1")));
+        let (read, asked) = (node.read(|state| state.count), node.ask_leader(""));
+        let stop = node.stop();
+        assert!(matches!(node.propose("+1").wait(), Err(Error::Stopped(_))));
+        for call in calls {
+            total += 1;
+            assert_eq!(call.wait().unwrap().output, total);
+        }
+        assert!(read.wait().is_ok() && asked.wait().is_ok());
+        stop.wait().unwrap();
+    }
+}
+
+#[test]
+fn a_stop_gives_up_on_calls_behind_a_blocked_state() {
+    let quorum = Quorum::of(1);
+    let node = quorum.start(0, None);
+    add(&node);
+    let (release, gate) = mpsc::channel::<()>();
+    drop(node.read_stale(move |_| gate.recv()));
+    let (call, stop) = (node.propose("+1"), node.stop());
+    let cause = call.wait().unwrap_err().to_string();
+    assert!(cause.contains("the program has stopped it"), "{cause}");
+    drop(release);
+    stop.wait().unwrap();
+}

@@ -1,0 +1,150 @@
+//! A state that can write older versions is upgraded and taken back in any order.
+
+use crate::quorum::{Quorum, check_states, metric, until};
+use quorate_engine::{Committed, Config, Error, Node, Save, Snapshot, StateMachine};
+use std::io::{self, Read};
+
+/// A sum. Version 2 can double it, and each version has a snapshot format of its own.
+#[derive(Default)]
+struct Sum<const VERSION: u16>(u64);
+
+impl<const VERSION: u16> StateMachine for Sum<VERSION> {
+    const NAME: &'static str = "sum";
+    const VERSION: u16 = VERSION;
+    const OLDEST_VERSION: Option<u16> = if VERSION > 1 { Some(VERSION - 1) } else { None };
+    type Output = u64;
+
+    fn apply(&mut self, batch: &Committed<'_>) -> io::Result<u64> {
+        self.0 += match batch.value {
+            b"double" if VERSION == 1 => panic!("version 1 has got a new command"),
+            b"double" => self.0,
+            _ => 1,
+        };
+        Ok(self.0)
+    }
+
+    fn snapshot(&self) -> Option<Save> {
+        self.snapshot_as(VERSION)
+    }
+
+    fn snapshot_as(&self, version: u16) -> Option<Save> {
+        let text = format!("{version}:{}", self.0);
+        Some(Box::new(move |out| out.write_all(text.as_bytes())))
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
+        let mut text = String::new();
+        snapshot.read_to_string(&mut text)?;
+        let sum = text.strip_prefix(&format!("{}:", snapshot.version));
+        self.0 = sum.unwrap().parse().unwrap();
+        Ok(())
+    }
+}
+
+fn start<const VERSION: u16>(quorum: &Quorum, id: u16) -> Node<Sum<VERSION>> {
+    Node::start(quorum.config(id).format_if_empty(), Sum::default()).unwrap()
+}
+
+fn sum<const VERSION: u16>(node: &Node<Sum<VERSION>>) -> u64 {
+    node.read(|state| state.0).wait().unwrap()
+}
+
+/// A stopped quorum of version 1 whose sum is 3.
+fn old_quorum() -> Quorum {
+    let quorum = Quorum::of(3);
+    let nodes = [0, 1, 2].map(|id| start::<1>(&quorum, id));
+    for node in &nodes {
+        node.propose("+1").wait().unwrap();
+    }
+    quorum
+}
+
+#[test]
+fn an_upgraded_leader_stops_no_old_node_and_all_can_go_back() {
+    let quorum = old_quorum();
+    let (canary, old) = (start::<2>(&quorum, 0), start::<1>(&quorum, 1));
+    canary.transfer_leadership(0).wait().unwrap();
+    quorum.fill_until_trimmed(0, || _ = canary.propose(vec![0; 20_000]).wait().unwrap());
+    let (total, away) = (sum(&canary), start::<1>(&quorum, 2));
+    assert_eq!(sum(&away), total);
+    let Err(Error::NotCommitted(cause)) = canary.raise_version(2).wait() else {
+        panic!("two voters run version 1");
+    };
+    assert!(cause.contains("runs version 1"), "{cause}");
+
+    drop((old, away));
+    let nodes = [canary, start(&quorum, 1), start(&quorum, 2)];
+    check_states(&nodes);
+    // All have reported version 2 by now.
+    check_states(&nodes);
+    for node in &nodes {
+        assert_eq!(node.status().lowest_version, 1);
+        assert_eq!(metric(node, "quorate_state_differs"), 0);
+    }
+    drop(nodes);
+    let nodes = [0, 1, 2].map(|id| start::<1>(&quorum, id));
+    assert_eq!(nodes.each_ref().map(sum), [total; 3]);
+}
+
+#[test]
+fn a_new_command_is_refused_until_the_raise_and_no_old_program_runs_after_it() {
+    let quorum = old_quorum();
+    let mut nodes = vec![start::<2>(&quorum, 0), start(&quorum, 1)];
+    let double = |node: &Node<Sum<2>>| node.propose_with_version(2, "double");
+    let (early, plain) = (double(&nodes[0]), nodes[0].propose("+1"));
+    assert!(matches!(
+        early.wait(),
+        Err(Error::NeedsVersion {
+            needed: 2,
+            active: 1,
+            ..
+        })
+    ));
+    assert_eq!(plain.wait().unwrap().output, 4);
+    let cause = nodes[0].raise_version(2).wait().unwrap_err().to_string();
+    assert!(cause.contains("voter 2 does not report"), "{cause}");
+    for version in [0, 3] {
+        assert!(matches!(
+            nodes[0].raise_version(version).wait(),
+            Err(Error::Invalid(_))
+        ));
+    }
+
+    nodes.push(start(&quorum, 2));
+    let config = Config::join(quorum.dir(3), 3, &quorum.address(3), &quorum.address(0));
+    let observer = Node::start(config.format_if_empty(), Sum::<1>::default()).unwrap();
+    assert_eq!((sum(&observer), sum(&nodes[2])), (4, 4));
+    nodes[1].raise_version(2).wait().unwrap();
+    assert_eq!(nodes[1].status().lowest_version, 2);
+    let outputs = nodes.iter().map(|node| double(node).wait().unwrap().output);
+    assert_eq!(Vec::from_iter(outputs), [8, 16, 32]);
+    let cause = observer.stopped().wait().unwrap_err().to_string();
+    assert!(cause.contains("needs version 2"), "{cause}");
+
+    nodes[0].snapshot_now().wait().unwrap();
+    drop(nodes.remove(0));
+    let refusal = Node::start(quorum.config(0), Sum::<1>::default()).unwrap_err();
+    assert!(refusal.to_string().contains("needs version 2"), "{refusal}");
+    assert_eq!(sum(&start::<2>(&quorum, 0)), 32);
+}
+
+#[test]
+fn a_program_that_cannot_write_the_active_version_stops_while_others_write_it() {
+    let quorum = old_quorum();
+    let others = [1, 2].map(|id| start::<2>(&quorum, id));
+    let skipping = start::<3>(&quorum, 0);
+    let cause = skipping.stopped().wait().unwrap_err().to_string();
+    assert!(cause.contains("raise_version(2)"), "{cause}");
+    let back = start::<1>(&quorum, 0);
+    assert_eq!((sum(&back), sum(&others[0])), (3, 3));
+}
+
+#[test]
+fn the_version_rises_by_itself_only_as_far_as_no_voter_can_write_it() {
+    let quorum = old_quorum();
+    let nodes = [0, 1, 2].map(|id| start::<3>(&quorum, id));
+    assert_eq!(nodes[0].propose("double").wait().unwrap().output, 6);
+    until("version 2", || {
+        (nodes[1].status().lowest_version == 2).then_some(())
+    });
+}

@@ -1,0 +1,129 @@
+//! The verdicts of one node among three voters.
+
+use super::*;
+use quorate_format::SavedState;
+
+fn view(end: i64, text: &'static str) -> Arc<StateSave> {
+    let saved = SavedState {
+        end: Offset(end),
+        version: 1,
+    };
+    let view = StateSave::new(saved, Box::new(|out| out.write_all(text.as_bytes())));
+    view.run(|_| Ok::<(), ()>(())).unwrap().unwrap();
+    Arc::new(view)
+}
+
+fn save(hashes: &mut Hashes, ms: u64, end: i64, text: &'static str) {
+    hashes.on_view(view(end, text));
+    hashes.collect(Instant(0).plus_ms(ms), Offset(end));
+}
+
+/// Another voter, which has loaded the snapshot at `loaded`, and has saved `text` at `end`.
+fn voter(loaded: i64, end: i64, text: &'static str) -> NodeState {
+    let mut hashes = Hashes::new(Offset(loaded));
+    save(&mut hashes, 0, end, text);
+    NodeState {
+        version: 1,
+        ..hashes.report()
+    }
+}
+
+fn check(hashes: &mut Hashes, end: i64, text: &'static str, others: &[NodeState]) {
+    save(hashes, 0, end, text);
+    let own = NodeState {
+        version: 1,
+        ..hashes.report()
+    };
+    hashes.compare(1, 3, &[others, &[own]].concat());
+}
+
+/// Does the saves that a self-check asks for. Returns whether the node stops.
+fn stops(hashes: &mut Hashes, end: i64, text_at: impl Fn(u64) -> &'static str) -> bool {
+    for ms in (0..5_000).step_by(100) {
+        match hashes.continue_self_check(Instant(0).plus_ms(ms)) {
+            Ok(true) => save(hashes, ms, end, text_at(ms)),
+            Ok(false) => {}
+            Err(_) => return true,
+        }
+    }
+    assert!(!hashes.is_self_checking());
+    false
+}
+
+fn outvoted(own: &'static str, others: &'static str) -> Hashes {
+    let mut hashes = Hashes::default();
+    let other = voter(0, 10, others);
+    check(&mut hashes, 10, own, &[other.clone(), other]);
+    assert_eq!(hashes.differs_at, Some(Offset(10)));
+    hashes
+}
+
+#[test]
+fn a_node_with_other_bytes_stops_after_its_self_check() {
+    assert!(stops(&mut outvoted("a=2", "a=1"), 12, |_| "a=3"));
+}
+
+#[test]
+fn the_same_bytes_in_another_order_stop_no_node() {
+    let mut hashes = outvoted("a=1 b=2 ", "b=2 a=1 ");
+    assert!(!stops(&mut hashes, 12, |_| "a=1 b=2 "));
+}
+
+#[test]
+fn a_clock_in_the_snapshot_stops_no_node() {
+    let mut hashes = outvoted("a=1 at 7", "a=1 at 6");
+    let with_clock = |ms| if ms < 1_000 { "a=1 at 8" } else { "a=1 at 9" };
+    assert!(!stops(&mut hashes, 12, with_clock));
+    let other = voter(0, 20, "a=1 at 10");
+    check(&mut hashes, 20, "a=1 at 11", &[other.clone(), other]);
+    assert!(!hashes.is_self_checking());
+}
+
+#[test]
+fn voters_of_another_program_version_raise_the_alarm_but_stop_no_node() {
+    let mut hashes = Hashes::default();
+    let newer = NodeState {
+        version: 2,
+        ..voter(0, 10, "a=1")
+    };
+    check(&mut hashes, 10, "a=2", &[newer.clone(), newer]);
+    assert_eq!(hashes.differs_at, Some(Offset(10)));
+    assert!(!hashes.is_self_checking());
+}
+
+#[test]
+fn copies_do_not_end_an_alarm_but_the_operator_does() {
+    let (mut hashes, copy) = (Hashes::default(), |end, text| voter(5, end, text));
+    check(&mut hashes, 10, "x", &[copy(10, "x"), voter(0, 10, "y")]);
+    for end in [20, 30, 40] {
+        check(
+            &mut hashes,
+            end,
+            "x",
+            &[copy(end, "x"), voter(15, end, "x")],
+        );
+        assert_eq!(hashes.differs_at, Some(Offset(10)));
+    }
+    hashes.dismiss();
+    check(&mut hashes, 50, "x", &[copy(50, "x"), voter(15, 50, "x")]);
+    assert_eq!((hashes.differs_at, hashes.agreed), (None, Offset(50)));
+}
+
+#[test]
+fn a_majority_that_has_copied_nothing_ends_an_alarm() {
+    let mut hashes = Hashes::default();
+    check(
+        &mut hashes,
+        10,
+        "x",
+        &[voter(0, 10, "x"), voter(0, 10, "y")],
+    );
+    assert_eq!(hashes.differs_at, Some(Offset(10)));
+    check(
+        &mut hashes,
+        20,
+        "x",
+        &[voter(0, 20, "x"), voter(15, 20, "x")],
+    );
+    assert_eq!(hashes.differs_at, None);
+}

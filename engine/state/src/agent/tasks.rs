@@ -1,0 +1,86 @@
+//! The leader's side of the calls that administer a quorum. `admin.rs` has the caller's side.
+
+use super::chores::Chores;
+use super::context::Context;
+use super::roster::Roster;
+use quorate_raft::ErrorCode;
+use quorate_wire::propose::{AdminResult, AdminTask, PeerState, ProposeResponse};
+
+pub(super) const RAISE_VERSION: i8 = 1;
+pub(super) const SAVE_STATES: i8 = 2;
+pub(super) const DESCRIBE_PEERS: i8 = 3;
+
+/// The error code of a task that must not be tried again.
+pub(super) const REFUSED: ErrorCode = ErrorCode::INVALID_REQUEST;
+const NOT_YET: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
+
+pub(super) const UNKNOWN_TASK: &str =
+    "the leader does not know this call. Upgrade its quorate-engine";
+
+type Failure = (ErrorCode, String);
+
+/// Does a task of any node. `own` describes this leader.
+pub(super) fn serve(
+    cx: &mut Context,
+    task: &AdminTask,
+    (roster, chores): (&mut Roster, &mut Chores),
+    own: PeerState,
+) -> ProposeResponse {
+    let done = match task.kind {
+        _ if cx.committed_as_leader().is_none() => {
+            Err((NOT_YET, "the leader has committed nothing yet".to_owned()))
+        }
+        RAISE_VERSION => raise_version(cx, task, roster).map(|()| Vec::new()),
+        SAVE_STATES => appended(chores.append_check(cx)).map(|()| Vec::new()),
+        DESCRIBE_PEERS => Ok(roster.peers(cx, own)),
+        _ => Err((REFUSED, UNKNOWN_TASK.to_owned())),
+    };
+    let mut response = ProposeResponse::default();
+    match done {
+        Ok(peers) => {
+            let end = cx.raft().log_end_offset();
+            response.results.push(AdminResult { end, peers });
+        }
+        Err((code, text)) => (response.error_code, response.error_message) = (code, Some(text)),
+    }
+    response
+}
+
+fn appended(is_appended: bool) -> Result<(), Failure> {
+    let text = "the leader takes no records. Its disk may be full";
+    is_appended
+        .then_some(())
+        .ok_or_else(|| (NOT_YET, text.to_owned()))
+}
+
+/// Only reports from after the call count, because a voter may just have been replaced.
+fn raise_version(cx: &mut Context, task: &AdminTask, roster: &mut Roster) -> Result<(), Failure> {
+    let (now, spec, wanted) = (cx.now, cx.setup.spec, task.version);
+    let logged = cx.replica.logged_machine();
+    if logged.is_some_and(|machine| machine.lowest_version >= wanted) {
+        return Ok(());
+    }
+    roster.refresh(cx);
+    let (waited_ms, mut silent) = (u64::from(task.waited_ms.unsigned_abs()), None);
+    for id in cx.raft().voters().voters().iter().map(|voter| voter.key.id) {
+        let version = match id == cx.raft().node_id() {
+            true => Some(spec.version),
+            false => roster.version_of(now.instant, id, waited_ms),
+        };
+        match version {
+            Some(version) if version < wanted => {
+                let text = format!("voter {id} runs version {version}. Upgrade it to {wanted}");
+                return Err((REFUSED, text));
+            }
+            Some(_) => {}
+            None => silent = Some(id),
+        }
+    }
+    if let Some(id) = silent {
+        let is_absent = roster.has_listened(now.instant, waited_ms);
+        let text = format!("voter {id} does not report its version. Start it, or replace it");
+        return Err((if is_absent { REFUSED } else { NOT_YET }, text));
+    }
+    let batch = spec.logged(wanted).batch(now.wall_ms);
+    appended(cx.replica.append_for_machine(now, &batch))
+}

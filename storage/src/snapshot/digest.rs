@@ -1,0 +1,80 @@
+//! The two hashes by which replicas compare their saved states.
+
+use siphasher::sip::SipHasher13;
+use std::hash::Hasher;
+
+/// A fixed random number for each value of a byte. Nodes compare the sums, so it must not change.
+const WEIGHTS: [u64; 256] = {
+    let mut weights = [0; 256];
+    let mut byte = 0;
+    while byte < 256 {
+        // SplitMix64
+        let mut mixed = (byte as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        weights[byte] = mixed ^ (mixed >> 31);
+        byte += 1;
+    }
+    weights
+};
+
+/// The hashes of the bytes of a saved state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct StateDigest {
+    /// SipHash-1-3, with zeros as the key.
+    pub hash: u64,
+    /// The same bytes in another order have the same sum, such as the entries of two equal hash
+    /// maps. It is never 0.
+    pub byte_sum: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Digester {
+    hasher: SipHasher13,
+    byte_sum: u64,
+}
+
+impl Digester {
+    pub(super) fn add(&mut self, bytes: &[u8]) {
+        self.hasher.write(bytes);
+        for &byte in bytes {
+            self.byte_sum = self.byte_sum.wrapping_add(WEIGHTS[usize::from(byte)]);
+        }
+    }
+
+    pub(super) fn finish(&self) -> StateDigest {
+        StateDigest {
+            hash: self.hasher.finish(),
+            byte_sum: self.byte_sum.max(1),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn digest(pieces: &[&str]) -> StateDigest {
+        let mut digester = Digester::default();
+        for piece in pieces {
+            digester.add(piece.as_bytes());
+        }
+        digester.finish()
+    }
+
+    #[test]
+    fn another_order_changes_the_hash_but_not_the_sum() {
+        let first = digest(&["a=1 ", "b=2 "]);
+        let (reordered, changed) = (digest(&["b=2 a=1 "]), digest(&["a=1 b=3 "]));
+        assert_eq!(digest(&["a=", "1 b=2 "]), first);
+        assert_ne!(reordered.hash, first.hash);
+        assert_eq!(reordered.byte_sum, first.byte_sum);
+        assert_ne!(changed.byte_sum, first.byte_sum);
+    }
+
+    #[test]
+    fn the_sum_is_the_same_in_every_release() {
+        assert_eq!(digest(&["\0"]).byte_sum, 0xe220_a839_7b1d_cdaf);
+    }
+}
