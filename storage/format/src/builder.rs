@@ -2,7 +2,7 @@
 
 use crate::batch::{BATCH_HEADER_BYTES, stamp};
 use crate::crc::crc32c;
-use crate::varint::{put_signed, put_unsigned};
+use crate::varint::{put_signed, put_unsigned, signed_bytes};
 use quorate_raft::{Epoch, Offset};
 
 /// A record header: a key and perhaps a value.
@@ -45,7 +45,6 @@ pub struct BatchBuilder {
     count: i32,
     /// The header's place, then the records.
     bytes: Vec<u8>,
-    scratch: Vec<u8>,
 }
 
 impl BatchBuilder {
@@ -61,7 +60,6 @@ impl BatchBuilder {
             producer: (-1, -1, -1),
             count: 0,
             bytes: with_header(),
-            scratch: Vec::with_capacity(BATCH_HEADER_BYTES),
         }
     }
 
@@ -97,24 +95,33 @@ impl BatchBuilder {
             self.max_timestamp = record.timestamp;
         }
         self.max_timestamp = self.max_timestamp.max(record.timestamp);
-        let mut body = std::mem::take(&mut self.scratch);
-        body.clear();
-        body.push(0);
-        put_signed(
-            &mut body,
-            record.timestamp.wrapping_sub(self.base_timestamp),
-        );
-        put_signed(&mut body, self.count.into());
-        put_nullable(&mut body, record.key);
-        put_nullable(&mut body, record.value);
-        put_length(&mut body, record.headers.len());
+        let time = record.timestamp.wrapping_sub(self.base_timestamp);
+        let header_bytes = |(key, value): &Header<'_>| {
+            nullable_bytes(Some(key.as_bytes())) + nullable_bytes(*value)
+        };
+        // The length comes first, so it is computed, and each byte is copied once.
+        let length = 1
+            + signed_bytes(time)
+            + signed_bytes(self.count.into())
+            + nullable_bytes(record.key)
+            + nullable_bytes(record.value)
+            + signed_bytes(record.headers.len() as i64)
+            + record.headers.iter().map(header_bytes).sum::<usize>();
+        let out = &mut self.bytes;
+        let end = out.len() + signed_bytes(length as i64) + length;
+        out.reserve(end - out.len());
+        put_length(out, length);
+        out.push(0);
+        put_signed(out, time);
+        put_signed(out, self.count.into());
+        put_nullable(out, record.key);
+        put_nullable(out, record.value);
+        put_length(out, record.headers.len());
         for (key, value) in record.headers {
-            put_nullable(&mut body, Some(key.as_bytes()));
-            put_nullable(&mut body, *value);
+            put_nullable(out, Some(key.as_bytes()));
+            put_nullable(out, *value);
         }
-        put_length(&mut self.bytes, body.len());
-        self.bytes.extend_from_slice(&body);
-        self.scratch = body;
+        assert_eq!(out.len(), end, "the computed length of a record");
         self.count = self.count.checked_add(1).expect("records of one batch");
     }
 
@@ -162,6 +169,10 @@ fn with_header() -> Vec<u8> {
     let mut bytes = Vec::with_capacity(4 * BATCH_HEADER_BYTES);
     bytes.resize(BATCH_HEADER_BYTES, 0);
     bytes
+}
+
+fn nullable_bytes(bytes: Option<&[u8]>) -> usize {
+    bytes.map_or(1, |bytes| signed_bytes(bytes.len() as i64) + bytes.len())
 }
 
 fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {

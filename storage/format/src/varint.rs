@@ -51,7 +51,16 @@ pub(crate) fn put_unsigned(out: &mut Vec<u8>, mut value: u64) {
 
 /// Appends a zigzag number.
 pub(crate) fn put_signed(out: &mut Vec<u8>, value: i64) {
-    put_unsigned(out, ((value << 1) ^ (value >> 63)).cast_unsigned());
+    put_unsigned(out, zigzag(value));
+}
+
+/// The number of bytes that [`put_signed`] appends.
+pub(crate) fn signed_bytes(value: i64) -> usize {
+    (zigzag(value) | 1).ilog2() as usize / 7 + 1
+}
+
+fn zigzag(value: i64) -> u64 {
+    ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
 #[cfg(test)]
