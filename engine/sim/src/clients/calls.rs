@@ -68,6 +68,7 @@ impl World {
             progress,
             orders: Default::default(),
             senders: Default::default(),
+            stalls_until: 0,
         });
     }
 
@@ -254,6 +255,7 @@ impl World {
             agent,
             orders,
             senders,
+            stalls_until,
             ..
         }) = &mut running.embedded
         else {
@@ -269,14 +271,11 @@ impl World {
             self.on_agent_closed(node, reason)?;
         }
         if orders.is_empty() && !agent.out.orders.is_empty() {
-            let stalls = self.phase == Phase::Faults && self.rng.chance(STALLS_PER_MILLE);
-            let delay = if stalls && self.rng.chance(HANGS_PER_MILLE) {
-                self.rng.below(16 * S)
-            } else if stalls {
-                self.rng.below(2 * S)
-            } else {
-                self.scenario.turn.next(&mut self.rng)
-            };
+            if self.phase == Phase::Faults && self.rng.chance(STALLS_PER_MILLE) {
+                let hangs = self.rng.chance(HANGS_PER_MILLE);
+                *stalls_until = self.now + self.rng.below(if hangs { 16 * S } else { 2 * S });
+            }
+            let delay = self.scenario.turn.next(&mut self.rng);
             self.queue
                 .push(self.now + delay, Event::Apply(node, self.nodes[node].life));
         }
@@ -355,6 +354,11 @@ impl World {
         let Some(embedded) = running.and_then(|running| running.embedded.as_mut()) else {
             return Ok(());
         };
+        if self.now < embedded.stalls_until && self.phase == Phase::Faults {
+            self.queue
+                .push(self.now + 50 * MS, Event::Apply(node, life));
+            return Ok(());
+        }
         let (subject, mut reports) = (
             &mut self.program.as_mut().expect("it has a state").subject,
             Vec::new(),

@@ -53,6 +53,8 @@ pub(crate) struct Embedded {
     pub(crate) agent: Agent,
     pub(crate) progress: Arc<Progress>,
     pub(crate) orders: VecDeque<Order>,
+    /// The state takes no orders before this time, unless the faults pause or end.
+    pub(crate) stalls_until: Nanos,
     /// The senders of the requests that have no response yet, by their numbers.
     pub(crate) senders: BTreeMap<u64, Sender>,
 }

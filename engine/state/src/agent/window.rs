@@ -48,7 +48,8 @@ impl Window {
 
     /// The states have applied all records before `applied`.
     pub(super) fn advance(&mut self, now: Instant, applied: Offset) {
-        let left = self.committed.partition_point(|(end, _)| *end <= applied);
+        let is_applied = |(end, _): &&(Offset, Instant)| *end <= applied;
+        let left = self.committed.iter().take_while(is_applied).count();
         self.committed.drain(..left);
         self.credit += left;
         match self.credits.back_mut() {
