@@ -77,6 +77,7 @@ pub struct SnapshotPlan {
     pub(crate) keys_max: usize,
     held_bytes_max: usize,
     outline: Option<Outline>,
+    is_late: bool,
     /// `expiry.rs` sets and explains these four.
     pub(super) expired_end: Offset,
     pub(super) tombstones_end: Option<Offset>,
@@ -110,6 +111,7 @@ impl SnapshotPlan {
             keys_max: KEYS_MAX,
             held_bytes_max: compaction::HELD_BYTES_MAX,
             outline: None,
+            is_late: false,
             expired_end: Offset(0),
             tombstones_end: None,
             ages: None,
@@ -152,6 +154,21 @@ impl SnapshotPlan {
         (self.expired_end, self.policy.retention_ms) = (self.committed, -1);
         self.save = Some(save);
         self
+    }
+
+    /// Says whether the log has outgrown its snapshots.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn late(mut self, is_late: bool) -> Self {
+        self.is_late = is_late;
+        self
+    }
+
+    /// Whether it has much to do and must catch up, so that it should get a fair share of the CPUs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_late(&self) -> bool {
+        self.is_late && (self.policy.cleanup == Cleanup::Compact || self.save.is_some())
     }
 
     /// Makes this mistake.

@@ -9,9 +9,11 @@
 //! | scans | does the large reads of consumers, while a CPU is idle |
 //! | checks | decompresses and checks batches of clients |
 //! | snapshots | makes snapshots |
+//! | late-snapshots | makes those that must catch up with the log, without giving way to the loops |
+//! | searches | searches by time |
 //! | scrub | reads the log and the snapshot to find damage |
 //! | repairs | repairs damaged segments |
-//! | downloads | stores snapshots that the leader sends, removes old ones, and searches by time |
+//! | downloads | stores snapshots that the leader sends, removes old ones, and keeps room |
 //! | names | starts a thread for each look-up of a host name |
 //! | watch | checks every few seconds the log directory and the free space of its disk |
 //!
@@ -307,6 +309,11 @@ impl Background {
 
     pub(crate) fn work_on_snapshot(&self, task: SnapshotTask) {
         let (thread, per_log_byte) = match &task {
+            // A thread cannot raise its priority again without a privilege.
+            SnapshotTask::Make { plan, .. } if plan.is_late() => {
+                (Thread::LateSnapshots, plan.work_per_appended())
+            }
+            SnapshotTask::Search(..) => (Thread::Searches, 0),
             SnapshotTask::Make { plan, .. } => (Thread::Snapshots, plan.work_per_appended()),
             _ => (Thread::Downloads, 0),
         };

@@ -83,11 +83,13 @@ impl fmt::Display for Fault {
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Vitals {
-    /// When it last had all that its leader had committed.
+    /// It has all that its leader had committed at this time.
     pub caught_up_at: Option<Instant>,
     /// Since when records wait for the disk, which has flushed none.
     pub unflushed_since: Option<Instant>,
     flushed: Offset,
+    /// A high watermark of the leader that the log lacks, and when it was heard.
+    awaited: Option<(Offset, Instant)>,
 }
 
 impl Vitals {
@@ -96,11 +98,9 @@ impl Vitals {
     pub fn watch(&mut self, now: Instant, replica: &Replica) {
         let raft = replica.raft();
         let end = raft.log_end_offset();
-        let has_caught_up = raft
-            .following()
-            .is_some_and(|leader| leader.has_fetched && leader.has_committed(end));
-        if has_caught_up {
-            self.caught_up_at = Some(now);
+        match raft.following().filter(|leader| leader.has_fetched) {
+            Some(leader) => self.follow(now, end, leader.leader_high_watermark),
+            None => self.awaited = None,
         }
         let flushed = raft.flushed_offset();
         if flushed >= end {
@@ -109,6 +109,18 @@ impl Vitals {
             self.unflushed_since = Some(now);
         }
         self.flushed = flushed;
+    }
+
+    /// Under full load, a follower can keep a short distance for good without ever closing it.
+    fn follow(&mut self, now: Instant, end: Offset, committed: Option<Offset>) {
+        if let Some((_, at)) = self.awaited.take_if(|(awaited, _)| *awaited <= end) {
+            self.caught_up_at = Some(at);
+        }
+        match committed {
+            Some(committed) if committed <= end => self.caught_up_at = Some(now),
+            Some(committed) => _ = self.awaited.get_or_insert((committed, now)),
+            None => {}
+        }
     }
 
     /// The health of the replica that it watches.
@@ -147,5 +159,28 @@ impl Vitals {
             is_disk_full: replica.is_disk_full(),
             uncounted_voters: raft.uncounted_voters(now).count(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The age of its last catch-up, after a minute at a distance of `lag_ms`.
+    fn age_ms(lag_ms: i64) -> Option<u64> {
+        let mut vitals = Vitals::default();
+        for ms in (0..=60_000).step_by(100) {
+            let now = Instant(0).plus_ms(i64::unsigned_abs(ms));
+            vitals.follow(now, Offset(ms), Some(Offset(ms + lag_ms)));
+        }
+        Some(Instant(0).plus_ms(60_000).ms_since(vitals.caught_up_at?))
+    }
+
+    #[test]
+    fn follower_at_a_steady_short_distance_counts_as_caught_up() {
+        assert_eq!(age_ms(0), Some(0));
+        assert_eq!(age_ms(2_000), Some(2_000));
+        assert!(age_ms(11_000) > Some(CAUGHT_UP_WITHIN_MS));
+        assert_eq!(age_ms(90_000), None);
     }
 }

@@ -19,8 +19,8 @@ const LOADED_MS: u64 = 3_000;
 /// The snapshot that this replica sends, and the one that it loads.
 #[derive(Debug, Default)]
 pub(super) struct Loading {
-    /// The newest snapshot that was sent, and until when it and the log behind it stay.
-    served: Option<(OffsetAndEpoch, Instant)>,
+    /// The snapshots that were sent lately, and until when each of them and the log behind it stay.
+    served: Vec<(OffsetAndEpoch, Instant)>,
     /// The bytes of the response that is being handled.
     piece: Bytes,
     download: Option<Download>,
@@ -48,13 +48,22 @@ impl Loading {
 
     /// A backup reads this snapshot.
     pub(super) fn keep(&mut self, now: Now, id: OffsetAndEpoch) {
-        self.served = Some((id, now.instant.plus_ms(PRESENT_MS)));
+        self.keep_for(now, id, PRESENT_MS);
     }
 
-    /// The snapshot that other replicas load now.
-    pub(super) fn served(&self, now: Now) -> Option<OffsetAndEpoch> {
-        let (id, _) = self.served.filter(|(_, until)| now.instant < *until)?;
-        Some(id)
+    fn keep_for(&mut self, now: Now, id: OffsetAndEpoch, ms: u64) {
+        self.served
+            .retain(|(other, until)| *other != id && now.instant < *until);
+        self.served.push((id, now.instant.plus_ms(ms)));
+    }
+
+    /// The snapshots that other replicas load now.
+    pub(super) fn served(&self, now: Now) -> impl Iterator<Item = OffsetAndEpoch> {
+        let current = self
+            .served
+            .iter()
+            .filter(move |(_, until)| now.instant < *until);
+        current.map(|(id, _)| *id)
     }
 }
 
@@ -88,7 +97,7 @@ impl Replica {
         let position = u64::try_from(response.position).unwrap_or(0);
         let is_last = position + bytes_max as u64 >= info.bytes;
         let until_ms = if is_last { LOADED_MS } else { PRESENT_MS };
-        self.loading.served = Some((info.id, now.instant.plus_ms(until_ms)));
+        self.loading.keep_for(now, info.id, until_ms);
         let read = SnapshotRead::part(self.index.dir(), info, position, bytes_max);
         let id = self.note_read(PendingRead::Piece { token, response });
         self.read_in_turn(now.instant, id, DiskRead::Snapshot(read));

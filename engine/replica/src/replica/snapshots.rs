@@ -28,6 +28,9 @@ pub(super) const PRESENT_MS: u64 = 10_000;
 /// between two snapshots. With less, a replica on a slow disk loads one snapshot after the other.
 const HELD_MAX: u64 = 2;
 
+/// A snapshot is late if the log has grown by this number of intervals since the last one.
+const LATE: u64 = 2;
+
 /// How much of the log is kept, and what there is of snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogKeeping {
@@ -58,6 +61,8 @@ pub(crate) struct Snapshots {
     ask_leader_at: Instant,
     /// Bytes that were read for the snapshot that is being made, and about how many there are.
     making: Option<(Arc<AtomicU64>, u64)>,
+    /// The end of the newest snapshot when that one was begun.
+    making_from: Option<Offset>,
     /// Where the log will begin once the trim under way is done.
     trimming_to: Option<Offset>,
     /// The segment of the last recovery point.
@@ -99,6 +104,7 @@ impl Snapshots {
     /// A snapshot is being made from now on, from about so many bytes. Returns their counter.
     pub(super) fn begin_making(&mut self, bytes: u64) -> Arc<AtomicU64> {
         let progress = Arc::new(AtomicU64::new(0));
+        self.making_from = self.newest().map(|newest| newest.id.offset);
         self.making = Some((Arc::clone(&progress), bytes));
         progress
     }
@@ -278,6 +284,9 @@ impl Replica {
         let Some(plan) = plan.or_else(|| may_clean.then(|| self.plan_cleanup(now))?) else {
             return;
         };
+        let waiting_bytes = self.index.bytes_from(self.snapshot_start());
+        let is_late = self.is_space_scarce() || waiting_bytes > LATE * self.snapshots.interval();
+        let plan = plan.late(is_late);
         let progress = self.snapshots.begin_making(plan.work_bytes());
         let (index, limits) = (&self.index, self.snapshots.limits);
         let task = SnapshotTask::Make {
@@ -310,6 +319,13 @@ impl Replica {
     ) {
         let making = self.snapshots.making.take();
         assert!(making.is_some(), "a snapshot was made without an order");
+        // The leader's snapshot has replaced the files that this one was made of.
+        let is_outdated =
+            self.snapshots.newest().map(|one| one.id.offset) > self.snapshots.making_from;
+        let made = made.map_err(|error| match is_outdated {
+            true => SnapshotError::Stopped,
+            false => error,
+        });
         self.note_snapshot(now, made.as_ref().map(Option::is_some));
         match made {
             Ok(Some(whole)) if self.raft.gap() == Gap::Agreed => self.on_gap_copied(now, *whole),
@@ -418,6 +434,7 @@ impl Replica {
     pub(super) fn on_trimmed(&mut self, now: Now, start: OffsetAndEpoch) {
         self.snapshots.trimming_to = None;
         self.raft.on_log_trimmed(start);
+        self.snapshots.check_soon(now);
         self.remove_old_snapshots(now);
     }
 }

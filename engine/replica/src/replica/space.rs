@@ -224,7 +224,8 @@ impl Replica {
         self.work_on_files(work);
     }
 
-    /// Removes the snapshots before the newest one, but not one that a replica loads.
+    /// Removes the snapshots before the newest one. One that a replica loads stays, unless the disk
+    /// is full.
     pub(super) fn remove_old_snapshots(&mut self, now: Now) {
         // One that is ahead of the log does not replace an older one yet.
         let reached = self.raft.high_watermark().unwrap_or_default();
@@ -234,8 +235,19 @@ impl Replica {
         let Some(newest) = newest.filter(|_| !self.is_snapshot_damaged()) else {
             return;
         };
-        let loaded = self.loading.served(now);
-        let below = loaded.map_or(newest, |loaded| loaded.offset.min(newest));
+        let served = self.loading.served(now).filter(|_| !self.space.is_full());
+        let served: Vec<_> = served.collect();
+        let stored = self.snapshots.stored().iter().map(|info| info.id);
+        let older = stored.take_while(|id| id.offset < newest);
+        let mut from_served = older.skip_while(|id| !served.contains(id));
+        let below = from_served.next().map_or(newest, |oldest| oldest.offset);
+        // A slow download must not make the snapshots after its own pile up.
+        let unread: Vec<_> = from_served.filter(|id| !served.contains(id)).collect();
+        for id in unread {
+            let info = self.snapshots.remove(id).expect("it is stored");
+            self.tell_core_of_snapshots();
+            self.work_on_files(FileWork::Discard(info.path(self.index.dir())));
+        }
         if std::mem::replace(&mut self.space.removed_below, below) >= below {
             return;
         }
@@ -253,14 +265,16 @@ impl Replica {
         newest.map_or(self.index.log_start(), |newest| newest.id.offset)
     }
 
-    /// Whether the files allow a snapshot, and the pause after a failure is over.
     /// When a snapshot is tried again that has failed.
     pub(super) fn next_snapshot_try(&self) -> Instant {
         self.space.make_at
     }
 
+    /// Whether the files allow a snapshot, and the pause after a failure is over.
     pub(super) fn may_make_snapshot(&self, now: Now) -> bool {
-        self.space.pending == 0 && self.space.make_at <= now.instant
+        // Its room is kept after the trim. Without that, appends could fill the disk meanwhile.
+        let awaits_room = self.space.held == 0 && self.snapshots.is_trimming();
+        self.space.pending == 0 && self.space.make_at <= now.instant && !awaits_room
     }
 
     /// Where the next snapshot is to end and by which policy, if one is to be made now. `is_due`:

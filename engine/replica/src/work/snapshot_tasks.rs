@@ -48,7 +48,7 @@ pub(crate) enum FileWork {
     Store(Box<Store>),
     /// Remove the unfinished download in this directory.
     RemoveDownload(PathBuf),
-    /// Remove this damaged snapshot.
+    /// Remove this snapshot, which is damaged or of no use.
     Discard(PathBuf),
     /// Copy the snapshot of a backup to the end of the gap after it.
     CopyOverGap {

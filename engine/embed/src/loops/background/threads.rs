@@ -26,15 +26,17 @@ pub(super) const RESULTS_MAX: usize = 4 * STEPS_MAX;
 const SPARE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The name of each thread, and whether it gives way to the loops.
-const THREADS: [(&str, bool); 10] = [
+const THREADS: [(&str, bool); 12] = [
     ("votes", false),
     ("files", false),
     ("reads", true),
     ("catch-up", true),
     ("scrub", true),
     ("snapshots", true),
+    ("late-snapshots", false),
+    ("searches", true),
     ("repairs", true),
-    ("downloads", true),
+    ("downloads", false),
     ("checks", true),
     ("names", false),
 ];
@@ -48,6 +50,8 @@ pub(crate) enum Thread {
     CatchUp,
     Scrub,
     Snapshots,
+    LateSnapshots,
+    Searches,
     Repairs,
     Downloads,
     Checks,
@@ -84,7 +88,11 @@ impl Counted {
         match self.0 {
             Thread::Votes | Thread::Files | Thread::Spare => &self.1.files,
             Thread::Reads | Thread::CatchUp | Thread::Scrub => &self.1.reads,
-            Thread::Snapshots | Thread::Repairs | Thread::Downloads => &self.1.snapshots,
+            Thread::Snapshots
+            | Thread::LateSnapshots
+            | Thread::Searches
+            | Thread::Repairs
+            | Thread::Downloads => &self.1.snapshots,
             Thread::Checks => &self.1.checks,
             Thread::Names => &self.1.names,
         }

@@ -18,6 +18,8 @@ const CHECK: Duration = Duration::from_millis(20);
 #[derive(Debug, Default)]
 pub(crate) struct ScrubRest {
     until: Instant,
+    /// The bytes of the log after the last read.
+    log_bytes: u64,
 }
 
 impl ScrubRest {
@@ -29,9 +31,11 @@ impl ScrubRest {
         }
         std::thread::sleep(budget.pause());
         let _step = budget.others.begin();
-        let (start, log_bytes) = (budget.clock.instant(), budget.log_bytes.load(Relaxed));
+        let start = budget.clock.instant();
         let result = read();
-        if budget.log_bytes.load(Relaxed) > log_bytes {
+        // Rare appends seldom meet a read, so those since the last one count too.
+        let log_bytes = budget.log_bytes.load(Relaxed);
+        if log_bytes > std::mem::replace(&mut self.log_bytes, log_bytes) {
             let read_ms = budget.clock.instant().ms_since(start);
             self.until = start.plus_ms((read_ms * TIME_PER_READING).min(REST_MAX_MS));
         }
@@ -45,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scrub_rests_only_after_a_read_beside_appends() {
+    fn scrub_rests_only_while_the_log_grows() {
         let (budget, mut rest) = (DiskBudget::default(), ScrubRest::default());
         let read_beside = |appended| {
             budget.log_bytes.fetch_add(appended, Relaxed);
@@ -53,7 +57,8 @@ mod tests {
         };
         rest.run(&budget, || read_beside(0));
         assert_eq!(rest.until, Instant(0));
-        rest.run(&budget, || read_beside(1));
+        budget.log_bytes.fetch_add(1, Relaxed);
+        rest.run(&budget, || read_beside(0));
         assert!(rest.run(&budget, || budget.clock.instant()) >= Instant(0).plus_ms(100));
     }
 }

@@ -392,3 +392,65 @@ fn follower_of_an_older_leader_removes_what_that_has_removed() {
         earliest(&mut quorum, leader)
     );
 }
+
+#[test]
+fn slow_download_keeps_its_own_snapshot_and_no_later_one_piles_up() {
+    let mut quorum = Quorum::new(COMPACT);
+    let leader = quorum.leader();
+    let stored = |quorum: &mut Quorum| quorum.replica(leader).snapshots.stored().to_vec();
+    fill(&mut quorum);
+    quorum.pass(1_000);
+    let loaded = stored(&mut quorum)[0].id;
+    for _ in 0..5 {
+        let now = quorum.now(leader);
+        quorum.replica(leader).loading.keep(now, loaded);
+        fill(&mut quorum);
+        quorum.pass(1_000);
+        let stored = stored(&mut quorum);
+        assert_eq!((stored.len(), stored[0].id), (2, loaded));
+        assert_eq!(quorum.snapshot_files(leader), 2);
+    }
+    quorum.pass(11_000);
+    assert_eq!(quorum.snapshot_files(leader), 1);
+}
+
+#[test]
+fn snapshot_after_a_trim_waits_for_its_room() {
+    let mut quorum = Quorum::new(COMPACT);
+    let leader = quorum.leader();
+    let end = |quorum: &mut Quorum| quorum.replica(leader).snapshot().unwrap().id.offset;
+    quorum.nodes[leader].holds_trims = true;
+    fill(&mut quorum);
+    quorum.pass(1_000);
+    let first = end(&mut quorum);
+    fill(&mut quorum);
+    quorum.pass(1_000);
+    assert_eq!(end(&mut quorum), first);
+    let own = &mut quorum.nodes[leader];
+    (own.holds_trims, own.holds_snapshots) = (false, true);
+    quorum.pass(1_000);
+    assert!(quorum.replica(leader).snapshots.is_making());
+    assert!(quorum.replica(leader).snapshot_room() > 0);
+}
+
+#[test]
+fn compaction_that_the_leaders_snapshot_overtakes_is_no_failure() {
+    let mut quorum = Quorum::new(COMPACT);
+    let slow = quorum.follower();
+    fill(&mut quorum);
+    quorum.pass(1_000);
+    quorum.nodes[slow].holds_snapshots = true;
+    fill(&mut quorum);
+    quorum.pass(1_000);
+    let before = quorum.replica(slow).snapshot().unwrap().id;
+    quorum.nodes[slow].is_slow = true;
+    while quorum.replica(slow).snapshot().unwrap().id == before {
+        (0..4).for_each(|_| fill(&mut quorum));
+        quorum.pass(500);
+    }
+    quorum.nodes[slow].is_slow = false;
+    quorum.pass(1_000);
+    quorum.nodes[slow].holds_snapshots = false;
+    quorum.pass(1_000);
+    assert_eq!(quorum.replica(slow).snapshot_failures().count, 0);
+}

@@ -148,6 +148,12 @@ impl Quorum {
         (own.disk).flip(&info.path("/log-0".as_ref()), info.bytes as usize / 2, 1);
     }
 
+    pub fn snapshot_files(&self, node: usize) -> usize {
+        let names = quorate_storage::Disk::list(&self.nodes[node].disk, "/log-0".as_ref());
+        let is_snapshot = |name: &&String| name.ends_with(".checkpoint");
+        names.unwrap().iter().filter(is_snapshot).count()
+    }
+
     pub fn now(&self, node: usize) -> Now {
         let ms = i64::try_from(self.ms).unwrap();
         Now {
