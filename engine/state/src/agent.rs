@@ -207,7 +207,7 @@ impl Agent {
                     deadline,
                     caller,
                 }),
-                Kind::Admin(call) => parts.admin.take(now.instant, call, deadline),
+                Kind::Admin(call) => parts.admin.take(cx, call, deadline),
             }
             Ok(())
         });

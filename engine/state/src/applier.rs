@@ -149,9 +149,7 @@ impl<S: StateMachine> Applier<S> {
         if let Err(text) = forgive("on_status", || self.state.on_status(&status)) {
             tracing::error!("{text}. The state may have missed a change of the leader");
         }
-        if status.leads {
-            self.progress.on_state_leads(status.epoch);
-        }
+        self.progress.on_state_told(&status);
     }
 
     /// A panic here or in the view is a snapshot that fails.

@@ -116,7 +116,8 @@ pub type Save = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 pub struct Snapshot<'a> {
     /// The saved state had applied all records before this offset. A compacted state gets 0.
     pub end: u64,
-    /// The version in which it was saved. It is never above the running [`StateMachine::VERSION`].
+    /// The version in which it was saved. It is never above the running [`StateMachine::VERSION`],
+    /// which a compacted state gets.
     pub version: u16,
     pub(crate) bytes: &'a mut dyn Read,
 }

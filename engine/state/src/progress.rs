@@ -27,6 +27,8 @@ pub struct Progress {
     pub(crate) applied: AtomicU64,
     /// The last epoch in which the state has heard that it leads.
     led_epoch: AtomicU32,
+    /// The state has applied all that was committed at the node's start.
+    has_caught_up: AtomicBool,
     /// The sum of `Order::bytes` of the finished orders.
     pub(crate) done_bytes: AtomicU64,
     /// The mean time of the last applies. 0: there was none.
@@ -46,7 +48,8 @@ impl Progress {
     #[must_use]
     pub fn status(&self) -> Status {
         let mut status = lock(&self.status).clone();
-        status.leads &= self.led_epoch.load(Ordering::Acquire) == status.epoch;
+        status.leads &= self.has_state_led(status.epoch);
+        status.health = self.with_catching_up(status.health);
         status.applied = self.applied.load(Ordering::Acquire);
         status.committed = self.committed.load(Ordering::Acquire).max(status.applied);
         status
@@ -55,7 +58,25 @@ impl Progress {
     /// The health of the status, without a copy of its voters.
     #[must_use]
     pub fn health(&self) -> Health {
-        lock(&self.status).health
+        let health = lock(&self.status).health;
+        self.with_catching_up(health)
+    }
+
+    /// The agent knows only that the applier has the orders for catching up.
+    fn with_catching_up(&self, mut health: Health) -> Health {
+        if health.is_current && !self.has_caught_up() {
+            health.note_outdated_state(Fault::Behind);
+        }
+        health
+    }
+
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.has_caught_up.load(Ordering::Acquire)
+    }
+
+    /// Whether the state has heard that it leads `epoch`.
+    pub(crate) fn has_state_led(&self, epoch: u32) -> bool {
+        self.led_epoch.load(Ordering::Acquire) == epoch
     }
 
     /// Ends with the status once that differs from `known`. A stopped node has no further one.
@@ -102,9 +123,13 @@ impl Progress {
         self.tell_watchers();
     }
 
-    /// The state has heard that it leads `epoch`.
-    pub(crate) fn on_state_leads(&self, epoch: u32) {
-        self.led_epoch.store(epoch, Ordering::Release);
+    /// The state has heard of `status`, so it has applied all batches that came before that.
+    pub(crate) fn on_state_told(&self, status: &Status) {
+        if status.leads {
+            self.led_epoch.store(status.epoch, Ordering::Release);
+        }
+        self.has_caught_up
+            .fetch_or(status.health.is_current, Ordering::AcqRel);
         self.tell_watchers();
     }
 

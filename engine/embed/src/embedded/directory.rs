@@ -26,6 +26,10 @@ pub(super) fn prepare(
 ) -> Result<(), Box<dyn Error>> {
     let dir = &config.log_dir;
     if let Ok(reason) = fs::read_to_string(dir.join(DIFFERS_FILE)) {
+        let reason = match reason.trim() {
+            "" => "the state of this node differed. See docs/state-machines.md",
+            reason => reason,
+        };
         return Err(format!("{} says: {reason}", dir.join(DIFFERS_FILE).display()).into());
     }
     let backup = match if_empty {

@@ -1,7 +1,7 @@
 //! Proposals follow the speed of `apply`, and a stop lets them finish.
 
 use crate::quorum::{Counter, Quorum, add, count, leader, until};
-use quorate_engine::{Error, Node};
+use quorate_engine::{Error, Fault, Node};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -83,6 +83,38 @@ fn one_slow_follower_slows_nobody_and_its_local_reads_pass_its_backlog() {
     });
     let seen = nodes[2].read_stale(|state| state.count).wait().unwrap();
     assert!(seen < 3000, "{seen}");
+}
+
+#[test]
+fn a_node_that_replays_is_not_current_and_passes_a_leadership_on() {
+    let quorum = Quorum::of(3);
+    let mut nodes = start(&quorum, [0, 0, 0]);
+    (0..300).for_each(|_| _ = add(&nodes[0]));
+    drop(nodes.pop());
+    let slow: Counter = Counter {
+        delay: Duration::from_millis(200),
+        ..Counter::default()
+    };
+    let replaying = Node::start(quorum.config(2), slow).unwrap();
+    until("its leader", || replaying.status().leader);
+    until("its replay", || {
+        (replaying.status().applied > 5).then_some(())
+    });
+    let health = replaying.health();
+    assert_eq!(
+        (health.is_current, health.fault),
+        (false, Some(Fault::Behind))
+    );
+
+    // It may give the leadership back before the call has seen it lead.
+    let epoch = nodes[0].status().epoch;
+    drop(nodes[0].transfer_leadership(2));
+    until("another leader", || {
+        let leads = |node: &Node<Counter>| node.status().leads && node.status().epoch > epoch;
+        nodes.iter().any(leads).then_some(())
+    });
+    assert_eq!(nodes[1].ask_leader("").wait().unwrap(), b"300");
+    assert!(!replaying.health().is_current);
 }
 
 #[test]

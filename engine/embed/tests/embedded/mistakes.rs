@@ -38,7 +38,9 @@ fn a_panic_in_save_is_a_failed_snapshot_and_the_log_keeps_its_records() {
     add(&node);
     let cause = node.snapshot_now().wait().unwrap_err().to_string();
     assert!(cause.contains("Save panicked: on purpose"), "{cause}");
-    assert_eq!(node.health().fault, Some(Fault::SnapshotsFail));
+    until("the fault", || {
+        (node.health().fault == Some(Fault::SnapshotsFail)).then_some(())
+    });
     assert_eq!(add(&node), 2);
     drop(node);
     assert_eq!(count(&quorum.start(0, None)), 2);
@@ -83,6 +85,7 @@ fn assert_no_voter_stops(odd: impl Fn() -> String + Send + 'static) {
         nodes[0].propose("").wait().unwrap();
     }
     assert_eq!(metric(&nodes[0], ALARM), 1);
+    assert!(nodes[0].health().states_differ);
     assert!(!quorum.dir(0).join("state-differs").exists());
 }
 

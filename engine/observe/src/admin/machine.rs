@@ -10,9 +10,9 @@ pub(super) fn check(report: MachineReport) -> Check {
         name,
         version,
         applied,
+        has_caught_up,
         ..
     } = report;
-    let has_caught_up = report.lowest_version > 0;
     let note = match report.differs_at {
         Some(offset) => format!(". ALARM: the states of the voters differ at offset {offset}"),
         None if has_caught_up => String::new(),

@@ -18,13 +18,17 @@ pub const DISK_STALLED_MS: u64 = 2_000;
 pub struct Health {
     /// The worst that is wrong with this node.
     pub fault: Option<Fault>,
-    /// The node leads a majority, or keeps up with a leader. Its state is out of date otherwise.
+    /// The node leads a majority, or keeps up with a leader. Its state has caught up since the start,
+    /// and is less than 10 s behind.
     pub is_current: bool,
     /// Its disk has no room for new records. Another leader may still take its writes.
     pub is_disk_full: bool,
     /// Voters that run with a new data directory, so that their votes do not count. The quorum
     /// tolerates so many failures fewer. The leader knows all of them, and each knows of itself.
     pub uncounted_voters: usize,
+    /// The voters have written different snapshots of their states, and that alarm has not ended.
+    /// It is no fault, because this node may be the right one.
+    pub states_differ: bool,
 }
 
 /// Why a node is not healthy. Its text says what to do.
@@ -41,7 +45,7 @@ pub enum Fault {
     NoMajority,
     /// Records are damaged, and no other voter that responds has them.
     Damaged,
-    /// The node lacks committed records, and has not caught up for seconds.
+    /// The node or its state lacks committed records, since the start or for seconds.
     Behind,
     /// The node cannot make a snapshot, so its log only grows.
     SnapshotsFail,
@@ -51,6 +55,15 @@ pub enum Fault {
     StateStalled,
     /// The embedded node has stopped. Its calls return the reason.
     Stopped,
+}
+
+impl Health {
+    /// The state of the node is out of date, for this reason.
+    #[doc(hidden)]
+    pub fn note_outdated_state(&mut self, fault: Fault) {
+        self.fault.get_or_insert(fault);
+        self.is_current = false;
+    }
 }
 
 impl Fault {
@@ -73,7 +86,9 @@ impl fmt::Display for Fault {
             Self::StateStalled => "a method of the state or a read does not return. Check it",
             Self::Stopped => "this node has stopped. Its calls return the reason",
             Self::Damaged => "records of this node are damaged. Start the other voters",
-            Self::Behind => "this node is behind its leader. Wait, or check its disk and network",
+            Self::Behind => {
+                "this node is behind its leader. Wait, or check its disk, network and state"
+            }
             Self::SnapshotsFail => "this node cannot make a snapshot. Its log names the cause",
         })
     }
@@ -158,6 +173,9 @@ impl Vitals {
             is_current: has_majority || hears_leader && keeps_up && !is_stalled,
             is_disk_full: replica.is_disk_full(),
             uncounted_voters: raft.uncounted_voters(now).count(),
+            states_differ: replica
+                .machine_report()
+                .is_some_and(|own| own.differs_at.is_some()),
         }
     }
 }

@@ -20,6 +20,8 @@ pub struct MachineReport {
     pub version: u16,
     pub lowest_version: u16,
     pub applied: Offset,
+    /// The state has applied all that was committed at the node's start.
+    pub has_caught_up: bool,
     /// The last offset at which a majority of the voters had the hash of this node.
     pub checked: Offset,
     /// The last offset at which hashes differed, while the alarm lasts.

@@ -31,6 +31,8 @@ struct Open {
     trouble: Option<String>,
     /// The requests that were not refused. Each may have left a record in a log.
     unrefused: u32,
+    /// The snapshots that had failed before this call.
+    earlier_failures: u64,
 }
 
 impl Open {
@@ -62,7 +64,8 @@ impl Admin {
         self.0.is_empty()
     }
 
-    pub(super) fn take(&mut self, now: Instant, call: Call, deadline: Instant) {
+    pub(super) fn take(&mut self, cx: &Context, call: Call, deadline: Instant) {
+        let now = cx.now.instant;
         self.0.push(Open {
             call,
             called_at: now,
@@ -70,6 +73,7 @@ impl Admin {
             stage: Stage::Due(now),
             trouble: None,
             unrefused: 0,
+            earlier_failures: cx.replica.snapshot_failures().count,
         });
     }
 
@@ -145,13 +149,15 @@ impl Admin {
                     caller.finish(Ok(()));
                 }
                 (Call::Snapshot(caller), &Stage::Appended(end)) => {
-                    let failure = &cx.replica.snapshot_failures().reason;
+                    let failures = cx.replica.snapshot_failures();
                     if let Some(saved) = saved.filter(|saved| *saved >= end) {
                         caller.finish(Ok(saved.0.cast_unsigned()));
                     } else if effects.viewless_at >= end {
                         caller.finish(Err(Error::Invalid(NO_SNAPSHOT.to_owned())));
-                    } else if failure.is_some() {
-                        open.trouble.clone_from(failure);
+                    } else if let Some(reason) = &failures.reason
+                        && failures.count > open.earlier_failures
+                    {
+                        open.fail(reason.clone(), None);
                     } else if effects.is_saving {
                         // A large state takes its time.
                         open.deadline = open.deadline.max(cx.now.instant.plus_ms(HOLD_MS));

@@ -13,6 +13,8 @@ use std::sync::atomic::Ordering;
 
 /// Rows of refused proposals that a node may leave unacknowledged.
 const REFUSED_MAX: usize = 256;
+/// An election knows nothing of states. A winner whose state is so far behind gives way at once.
+const NEW_LEADER_LAG_MS: u64 = 2_000;
 /// The pause after a hand-over that has not ended this leadership.
 const HAND_OVER_AGAIN_MS: u64 = 3_000;
 
@@ -87,17 +89,27 @@ impl Leading {
     /// Hands over to the voter whose state is furthest, if the `own` state is far behind.
     pub(super) fn maybe_hand_over(&mut self, cx: &mut Context, own: Pace) {
         let now = cx.now.instant;
-        if own.lag_ms < STALL_MS || now < self.hand_over_at {
+        let has_served = cx
+            .progress
+            .has_state_led(cx.raft().epoch().0.cast_unsigned());
+        let lag_max_ms = if has_served {
+            STALL_MS
+        } else {
+            NEW_LEADER_LAG_MS
+        };
+        if own.lag_ms < lag_max_ms || now < self.hand_over_at {
             return;
         }
-        // A request that blocks one state may block the next. So it gets only one other chance.
-        let needed = match cx.progress.is_in_request.load(Ordering::Acquire) {
-            true => cx.raft().voters().majority(),
-            false => 1,
+        let best = self.roster.successors(now).max().map(|(_, id)| id);
+        let successor = match cx.progress.is_in_request.load(Ordering::Acquire) && has_served {
+            // A request that blocks one state may block the next. So it gets only one other chance.
+            true => best
+                .filter(|_| self.roster.successors(now).count() >= cx.raft().voters().majority()),
+            false => best.or_else(|| {
+                (own.lag_ms >= STALL_MS).then(|| self.roster.voter_without_pace(now))?
+            }),
         };
-        if self.roster.successors(now).count() >= needed
-            && let Some((_, successor)) = self.roster.successors(now).max()
-        {
+        if let Some(successor) = successor {
             tracing::warn!(
                 lag_ms = own.lag_ms,
                 successor,

@@ -2,6 +2,7 @@
 
 use super::context::Context;
 use quorate_raft::{Instant, Offset};
+use quorate_replica::replica::Fault;
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
@@ -28,24 +29,15 @@ pub(super) struct Speedometer {
     /// The work that the state had done, and since when it has finished no more.
     busy: Option<(u64, Instant)>,
     warned_at: Instant,
-    pub is_stalled: bool,
-    /// The state has reached a high watermark that the leader confirmed after this node's start.
-    pub has_caught_up: bool,
+    is_stalled: bool,
     is_loading: bool,
 }
 
 impl Speedometer {
-    /// Takes a look at the state. `first_end` is the first confirmed high watermark.
-    pub(super) fn measure(
-        &mut self,
-        cx: &Context,
-        committed: Offset,
-        first_end: Option<Offset>,
-        is_loading: bool,
-    ) {
+    /// Takes a look at the state.
+    pub(super) fn measure(&mut self, cx: &Context, committed: Offset, is_loading: bool) {
         let (now, applied) = (cx.now.instant, cx.progress.applied());
         self.is_loading = is_loading;
-        self.has_caught_up |= first_end.is_some_and(|end| end <= applied);
         self.commits.retain(|(end, _)| *end > applied);
         let noted = self.commits.back().map_or(applied, |(end, _)| *end);
         if committed > noted && self.commits.len() < COMMITS_MAX {
@@ -54,9 +46,8 @@ impl Speedometer {
 
         let done = cx.progress.done_bytes.load(Ordering::Acquire);
         let is_busy = cx.backlog() > 0 && !is_loading;
-        let since = self.busy.filter(|(before, _)| *before == done);
-        self.busy = is_busy.then(|| since.unwrap_or((done, now)));
-        self.is_stalled = self.busy_ms(now) >= STALL_MS;
+        self.busy = is_busy.then(|| (done, self.busy_since(cx).unwrap_or(now)));
+        self.is_stalled = self.busy_ms(cx) >= STALL_MS;
         if self.is_stalled && now.ms_since(self.warned_at) >= STALL_MS {
             self.warned_at = now;
             tracing::warn!(
@@ -67,8 +58,22 @@ impl Speedometer {
         }
     }
 
-    fn busy_ms(&self, now: Instant) -> u64 {
-        self.busy.map_or(0, |(_, since)| now.ms_since(since))
+    fn busy_since(&self, cx: &Context) -> Option<Instant> {
+        let (done, since) = self.busy?;
+        (done == cx.progress.done_bytes.load(Ordering::Acquire)).then_some(since)
+    }
+
+    fn busy_ms(&self, cx: &Context) -> u64 {
+        let since = self.busy_since(cx);
+        since.map_or(0, |since| cx.now.instant.ms_since(since))
+    }
+
+    /// Why the state is out of date, if it is far behind.
+    pub(super) fn fault(&self, cx: &Context) -> Option<Fault> {
+        match self.is_stalled {
+            true => Some(Fault::StateStalled),
+            false => (self.pace(cx).lag_ms >= STALL_MS).then_some(Fault::Behind),
+        }
     }
 
     pub(super) fn pace(&self, cx: &Context) -> Pace {
@@ -77,8 +82,8 @@ impl Speedometer {
         let behind_ms = oldest.map_or(0, |(_, at)| now.ms_since(*at));
         Pace {
             applied,
-            lag_ms: behind_ms.max(self.busy_ms(now)),
-            keeps_pace: self.has_caught_up && !self.is_stalled && !self.is_loading,
+            lag_ms: behind_ms.max(self.busy_ms(cx)),
+            keeps_pace: cx.progress.has_caught_up() && !self.is_stalled && !self.is_loading,
         }
     }
 }

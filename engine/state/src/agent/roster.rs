@@ -110,6 +110,14 @@ impl Roster {
         })
     }
 
+    /// A voter of release 0.3, which does not say how its state keeps up.
+    pub(super) fn voter_without_pace(&self, now: Instant) -> Option<NodeId> {
+        self.nodes.iter().find_map(|(&(id, _), heard)| {
+            let (at, _) = heard.state.as_ref()?;
+            (heard.is_voter && heard.pace.is_none() && now.ms_since(*at) < ABSENT_MS).then_some(id)
+        })
+    }
+
     /// All voters, and the observers that have fetched lately. `own` is this leader.
     pub(super) fn peers(&mut self, cx: &Context, own: PeerState) -> Vec<PeerState> {
         self.refresh(cx);

@@ -12,7 +12,7 @@ use super::pace::{Pace, Speedometer};
 use super::proposals::Proposals;
 use super::reads::{Reads, Running};
 use super::requests::Requests;
-use super::status::OwnStatus;
+use super::status::{Fed, OwnStatus};
 use super::tasks;
 use super::uplink::{OwnState, Uplink};
 use super::versions::Versions;
@@ -20,7 +20,7 @@ use crate::error::Error;
 use crate::peer::number_of_fault;
 use crate::spec::Spec;
 use quorate_raft::{Gap, Instant, Offset, OffsetAndEpoch};
-use quorate_replica::replica::{Health, MachineReport, Replica};
+use quorate_replica::replica::{MachineReport, Replica};
 use quorate_wire::propose::{AdminTask, NodeState, PeerState, ProposeRequest, ProposeResponse};
 
 /// Between two looks at the work that no call waits for.
@@ -134,14 +134,14 @@ impl Parts {
     fn compare(&mut self, cx: &Context, states: &[NodeState]) -> Result<(), String> {
         let voters = cx.raft().voters().len();
         self.hashes.compare(cx.setup.spec.version, voters, states);
-        match self.speedometer.has_caught_up {
+        match cx.progress.has_caught_up() {
             true => self.versions.check(cx, states),
             false => Ok(()),
         }
     }
 
     pub(super) fn own_state(&self, cx: &Context) -> NodeState {
-        report(cx, &self.hashes, self.status.health)
+        report(cx, &self.hashes)
     }
 
     /// Does a task as the leader.
@@ -154,7 +154,7 @@ impl Parts {
             log_end: cx.raft().log_end_offset(),
             applied: cx.progress.applied(),
             version: cx.setup.spec.version,
-            fault: number_of_fault(self.status.health.fault),
+            fault: number_of_fault(cx.progress.health().fault),
         };
         tasks::serve(cx, task, (&mut self.leading.roster, &mut self.chores), own)
     }
@@ -174,7 +174,7 @@ impl Parts {
         (self.seen, self.append_at) = (cx.raft().high_watermark(), None);
         self.running.forget_finished();
         self.status
-            .watch(cx, self.tick_at <= now, self.speedometer.is_stalled);
+            .watch(cx, self.tick_at <= now, &self.speedometer);
         while let Some((id, read)) = cx.replica.next_lent() {
             match self.feed.awaits(id) {
                 true => self.feed.on_read(now, read.ok()),
@@ -207,6 +207,7 @@ impl Parts {
             version: cx.setup.spec.version,
             lowest_version: self.versions.active,
             applied: cx.progress.applied(),
+            has_caught_up: cx.progress.has_caught_up(),
             checked: self.hashes.checked,
             differs_at: self.hashes.differs_at,
         };
@@ -221,7 +222,6 @@ impl Parts {
     fn serve(&mut self, cx: &mut Context) -> Result<(), String> {
         let now = cx.now.instant;
         self.feed_state(cx);
-        self.tell_status(cx);
         if self.hashes.collect(now, self.feed.next.offset) {
             (self.uplink.state_at, self.tick_at) = (now, now);
         }
@@ -229,6 +229,7 @@ impl Parts {
             self.reads.confirm_as_leader(cx);
         }
         self.prove_own_files(cx)?;
+        self.tell_status(cx);
         self.requests.send(cx, self.view);
         self.serve_proposals(cx)?;
         while let Some(read) = self.reads.next_ready(self.feed.next.offset) {
@@ -301,7 +302,7 @@ impl Parts {
             pace,
             fed: self.feed.next.offset,
             awaits_majority: self.admission.awaits_majority,
-            report: &|cx| report(cx, &self.hashes, self.status.health),
+            report: &|cx| report(cx, &self.hashes),
         };
         let proposals = may_propose.then_some(&mut self.proposals);
         self.uplink.send(cx, proposals, &mut self.reads, &own);
@@ -369,14 +370,17 @@ impl Parts {
     fn tell_status(&mut self, cx: &mut Context) {
         let fed = self.feed.next;
         self.versions.follow(cx, fed.offset, self.feed.committed);
-        self.status
-            .tell(cx, self.view, fed.epoch, self.versions.active);
+        let reach = Fed {
+            epoch: fed.epoch,
+            version: self.versions.active,
+            has_caught_up: self.reads.first_end.is_some_and(|end| end <= fed.offset),
+        };
+        self.status.tell(cx, self.view, reach);
     }
 
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
         let (committed, is_loading) = (self.feed.committed, self.feed.is_loading());
-        self.speedometer
-            .measure(cx, committed, self.reads.first_end, is_loading);
+        self.speedometer.measure(cx, committed, is_loading);
         if !is_named(cx.replica) || self.is_leaving {
             return Ok(());
         }
@@ -463,12 +467,12 @@ impl Parts {
 }
 
 /// The version, the health and the hashes of this node.
-fn report(cx: &Context, hashes: &Hashes, health: Health) -> NodeState {
+fn report(cx: &Context, hashes: &Hashes) -> NodeState {
     NodeState {
         node_id: cx.raft().node_id(),
         version: cx.setup.spec.version,
         oldest_version: cx.setup.spec.oldest_version.unwrap_or(0),
-        fault: number_of_fault(health.fault),
+        fault: number_of_fault(cx.progress.health().fault),
         ..hashes.report()
     }
 }
