@@ -1,6 +1,7 @@
 //! A node as a value of a program.
 
 mod admin;
+mod apply;
 pub(crate) mod backup;
 pub(crate) mod config;
 mod contact;

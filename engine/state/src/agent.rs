@@ -112,6 +112,11 @@ impl Agent {
         self.parts.has_open_calls()
     }
 
+    /// The node stops at `deadline` at the latest, so proposals that need longer stay unsent.
+    pub fn stop_by(&mut self, deadline: Instant) {
+        self.parts.admission.stops_at = Some(deadline);
+    }
+
     /// An alarm of differing states has lasted since before this start.
     pub fn resume_alarm(&mut self, differs_at: Offset) {
         self.parts.hashes.differs_at = Some(differs_at);

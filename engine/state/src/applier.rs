@@ -119,7 +119,12 @@ impl<S: StateMachine> Applier<S> {
     fn take_step(&mut self, step: Step, disk: &impl Disk) -> io::Result<Option<Report>> {
         match step {
             Step::Apply(batch, caller) => self.apply(&batch, caller.as_deref())?,
-            Step::Read(query) => query(&self.state),
+            Step::Read(query) => {
+                // The read has its own guard. This one is for the `Drop` of an unwanted result.
+                if let Err(text) = forgive("a read", || query(&self.state)) {
+                    tracing::error!("{text}");
+                }
+            }
             Step::Request(number, request) => {
                 return Ok(Some(Report::Response(number, self.respond(&request))));
             }

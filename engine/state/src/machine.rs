@@ -52,9 +52,15 @@ pub trait StateMachine: Send + 'static {
     /// write. A node calls this with the active version, from
     /// [`OLDEST_VERSION`](Self::OLDEST_VERSION) to [`VERSION`](Self::VERSION).
     ///
-    /// The default is right only if all these versions write the same bytes.
+    /// The default fails for an older version, because wrong bytes would show only at a rollback.
+    /// If all versions write the same bytes, return `self.snapshot()`.
     fn snapshot_as(&self, version: u16) -> Option<Save> {
-        self.snapshot()
+        let save = self.snapshot()?;
+        if version == Self::VERSION {
+            return Some(save);
+        }
+        let text = format!("the quorum uses version {version}. Implement snapshot_as for it");
+        Some(Box::new(|_| Err(io::Error::other(text))))
     }
 
     /// Replaces the whole state by a snapshot, at a start or when this node is far behind. The

@@ -3,6 +3,7 @@
 use crate::machine::Status;
 use crate::pending::Caller;
 use bytes::Bytes;
+use quorate_format::BatchHeader;
 use quorate_raft::Offset;
 use quorate_storage::{SnapshotInfo, StateDigest, StateSave, StorageError};
 use quorate_wire::propose::StateHash;
@@ -38,10 +39,11 @@ impl Order {
         matches!(self.0, Step::Load(..))
     }
 
-    /// Whether it applies a batch.
+    /// Whether it calls `apply`. The state gets no control records.
     #[must_use]
-    pub fn is_apply(&self) -> bool {
-        matches!(self.0, Step::Apply(..))
+    pub fn is_command(&self) -> bool {
+        let is_data = |batch| BatchHeader::parse(batch).is_ok_and(|header| !header.is_control());
+        matches!(&self.0, Step::Apply(batch, _) if is_data(batch))
     }
 
     /// Its share of [`WINDOW_BYTES`].

@@ -29,14 +29,17 @@ pub fn may_wait() -> bool {
 /// The call goes on if this is dropped. On a thread of a node, such as in `apply` or in a read,
 /// waiting gives [`Error::Unknown`] at once.
 #[must_use = "the call goes on, but only this has its result"]
-pub struct Pending<T>(Arc<Promise<T>>);
+pub struct Pending<T> {
+    promise: Arc<Promise<T>>,
+    is_taken: bool,
+}
 
 impl<T> Pending<T> {
     /// Blocks this thread until the call has ended.
     ///
     /// # Errors
     /// As the call says.
-    pub fn wait(self) -> Result<T, Error> {
+    pub fn wait(mut self) -> Result<T, Error> {
         loop {
             match self.take(|| Waiter::Thread(thread::current())) {
                 Poll::Ready(result) => return result,
@@ -45,26 +48,38 @@ impl<T> Pending<T> {
         }
     }
 
-    fn take(&self, waiter: impl FnOnce() -> Waiter) -> Poll<Result<T, Error>> {
+    fn take(&mut self, waiter: impl FnOnce() -> Waiter) -> Poll<Result<T, Error>> {
         if !may_wait() {
             let text = "a thread of a node must not wait for a call. The call itself goes on";
             return Poll::Ready(Err(Error::Unknown(text.to_owned())));
         }
-        let mut slot = self.0.lock();
-        slot.result.take().map_or_else(
-            || {
-                slot.waiter = Some(waiter());
-                Poll::Pending
-            },
-            Poll::Ready,
-        )
+        let mut slot = self.promise.lock();
+        let Some(result) = slot.result.take() else {
+            slot.waiter = Some(waiter());
+            return Poll::Pending;
+        };
+        self.is_taken = true;
+        Poll::Ready(result)
+    }
+}
+
+/// The raft loop may hold the promise longest, and must run no `Drop` of the program.
+impl<T> Drop for Pending<T> {
+    fn drop(&mut self) {
+        if !self.is_taken {
+            let mut slot = self.promise.lock();
+            slot.is_abandoned = true;
+            let unwanted = (slot.result.take(), slot.waiter.take());
+            drop(slot);
+            drop(unwanted);
+        }
     }
 }
 
 impl<T> Future for Pending<T> {
     type Output = Result<T, Error>;
 
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         self.take(|| Waiter::Task(cx.waker().clone()))
     }
 }
@@ -72,7 +87,7 @@ impl<T> Future for Pending<T> {
 impl<T> std::fmt::Debug for Pending<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Pending")
-            .field("is_done", &self.0.is_done)
+            .field("is_done", &self.promise.is_done)
             .finish()
     }
 }
@@ -95,6 +110,7 @@ struct Slot<T> {
     result: Option<Result<T, Error>>,
     waiter: Option<Waiter>,
     share: Option<Share>,
+    is_abandoned: bool,
 }
 
 /// The other end of a [`Pending`]. Only its first result counts.
@@ -114,12 +130,17 @@ impl<T> Promise<T> {
             result: None,
             waiter: None,
             share,
+            is_abandoned: false,
         });
         let promise = Arc::new(Self {
             is_done: AtomicBool::new(false),
             slot,
         });
-        (Arc::clone(&promise), Pending(promise))
+        let pending = Pending {
+            promise: Arc::clone(&promise),
+            is_taken: false,
+        };
+        (promise, pending)
     }
 
     /// A call that has ended already.
@@ -129,10 +150,10 @@ impl<T> Promise<T> {
         pending
     }
 
-    /// Whether its [`Pending`] still exists. The caller must have the only other handle.
+    /// Whether its [`Pending`] still exists.
     #[must_use]
-    pub fn is_awaited(self: &Arc<Self>) -> bool {
-        Arc::strong_count(self) > 1
+    pub fn is_awaited(&self) -> bool {
+        !self.lock().is_abandoned
     }
 
     /// Ends the call, unless it has ended.
@@ -141,7 +162,11 @@ impl<T> Promise<T> {
             return;
         }
         let mut slot = self.lock();
-        (slot.share, slot.result) = (None, Some(result));
+        slot.share = None;
+        if slot.is_abandoned {
+            return;
+        }
+        slot.result = Some(result);
         let waiter = slot.waiter.take();
         drop(slot);
         match waiter {

@@ -11,6 +11,8 @@ use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
+/// Open calls that change the leader or the voters. As many again are left for the metrics.
+const CHANGES_MAX: usize = 32;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// New voters may have to load a snapshot first.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -55,7 +57,7 @@ impl<S: StateMachine> Node<S> {
     /// [`Error::Invalid`] if that is no voter. [`Error::Unavailable`] if it does not lead after
     /// 10 s, for example because it is down or behind.
     pub fn transfer_leadership(&self, id: i32) -> Pending<()> {
-        self.run(Error::Stopped, async move |contact| {
+        self.run(CHANGES_MAX, Error::Stopped, async move |contact| {
             let mut cause = "it has not won the election".to_owned();
             let result = timeout(TIMEOUT, transfer(contact, id, &mut cause)).await;
             let failed = || format!("voter {id} does not lead after {TIMEOUT:?}: {cause}");
@@ -68,7 +70,7 @@ impl<S: StateMachine> Node<S> {
     ///
     /// # Errors
     /// [`Error::NotCommitted`] with the leader's reason. [`Error::Unknown`] after 60 s: the leader
-    /// goes on, and you can call this again to wait.
+    /// goes on, and you can call this again to wait. Also `Unknown` if another change replaces it.
     pub fn change_voters(&self, voters: &[i32]) -> Pending<()> {
         let mut voters = voters.to_vec();
         voters.sort_unstable();
@@ -76,7 +78,7 @@ impl<S: StateMachine> Node<S> {
             let text = format!("the voters are {voters:?}. Name at least one, and each only once");
             return Promise::ended(Err(Error::Invalid(text)));
         }
-        self.run(Error::Unknown, async move |contact| {
+        self.run(CHANGES_MAX, Error::Unknown, async move |contact| {
             let result = timeout(CHANGE_TIMEOUT, reassign(contact, &voters)).await;
             let late = || {
                 format!(
@@ -94,7 +96,7 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// [`Error::Stopped`]
     pub fn metrics(&self) -> Pending<String> {
-        self.run(Error::Stopped, async |contact| {
+        self.run(2 * CHANGES_MAX, Error::Stopped, async |contact| {
             let pages = contact.link.pages.get().and_then(Weak::upgrade);
             let stopped = || Error::Stopped(STOPPED_BY_PROGRAM.to_owned());
             pages.map(|pages| pages.metrics()).ok_or_else(stopped)
@@ -104,6 +106,7 @@ impl<S: StateMachine> Node<S> {
     /// `if_stopped` makes the error of a call that the node's stop interrupts.
     fn run<T: Send + 'static>(
         &self,
+        threads_max: usize,
         if_stopped: fn(String) -> Error,
         call: impl AsyncFnOnce(&Contact) -> Result<T, Error> + Send + 'static,
     ) -> Pending<T> {
@@ -111,7 +114,9 @@ impl<S: StateMachine> Node<S> {
             return Promise::ended(Err(error));
         }
         let error = if_stopped("the node's stop has interrupted the call".to_owned());
-        self.handle.contact.run((self.stopped(), error), call)
+        self.handle
+            .contact
+            .run(threads_max, (self.stopped(), error), call)
     }
 }
 

@@ -12,8 +12,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::{future, thread};
 
-const THREADS_MAX: usize = 64;
-
 pub(super) struct Contact {
     /// The node's own controller listener, which knows the leader.
     pub address: Endpoint,
@@ -48,15 +46,16 @@ impl Contact {
     }
 
     /// Runs `call` on a new thread, so that the program needs no runtime. It ends with the error
-    /// `if_stopped` when the node has `stopped`.
+    /// `if_stopped` when the node has `stopped`, and is refused beside `threads_max` other calls.
     pub(super) fn run<T: Send + 'static>(
         self: &Arc<Self>,
+        threads_max: usize,
         (mut stopped, if_stopped): (Pending<()>, Error),
         call: impl AsyncFnOnce(&Self) -> Result<T, Error> + Send + 'static,
     ) -> Pending<T> {
-        if self.threads.fetch_add(1, Ordering::Relaxed) >= THREADS_MAX {
+        if self.threads.fetch_add(1, Ordering::Relaxed) >= threads_max {
             self.threads.fetch_sub(1, Ordering::Relaxed);
-            let text = format!("{THREADS_MAX} calls of this kind are open. Wait for some of them");
+            let text = format!("{threads_max} calls of this kind are open. Wait for some of them");
             return Promise::ended(Err(Error::Unavailable(text)));
         }
         let (promise, pending) = Promise::pair();

@@ -1,5 +1,6 @@
-//! The first thread of an embedded node, and the thread of its state.
+//! The first thread of an embedded node.
 
+use super::apply;
 use super::config::Setup;
 use super::directory;
 use crate::crew::{self, Crew};
@@ -9,13 +10,11 @@ use crate::start::server::{self, Purpose};
 use quorate_observe::metrics::{LogQueue, RaftMetrics};
 use quorate_ring::Waker;
 use quorate_state::StateMachine;
-use quorate_state::driver::{Applier, Order, Promise, WINDOW_BYTES};
-use quorate_storage::FileDisk;
+use quorate_state::driver::{Applier, Promise};
 use rustix::process::{Resource, getrlimit};
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, channel};
-use std::time::Instant;
+use std::sync::mpsc::channel;
 
 /// Runs the node until all its threads have ended. `on_loop_end` gets the result before they do.
 pub(super) fn run<S: StateMachine>(
@@ -46,7 +45,7 @@ pub(super) fn run<S: StateMachine>(
         )
         .map_err(|error| error.to_string())?;
         let ((orders, ordered), own) = (channel(), Arc::clone(&link));
-        let started = crew::spawn("apply", move || apply(applier, &ordered, &own));
+        let started = crew::spawn("apply", move || apply::run(applier, &ordered, &own));
         started.map_err(|error| format!("cannot start a thread: {error}"))?;
         let host = Host {
             link: Arc::clone(&link),
@@ -74,52 +73,6 @@ pub(super) fn run<S: StateMachine>(
     on_loop_end(&outcome());
     crew.join();
     outcome()
-}
-
-#[allow(clippy::disallowed_methods)] // this thread times the state
-fn apply<S: StateMachine>(mut applier: Applier<S>, ordered: &Receiver<Vec<Order>>, link: &Link) {
-    let mut untold_bytes = 0;
-    for mut orders in ordered {
-        serve_local_reads(&mut applier, link);
-        let mut began = Instant::now();
-        for order in orders.drain(..).take_while(|_| !crew::is_over()) {
-            let is_apply = order.is_apply();
-            untold_bytes += order.bytes();
-            let report = applier.carry_out(order, &FileDisk);
-            if is_apply {
-                let ended = Instant::now();
-                link.progress.note_apply_time(ended - began);
-                began = ended;
-            }
-            // The loop may wait for room. It is not woken for each commit.
-            if report.map(|report| link.reports.push(report)).is_some()
-                || untold_bytes >= WINDOW_BYTES / 4
-            {
-                untold_bytes = 0;
-                link.wake_loop();
-            }
-            if serve_local_reads(&mut applier, link) || !is_apply {
-                began = Instant::now();
-            }
-        }
-        let _ = link.spare_orders.push(orders);
-    }
-    // A read may hold a handle of the node, which holds this queue.
-    while link.local_reads.pop().is_some() {}
-}
-
-/// Serves only those that wait now, so that batches get their turn. Returns whether there were any.
-fn serve_local_reads<S: StateMachine>(applier: &mut Applier<S>, link: &Link) -> bool {
-    if link.local_reads.is_empty() {
-        return false;
-    }
-    let waiting = std::iter::from_fn(|| link.local_reads.pop()).take(link.local_reads.len());
-    for read in waiting.take_while(|_| !crew::is_over()) {
-        if let Some(report) = applier.carry_out(read, &FileDisk) {
-            link.reports.push(report);
-        }
-    }
-    true
 }
 
 /// A process that belongs to another program.

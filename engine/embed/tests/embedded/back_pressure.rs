@@ -86,6 +86,51 @@ fn one_slow_follower_slows_nobody_and_its_local_reads_pass_its_backlog() {
 }
 
 #[test]
+fn a_new_quorum_sends_few_commands_before_it_has_timed_one() {
+    let quorum = Quorum::of(3);
+    let nodes = start(&quorum, [2000, 2000, 2000]);
+    let before = nodes[0].status().committed;
+    let calls = Vec::from_iter((0..100).map(|_| nodes[0].propose("+1")));
+    calls.into_iter().next().unwrap().wait().unwrap();
+    assert!(nodes[0].status().committed < before + 20);
+}
+
+#[test]
+fn a_flood_of_local_reads_leaves_apply_its_time() {
+    let quorum = Quorum::of(1);
+    let node = quorum.start(0, None);
+    add(&node);
+    let slow = |state: &Counter| {
+        #[allow(clippy::disallowed_methods)] // no loop runs on this thread
+        std::thread::sleep(Duration::from_millis(2));
+        state.count
+    };
+    let reads = Vec::from_iter((0..2000).map(|_| node.read_stale(slow)));
+    let calls = Vec::from_iter((0..300).map(|_| node.propose("+1")));
+    calls.into_iter().for_each(|call| _ = call.wait().unwrap());
+    assert_eq!(reads.into_iter().last().unwrap().wait(), Ok(301));
+}
+
+#[test]
+fn a_stop_under_a_flood_leaves_the_proposals_unsent_that_it_cannot_finish() {
+    let quorum = Quorum::of(1);
+    let slow: Counter = Counter {
+        delay: Duration::from_millis(5),
+        ..Counter::default()
+    };
+    let node = Node::start(quorum.config(0).format_if_empty(), slow).unwrap();
+    add(&node);
+    let calls = Vec::from_iter((0..3000).map(|_| node.propose("+1")));
+    drop(node);
+    let results = Vec::from_iter(calls.into_iter().map(|call| call.wait()));
+    let unknown = results
+        .iter()
+        .filter(|one| matches!(one, Err(Error::Unknown(_))));
+    assert!(unknown.count() < 50);
+    assert!(matches!(results[2999], Err(Error::Stopped(_))));
+}
+
+#[test]
 fn a_node_that_replays_is_not_current_and_passes_a_leadership_on() {
     let quorum = Quorum::of(3);
     let mut nodes = start(&quorum, [0, 0, 0]);

@@ -6,6 +6,7 @@ use crate::quorum::{
 use quorate_engine::{Committed, Error, Fault, Node, Save, Snapshot, StateMachine};
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::mpsc::channel;
 
 const ALARM: &str = "quorate_state_differs";
 
@@ -44,6 +45,25 @@ fn a_panic_in_save_is_a_failed_snapshot_and_the_log_keeps_its_records() {
     assert_eq!(add(&node), 2);
     drop(node);
     assert_eq!(count(&quorum.start(0, None)), 2);
+}
+
+#[test]
+fn an_unwanted_result_is_not_dropped_by_the_raft_loop() {
+    struct Telling(std::sync::mpsc::Sender<Option<String>>);
+    impl Drop for Telling {
+        fn drop(&mut self) {
+            let name = std::thread::current().name().map(str::to_owned);
+            self.0.send(name).unwrap();
+            panic!("on purpose");
+        }
+    }
+    let quorum = Quorum::of(1);
+    let node = quorum.start(0, None);
+    let ((release, gate), (tell, told)) = (channel::<()>(), channel());
+    drop(node.read(move |_| (gate.recv(), Telling(tell))));
+    drop(release);
+    assert_eq!(told.recv().unwrap().as_deref(), Some("apply"));
+    assert_eq!(add(&node), 1);
 }
 
 /// A state without data. Its snapshot is a text that the test chooses.

@@ -15,8 +15,9 @@ fn a_blocked_state_of_the_leader_delays_no_commit_and_the_leader_hands_over() {
         assert_eq!(add(&nodes[0]), expected);
     }
     assert!(old.status().applied < nodes[0].status().applied);
-    let fault = until("a fault", || old.health().fault);
-    assert_eq!(fault, Fault::StateStalled);
+    let fault = until("the fault", || {
+        old.health().fault.filter(|one| *one == Fault::StateStalled)
+    });
     leader(&nodes);
     assert_eq!(nodes[0].ask_leader("count ").wait().unwrap(), b"count 600");
     until("the fault among the peers", || {

@@ -148,3 +148,30 @@ fn the_version_rises_by_itself_only_as_far_as_no_voter_can_write_it() {
         (nodes[1].status().lowest_version == 2).then_some(())
     });
 }
+
+#[test]
+fn a_program_that_forgets_snapshot_as_saves_nothing_and_can_go_back() {
+    struct Forgetful(Sum<2>);
+    impl StateMachine for Forgetful {
+        const NAME: &'static str = "sum";
+        const VERSION: u16 = 2;
+        const OLDEST_VERSION: Option<u16> = Some(1);
+        type Output = u64;
+        fn apply(&mut self, batch: &Committed<'_>) -> io::Result<u64> {
+            self.0.apply(batch)
+        }
+        fn snapshot(&self) -> Option<Save> {
+            self.0.snapshot()
+        }
+        fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
+            self.0.restore(snapshot)
+        }
+    }
+    let quorum = Quorum::of(1);
+    start::<1>(&quorum, 0).propose("+1").wait().unwrap();
+    let node = Node::start(quorum.config(0), Forgetful(Sum(0))).unwrap();
+    let cause = node.snapshot_now().wait().unwrap_err().to_string();
+    assert!(cause.contains("Implement snapshot_as"), "{cause}");
+    drop(node);
+    assert_eq!(sum(&start::<1>(&quorum, 0)), 1);
+}

@@ -56,6 +56,8 @@ impl World {
             return;
         };
         let (spec, progress) = (program.subject.spec(node), program.subject.start(node));
+        // States take no time here. This gives a small window, so that proposals wait for it.
+        progress.note_apply_time(Duration::from_millis(30));
         let agent = Agent::new(
             &mut running.member.replica,
             spec,

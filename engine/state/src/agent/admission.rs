@@ -13,6 +13,8 @@ use std::collections::VecDeque;
 
 /// A committed proposal that counts for this time shows that `apply` is the limit.
 const APPLY_IS_LIMIT_MS: u64 = 200;
+/// This number of nodes may propose as much as this one.
+const SHARING_NODES: u64 = 3;
 const TOO_SLOW: &str = "the state machine applies commands more slowly than they arrive. Propose \
                         less, or make apply faster";
 
@@ -52,6 +54,8 @@ pub(super) struct Admission {
     pub retry_at: Option<Instant>,
     /// The first proposal waits for the states of other nodes.
     pub awaits_majority: bool,
+    /// The node stops at this time at the latest.
+    pub stops_at: Option<Instant>,
 }
 
 impl Admission {
@@ -96,9 +100,17 @@ impl Admission {
         let applied = states.majority_applied.unwrap_or(own.applied);
         self.window.advance(now, applied.min(own.applied));
         (self.retry_at, self.awaits_majority) = (None, false);
-        let base = window::base(cx.progress.apply_ns());
+        let apply_ns = cx.progress.apply_ns();
+        let base = window::base(apply_ns);
         while let Some(first) = self.waiting.front_mut() {
-            let is_in_time = own.lag_ms <= first.open.deadline.ms_since(now);
+            // A proposal that is sent too late ends as unknown. Other nodes add to the work.
+            let open = (proposals.len() + self.window.len()) as u64;
+            let work_ms = apply_ns.unwrap_or(0).saturating_mul(open) / 1_000_000;
+            let deadline = first
+                .open
+                .deadline
+                .min(self.stops_at.unwrap_or(Instant(u64::MAX)));
+            let is_in_time = own.lag_ms + SHARING_NODES * work_ms <= deadline.ms_since(now);
             let refusal = if first.needs_version > versions.active.max(1) {
                 let Some(refusal) = first.refuse_version(versions, reads, states.fed) else {
                     return;

@@ -13,9 +13,9 @@ const BASE_NS: u64 = 500_000_000;
 /// The next commands may be much slower than the last ones.
 const BASE_MAX: u64 = 256;
 /// The base before the first `apply`.
-const BASE_UNMEASURED: u64 = 16;
+const BASE_UNMEASURED: u64 = 4;
 /// A proposal widens the window for this time, plus two commits.
-const CREDIT_MS: u64 = 250;
+const CREDIT_MS: u64 = 100;
 const COMMIT_MAX_MS: u64 = 500;
 /// The credits of this period share an entry.
 const CREDIT_STEP_MS: u64 = 10;
@@ -63,6 +63,11 @@ impl Window {
             self.credit -= count;
         }
         assert_eq!(self.credit == 0, self.credits.is_empty());
+    }
+
+    /// The committed proposals that count.
+    pub(super) fn len(&self) -> usize {
+        self.committed.len()
     }
 
     /// Whether one more proposal fits beside those that are `uncommitted`.

@@ -51,6 +51,7 @@ impl State {
             true => DRAIN_MS,
             false => DRAIN_WITHOUT_LEADER_MS,
         };
+        self.agent.stop_by(since.plus_ms(DRAIN_MS));
         let has_calls = self.agent.has_open_calls() || !self.end.link.calls.is_empty();
         let waits = has_calls && now.ms_since(since) < limit_ms;
         self.draining = waits.then(|| (since, now.plus_ms(DRAIN_LOOK_MS)));
