@@ -72,7 +72,16 @@ mod tests {
     #[test]
     fn quorums_begin_as_promised() {
         // The last ones have found faults.
-        for seed in (0..100).chain([223, 1385, 1887, 2034, 2199, 500_000_072, 500_002_597]) {
+        for seed in (0..100).chain([
+            223,
+            1385,
+            1887,
+            2034,
+            2199,
+            500_000_072,
+            500_002_597,
+            700_002_029,
+        ]) {
             assert_eq!(violation(seed, None), None, "seed {seed}");
         }
     }

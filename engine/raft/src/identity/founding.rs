@@ -148,6 +148,7 @@ impl Raft {
             self.history.current.is_joiner |= !self.is_voter();
             self.state = self.restored_state(now);
         }
+        self.note_lost_joined_epoch();
         self.founders.was_newcomer = self.history.current.is_newcomer;
     }
 

@@ -354,6 +354,18 @@ impl Raft {
             && (joined_epoch, history.origin) == (Epoch(0), 0)
     }
 
+    /// Such a first leader notes the epoch at its next start. Otherwise it would look like an older
+    /// release once it is no newcomer, and no name would keep it apart from other quorums.
+    pub(crate) fn note_lost_joined_epoch(&mut self) {
+        let first = self.log.epochs().first().map(|first| first.epoch);
+        let has_others = !self.is_only_voter();
+        let stored = &mut self.history.current;
+        let is_lost = (stored.joined_epoch, stored.history.origin) == (Epoch(0), 0);
+        if stored.is_newcomer && is_lost && has_others {
+            stored.joined_epoch = first.unwrap_or_default();
+        }
+    }
+
     /// This replica has met a leader, or leads others. Whether it may take records: an empty log
     /// first stores the epoch in which it joins, and its marks.
     pub(crate) fn join_epoch(&mut self) -> bool {
