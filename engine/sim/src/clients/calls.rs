@@ -29,6 +29,8 @@ const LIMITS: Limits = Limits {
 const STALLS_PER_MILLE: u64 = 1;
 /// This many of 1000 such turns may come so late that a leader hands over.
 const HANGS_PER_MILLE: u64 = 50;
+/// After this time, later requests take a new connection, and pass one that is still on its way.
+const CONNECTION_PATIENCE: Nanos = S;
 
 fn result_of<T>(pending: &mut Pending<T>) -> Option<Result<T, Error>> {
     match Pin::new(pending).poll(&mut Context::from_waker(Waker::noop())) {
@@ -327,10 +329,12 @@ impl World {
             && self.nodes[to].refuses_until <= self.now;
         match self.network.cross(self.now, node, to) {
             Crossing::Arrives(at) if is_there => {
+                let given_up_at = self.now + CONNECTION_PATIENCE;
                 let last = self.program().arrivals.entry((node, to)).or_default();
-                *last = at.max(*last + 1);
+                let in_order = at.max(*last + 1);
+                *last = in_order.min(given_up_at);
                 // A copy stands for a request on a connection that its sender has given up.
-                for at in [Some(*last), self.network.copy_of_session(at)]
+                for at in [Some(in_order), self.network.copy_of_session(at)]
                     .into_iter()
                     .flatten()
                 {
