@@ -98,7 +98,7 @@ impl<S: StateMachine> Node<S> {
     /// As [`propose`](Self::propose), for a command that programs before `version` do not know.
     ///
     /// # Errors
-    /// Also [`Error::NeedsVersion`], until the quorum has [raised](Self::raise_version) its version.
+    /// Also [`Error::NeedsVersion`], until [`raise_version`](Self::raise_version) has succeeded.
     pub fn propose_with_version<'a>(
         &self,
         version: u16,
@@ -200,8 +200,8 @@ impl<S: StateMachine> Node<S> {
         self.handle.contact.connect(ClientOptions::default()).await
     }
 
-    /// Stops the node. The calls in flight get 3 s to finish, or 1 s without a leader. A leader then
-    /// hands over. Later calls get [`Error::Stopped`].
+    /// Stops the node. The calls in flight get 3 s to finish, or 1 s without a leader. A leader
+    /// then hands over. Later calls get [`Error::Stopped`].
     ///
     /// # Errors
     /// As [`stopped`](Self::stopped).

@@ -9,7 +9,7 @@
 //! | scans | does the large reads of consumers, while a CPU is idle |
 //! | checks | decompresses and checks batches of clients |
 //! | snapshots | makes snapshots |
-//! | late-snapshots | makes those that must catch up with the log, without giving way to the loops |
+//! | late-snapshots | makes those that must catch up with the log, at the usual priority |
 //! | searches | searches by time |
 //! | scrub | reads the log and the snapshot to find damage |
 //! | repairs | repairs damaged segments |

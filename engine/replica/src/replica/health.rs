@@ -18,8 +18,8 @@ pub const DISK_STALLED_MS: u64 = 2_000;
 pub struct Health {
     /// The worst that is wrong with this node.
     pub fault: Option<Fault>,
-    /// The node leads a majority, or keeps up with a leader. Its state has caught up since the start,
-    /// and is less than 10 s behind.
+    /// The node leads a majority, or keeps up with a leader. Its state has caught up since the
+    /// start, and is less than 10 s behind.
     pub is_current: bool,
     /// Its disk has no room for new records. Another leader may still take its writes.
     pub is_disk_full: bool,

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
-/// The request itself is at fault. After any other code, a node sends it again, also in release 0.3.
+/// The request itself is at fault. After any other code, nodes of all releases send it again.
 const FAILED: ErrorCode = ErrorCode::MESSAGE_TOO_LARGE;
 /// The requests that a node has in flight, and that a leader holds.
 const SENT_MAX: usize = 256;

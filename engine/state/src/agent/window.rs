@@ -85,7 +85,7 @@ impl Window {
 mod tests {
     use super::*;
 
-    /// Proposes all that fits for 10 s. Returns the applied proposals, and the longest backlog in ms.
+    /// Proposes all that fits for 10 s. Returns the number applied, and the longest backlog in ms.
     fn flood(commit_ms: u64, apply_ns: u64) -> (u64, u64) {
         let (mut window, mut in_flight) = (Window::default(), VecDeque::new());
         let (mut committed, mut work_ns, mut longest_ms) = (0, 0, 0);

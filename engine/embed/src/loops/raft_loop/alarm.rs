@@ -27,7 +27,7 @@ enum Task {
 
 pub(super) struct Alarm {
     dir: PathBuf,
-    /// The tasks of the thread, and its word that the file was removed. It starts at the first alarm.
+    /// The tasks of the thread, and its word that the file was removed. An alarm starts it.
     thread: Option<(Sender<Task>, Receiver<()>)>,
     is_raised: bool,
     has_disputed_file: bool,
