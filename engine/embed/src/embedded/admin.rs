@@ -145,12 +145,10 @@ async fn transfer(contact: &Contact, id: i32, cause: &mut String) -> Result<(), 
                     "node {id} is no voter. Name a voter"
                 )));
             }
-            Err(error) => {
-                *cause = format!("it must run and have caught up ({error})");
-                // A leader takes no appends while it tries to hand over.
-                sleep(Duration::from_secs(1)).await;
-            }
+            Err(error) => *cause = format!("it must run and have caught up ({error})"),
         }
+        // Each try holds the appends up.
+        sleep(Duration::from_secs(1)).await;
     }
     until_status(contact, |status| status.leader == Some(id)).await
 }

@@ -35,7 +35,7 @@ fn each_node_sees_its_peers_and_a_stopped_one_is_unreachable() {
                 (peer.is_reachable, peer.fault, peer.version) == (true, None, Some(1))
                     && peer.applied.min(peer.log_end) >= Some(end)
             });
-            are_current.then_some(peers)
+            (are_current && peers.len() == 4).then_some(peers)
         });
         let roles = Vec::from_iter(peers.iter().map(|peer| (peer.id, peer.is_voter)));
         assert_eq!(roles, [(0, true), (1, true), (2, true), (3, false)]);

@@ -12,7 +12,13 @@ fn start(quorum: &Quorum, delays_ms: [u64; 3]) -> Vec<Node<Counter>> {
             delay: Duration::from_millis(ms),
             ..Counter::default()
         };
-        Node::start(quorum.config(id).format_if_empty(), state).unwrap()
+        // A busy machine must cause no election, because a new leader knows no paces at first.
+        let config = quorum.config(id).format_if_empty();
+        Node::start(
+            config.set("controller.quorum.fetch.timeout.ms", 4000),
+            state,
+        )
+        .unwrap()
     };
     let nodes = Vec::from_iter((0..).zip(delays_ms).map(start));
     nodes.iter().for_each(|node| assert_eq!(count(node), 0));
@@ -102,10 +108,10 @@ fn a_flood_of_local_reads_leaves_apply_its_time() {
     add(&node);
     let slow = |state: &Counter| {
         #[allow(clippy::disallowed_methods)] // no loop runs on this thread
-        std::thread::sleep(Duration::from_millis(2));
+        std::thread::sleep(Duration::from_millis(10));
         state.count
     };
-    let reads = Vec::from_iter((0..2000).map(|_| node.read_stale(slow)));
+    let reads = Vec::from_iter((0..400).map(|_| node.read_stale(slow)));
     let calls = Vec::from_iter((0..300).map(|_| node.propose("+1")));
     calls.into_iter().for_each(|call| _ = call.wait().unwrap());
     assert_eq!(reads.into_iter().last().unwrap().wait(), Ok(301));
