@@ -87,13 +87,13 @@ impl<S: StateMachine> Worker<'_, S> {
         if is_command {
             self.link.progress.note_apply_time(self.now - began);
         }
-        // The loop may wait for room. It is not woken for each commit.
-        if report.is_some() || self.untold_bytes >= WINDOW_BYTES / 4 {
-            if let Some(report) = report {
-                self.link.reports.push(report);
-            }
-            self.untold_bytes = 0;
-            self.link.wake_loop();
+        match report {
+            Some(report) => self.link.reports.push(report),
+            // The loop may wait for room. It is not woken for each commit.
+            None if self.untold_bytes >= WINDOW_BYTES / 4 => {}
+            None => return,
         }
+        self.untold_bytes = 0;
+        self.link.wake_loop();
     }
 }

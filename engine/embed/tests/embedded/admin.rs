@@ -1,7 +1,7 @@
 //! The calls that administer and watch a quorum. None needs a runtime.
 
 use crate::quorum::{Quorum, add, count, counter, leader, metric, until};
-use quorate_engine::{Config, Error, Fault, Node};
+use quorate_engine::{Error, Fault, Node};
 
 #[test]
 fn a_wait_for_the_status_ends_at_each_change_and_at_the_stop() {
@@ -25,8 +25,7 @@ fn a_wait_for_the_status_ends_at_each_change_and_at_the_stop() {
 fn each_node_sees_its_peers_and_a_stopped_one_is_unreachable() {
     let quorum = Quorum::of(3);
     let mut nodes = quorum.start_all();
-    let config = Config::join(quorum.dir(3), 3, &quorum.address(3), &quorum.address(0));
-    nodes.push(Node::start(config.format_if_empty(), counter(None)).unwrap());
+    nodes.push(Node::start(quorum.joining(3), counter(None)).unwrap());
     let end = nodes[3].propose("+1").wait().unwrap().offset + 1;
     for node in &nodes {
         let peers = until("all reports", || {
@@ -65,15 +64,7 @@ fn the_voters_change_and_a_wrong_list_changes_nothing() {
     let quorum = Quorum::of(1);
     let first = quorum.start(0, None);
     add(&first);
-    let others = [1, 2].map(|id| {
-        let config = Config::join(
-            quorum.dir(id),
-            id.into(),
-            &quorum.address(id),
-            &quorum.address(0),
-        );
-        Node::start(config.format_if_empty(), counter(None)).unwrap()
-    });
+    let others = [1, 2].map(|id| Node::start(quorum.joining(id), counter(None)).unwrap());
     others.iter().for_each(|node| assert_eq!(count(node), 1));
     for wrong in [&[][..], &[0, 1, 1]] {
         let result = first.change_voters(wrong).wait();

@@ -159,6 +159,11 @@ impl Quorum {
         }
     }
 
+    /// A new node that finds the quorum through node 0.
+    pub fn joining(&self, id: u16) -> Config {
+        Config::join(self.dir(id), id.into(), &self.address(id), &self.address(0)).format_if_empty()
+    }
+
     pub fn start(&self, id: u16, flaw: Option<Flaw>) -> Node<Counter> {
         Node::start(self.config(id).format_if_empty(), counter(flaw)).unwrap()
     }

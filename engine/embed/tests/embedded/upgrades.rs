@@ -1,7 +1,7 @@
 //! A state that can write older versions is upgraded and taken back in any order.
 
 use crate::quorum::{Quorum, check_states, metric, until};
-use quorate_engine::{Committed, Config, Error, Node, Save, Snapshot, StateMachine};
+use quorate_engine::{Committed, Error, Node, Save, Snapshot, StateMachine};
 use std::io::{self, Read};
 
 /// A sum. Version 2 can double it, and each version has a snapshot format of its own.
@@ -111,8 +111,7 @@ fn a_new_command_is_refused_until_the_raise_and_no_old_program_runs_after_it() {
     }
 
     nodes.push(start(&quorum, 2));
-    let config = Config::join(quorum.dir(3), 3, &quorum.address(3), &quorum.address(0));
-    let observer = Node::start(config.format_if_empty(), Sum::<1>::default()).unwrap();
+    let observer = Node::start(quorum.joining(3), Sum::<1>::default()).unwrap();
     assert_eq!((sum(&observer), sum(&nodes[2])), (4, 4));
     nodes[1].raise_version(2).wait().unwrap();
     assert_eq!(nodes[1].status().lowest_version, 2);

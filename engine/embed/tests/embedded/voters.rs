@@ -10,8 +10,7 @@ async fn a_new_voter_gets_the_snapshot_and_replaces_the_first() {
     let first = quorum.start(0, None);
     quorum.fill(0, &first);
     let total = first.propose("+1").await.unwrap().output;
-    let config = Config::join(quorum.dir(1), 1, &quorum.address(1), &quorum.address(0));
-    let second = Node::start(config.format_if_empty(), counter(None)).unwrap();
+    let second = Node::start(quorum.joining(1), counter(None)).unwrap();
     assert_eq!(
         second.read(|state| (state.count, state.restores > 0)).await,
         Ok((total, true))
@@ -76,15 +75,7 @@ fn the_lowest_version_rises_with_the_last_voter() {
 async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
     let quorum = Quorum::of(1);
     let first = quorum.start(0, None);
-    let others = [1, 2].map(|id| {
-        let config = Config::join(
-            quorum.dir(id),
-            id.into(),
-            &quorum.address(id),
-            &quorum.address(0),
-        );
-        Node::start(config.format_if_empty(), counter(None)).unwrap()
-    });
+    let others = [1, 2].map(|id| Node::start(quorum.joining(id), counter(None)).unwrap());
     quorum.fill(0, &first);
     let [_, total] = others.each_ref().map(add);
     let reassign = async || {
@@ -159,10 +150,9 @@ fn assert_no_quorum(nodes: &[Node<Counter>]) {
 #[test]
 fn a_node_that_joins_helps_no_empty_voter_to_begin_a_quorum() {
     let quorum = Quorum::of(3);
-    let config = Config::join(quorum.dir(1), 1, &quorum.address(1), &quorum.address(0));
     assert_no_quorum(&[
         quorum.start(0, None),
-        Node::start(config.format_if_empty(), counter(None)).unwrap(),
+        Node::start(quorum.joining(1), counter(None)).unwrap(),
     ]);
 }
 
@@ -242,8 +232,7 @@ fn an_emptied_voter_that_joins_elects_nobody() {
 async fn a_first_voter_that_never_came_is_replaced() {
     let quorum = Quorum::of(3);
     let (first, second) = (quorum.start(0, None), quorum.start(1, None));
-    let config = Config::join(quorum.dir(3), 3, &quorum.address(3), &quorum.address(0));
-    let later = Node::start(config.format_if_empty(), counter(None)).unwrap();
+    let later = Node::start(quorum.joining(3), counter(None)).unwrap();
     assert_eq!(add(&later), 1);
     let mut client = second.client().await.unwrap();
     client.reassign_voters(Some(&[0, 1, 3])).await.unwrap();
