@@ -6,6 +6,7 @@
 #![allow(clippy::disallowed_methods)] // no loop of the engine runs this code
 
 pub mod api;
+mod hits;
 mod server;
 pub mod start;
 pub mod state;

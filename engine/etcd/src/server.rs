@@ -1,18 +1,27 @@
-//! Serves clients. `listener` takes a request, `routes` finds its function, and `call` carries its
-//! messages. All of them reach the quorum through `member`.
+//! Serves clients. `listener` takes a connection, and `http1` or `http2` its requests. `routes`
+//! finds the function of each, which reads from a `source` and writes to a `sink`. All of them reach
+//! the quorum through `member`.
 
+mod authority;
 mod budget;
 mod call;
 pub mod chores;
 mod effects;
+mod health;
+mod http1;
+mod http2;
 mod kv;
 mod leases;
 pub mod listener;
 mod locks;
 mod maintenance;
 pub mod member;
+mod outlet;
 mod pages;
 mod rehearsal;
+mod renewals;
 mod routes;
+mod sink;
 mod socket;
+mod source;
 mod watch;

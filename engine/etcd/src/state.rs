@@ -1,11 +1,17 @@
 //! The state machine. `store` is its replicated part. Watches and deadlines belong to one member.
 
 pub mod backup;
+mod bookmarks;
+pub mod catch_up;
 pub mod deadlines;
+pub mod entry;
+pub mod history;
 pub mod keys;
 pub mod machine;
 pub mod range;
 pub mod saved;
+pub mod shown;
 pub mod store;
+mod tree;
 pub mod txn;
 pub mod watches;

@@ -141,7 +141,7 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
 fn describe(store: &Store) -> String {
     format!(
         "{} keys and {} leases of revision {}",
-        store.keys.live,
+        store.keys.live(),
         store.leases.len(),
         store.keys.revision
     )

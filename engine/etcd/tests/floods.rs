@@ -1,12 +1,13 @@
-//! Clients that take much and read nothing.
+//! Clients that take much and read nothing, and the memory of a large store.
 #![allow(clippy::disallowed_methods)] // tests read clocks
 
 mod common;
 
+use common::frames::{DATA, END_STREAM, Frames, HEADERS, data, frame};
 use common::members::Members;
 use common::script::{Session, message};
 use common::{block_on, pause, until};
-use quorate_etcd::api::error::Error;
+use prost::Message as _;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::api::schema::Message;
 use quorate_etcd::transfer::client::Stream;
@@ -71,33 +72,140 @@ fn unread_ranges_and_watches_take_bounded_memory_and_stop_no_other_client() {
     );
 }
 
+fn hits(members: &Members, limit: &str) -> u64 {
+    let metrics = members.curl(0, "/metrics", "");
+    let name = format!("quorate_etcd_limit_hits_total{{limit=\"{limit}\"}} ");
+    let (_, rest) = metrics.split_once(&name).unwrap();
+    rest.lines().next().unwrap().parse().unwrap()
+}
+
+/// jetcd opens a stream for each watch.
 #[test]
-fn a_flood_of_streams_is_refused_and_leaves_nothing_behind() {
+fn a_flood_of_streams_is_refused_stops_no_other_call_and_leaves_nothing_behind() {
     let members = Members::new(1, "").started();
-    let mut session = members.session(0);
-    let mut streams = open(
-        &session,
-        5000,
-        "Watch/Watch",
-        &message::<WatchRequest>("{create_request: {key: a}}"),
+    let mut frames = Frames::connect(members.port(0)).unwrap();
+    let (watch, count) = (
+        message::<WatchRequest>("{create_request: {key: a}}"),
+        66_000,
     );
-    let errors: Vec<_> = streams
-        .iter_mut()
-        .filter_map(|one| block_on(one.next::<Done>()).err())
-        .collect();
-    assert!(
-        errors == vec![Error::BUSY; 5000 - 4096],
-        "{} {:?}",
-        errors.len(),
-        errors.first()
-    );
-    session.run("puts a");
-    drop(streams);
+    for stream in (1..).step_by(2).take(count) {
+        frames.open(stream, "Watch/Watch");
+        frames.send(&data(stream, 0, &watch));
+        if stream % 2000 == 1999 {
+            while !matches!(frames.next().unwrap(), (HEADERS, own, _) if own == stream) {}
+        }
+    }
+    members.session(0).run("grant {ID: 1, TTL: 600}");
+    let stream = 2 * count as u32 + 1;
+    frames.open(stream, "Lease/LeaseKeepAlive");
+    frames.send(&data(stream, 0, &message::<LeaseId>("{ID: 1}")));
+    let renewed: LeaseResponse = frames.message(stream, &mut Vec::new());
+    assert_eq!(renewed.ttl, 600);
+    assert_eq!(hits(&members, "streams"), 66_000 - 65_536);
+    until("its line", || members.log("m0").find("refused a stream"));
+    drop(frames);
     until("their end", || {
         members
             .curl(0, "/metrics", "")
             .find("\netcd_debugging_mvcc_watcher_total 0\n")
     });
+}
+
+#[test]
+fn no_kind_of_unread_stream_blocks_another_call_of_its_connection() {
+    let members = Members::new(1, "").started();
+    let writer = members.session(0);
+    writer.fill(600, 2000);
+    let (mut frames, mut streams) = (Frames::connect(members.port(0)).unwrap(), (1..).step_by(2));
+    let all = message::<RangeRequest>("{key: a, end: z}");
+    let watch = message::<WatchRequest>("{create_request: {key: a, end: z}}");
+    for (count, method, request) in [
+        (100, "Watch/Watch", watch.encode_to_vec()),
+        (100, "KV/Range", all.encode_to_vec()),
+        (100, "KV/RangeStream", all.encode_to_vec()),
+        (4, "Maintenance/Snapshot", Vec::new()),
+    ] {
+        let framed = [&[0, 0, 0, 0, request.len() as u8], &request[..]].concat();
+        for stream in streams.by_ref().take(count) {
+            frames.open(stream, method);
+            frames.send(&frame(DATA, 0, stream, &framed));
+        }
+    }
+    writer.fill(4, 1 << 20);
+    // The watches cannot read these requests, which would fill a narrow window of the connection.
+    let progress = message::<WatchRequest>("{progress_request: {}}");
+    for stream in (1..200).step_by(2) {
+        frames.send(&data(stream, 0, &progress).repeat(3000));
+    }
+    let stream = streams.next().unwrap();
+    frames.open(stream, "KV/Range");
+    frames.send(&data(stream, END_STREAM, &all));
+    let response: RangeResponse = frames.message(stream, &mut Vec::new());
+    assert_eq!(response.kvs.len(), 600);
+    for limit in ["lists", "response_bytes", "slow_call", "slow_connection"] {
+        assert_eq!(hits(&members, limit), 0, "{limit}");
+    }
+}
+
+#[test]
+fn unread_events_end_their_streams_when_compact_has_passed_too_many() {
+    let members = Members::new(1, "").started();
+    let (mut writer, mut frames) = (
+        members.session(0),
+        Frames::connect(members.port(0)).unwrap(),
+    );
+    writer.fill(3, 1 << 20);
+    let watch = message::<WatchRequest>("{create_request: {key: a, end: z, start_revision: 2}}");
+    for stream in (1..).step_by(2).take(200) {
+        frames.open(stream, "Watch/Watch");
+        frames.send(&data(stream, 0, &watch));
+        frames.message::<WatchResponse>(stream, &mut Vec::new());
+    }
+    pause(1500);
+    assert_eq!(hits(&members, "compacted_events"), 0);
+    writer.run("compact {revision: 4}");
+    until("the limit", || {
+        (hits(&members, "compacted_events") > 0).then_some(())
+    });
+}
+
+#[test]
+fn a_member_holds_one_store_while_it_loads_a_snapshot() {
+    let flags = "--quorate metadata.log.max.record.bytes.between.snapshots=65536";
+    let members = Members::new(3, flags).relayed().started();
+    if members.roles()[0] == 0 {
+        let other = members.session(1).call("status {}").unwrap();
+        let target = &other["header"]["member_id"];
+        (members.session(0)).run(&format!("move {{targetID: {target}}}"));
+    }
+    let (mut writer, mut away) = (members.session(1), members.session(0));
+    writer.fill(3000, 100_000);
+    away.run("until get {key: k02999, keys_only: true} => {count: 1}");
+    members.cut_off(0);
+    let log_end: u64 = (writer.call("status {}").unwrap()["raftIndex"].as_str())
+        .and_then(|index| index.parse().ok())
+        .unwrap();
+    let leader = members.roles()[0];
+    let dir = members.path(&format!("m{leader}.etcd/__cluster_metadata-0"));
+    until("a log that has dropped what the member lacks", || {
+        writer.fill(100, 100_000);
+        let revision = &writer.call("status {}").unwrap()["header"]["revision"];
+        writer.run(&format!("compact {{revision: {revision}}}"));
+        let names = std::fs::read_dir(&dir).unwrap().flatten();
+        let starts = names.filter_map(|file| {
+            (file.file_name().to_str()?.strip_suffix(".log")?)
+                .parse::<u64>()
+                .ok()
+        });
+        starts.min().filter(|start| *start > log_end + 100)
+    });
+    let before = peak_mib(&members);
+    members.heal();
+    writer.run("puts a");
+    away.run("until get {key: a} => {count: 1}");
+    assert!(members.log("m0").contains("loaded the snapshot"));
+    let growth = peak_mib(&members) - before;
+    assert!(growth < 300 * 3 / 10, "from {before} MiB by {growth}");
 }
 
 #[test]

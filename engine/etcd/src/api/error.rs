@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 pub const UNKNOWN: u8 = 2;
 pub const INVALID_ARGUMENT: u8 = 3;
+pub const DEADLINE_EXCEEDED: u8 = 4;
 pub const NOT_FOUND: u8 = 5;
 pub const RESOURCE_EXHAUSTED: u8 = 8;
 pub const FAILED_PRECONDITION: u8 = 9;
@@ -55,6 +56,12 @@ impl Error {
         STOPPED UNAVAILABLE "server stopped"
     }
 
+    /// The time that the client has given its call is over.
+    pub const DEADLINE: Self = Self {
+        code: DEADLINE_EXCEEDED,
+        text: Cow::Borrowed("context deadline exceeded"),
+    };
+
     pub fn new(code: u8, text: impl ToString) -> Self {
         Self {
             code,
@@ -74,6 +81,7 @@ impl Error {
             RESOURCE_EXHAUSTED => 429,
             UNIMPLEMENTED => 501,
             UNAVAILABLE => 503,
+            DEADLINE_EXCEEDED => 504,
             _ => 500,
         }
     }

@@ -5,6 +5,7 @@ use super::error::{Error, INTERNAL, INVALID_ARGUMENT, RESOURCE_EXHAUSTED, Result
 use super::schema::Message;
 use bytes::{Buf, Bytes, BytesMut};
 use std::io::Read;
+use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
@@ -24,6 +25,36 @@ impl Format {
             .and_then(|value| M::read(&value, &[]))
             .map_err(|cause| Error::new(INVALID_ARGUMENT, cause))
     }
+}
+
+/// The value of the header `grpc-timeout`: up to eight digits, and a unit.
+pub fn timeout_of(value: &[u8]) -> Result<Duration> {
+    let parse = || {
+        let (unit, digits) = value.split_last()?;
+        let is_number = digits.len() <= 8 && digits.iter().all(u8::is_ascii_digit);
+        let count = str::from_utf8(digits)
+            .ok()
+            .filter(|_| is_number)?
+            .parse()
+            .ok()?;
+        let of_unit = match unit {
+            b'H' => Duration::from_hours,
+            b'M' => Duration::from_mins,
+            b'S' => Duration::from_secs,
+            b'm' => Duration::from_millis,
+            b'u' => Duration::from_micros,
+            b'n' => Duration::from_nanos,
+            _ => return None,
+        };
+        Some(of_unit(count))
+    };
+    parse().ok_or_else(|| {
+        let text = String::from_utf8_lossy(value);
+        Error::new(
+            INTERNAL,
+            format!("malformed grpc-timeout: {text:.20}. Write it like 5S"),
+        )
+    })
 }
 
 pub struct Framer {

@@ -118,6 +118,7 @@ messages! {
     SnapshotResponse { 2 remaining_bytes: uint64, 3 blob: bytes, 4 version: string }
     LoginRequest { 1 name: string, 2 password: string }
     LoginResponse { 2 token: string }
+    HealthRequest { 1 service: string }
     HealthResponse { 1 status: int32 }
 
     /// The request of Lock, Campaign, Leader and Observe.

@@ -1,17 +1,20 @@
-//! A message whose long lists are encoded only while they are sent.
+//! A message whose long lists and large values are encoded only while they are sent. So a client
+//! that stops reading makes the member hold no copy of them.
 //!
-//! Both formats allow fields in any order, so each list follows the rest of its message.
+//! Both formats allow fields in any order, so each of these follows the rest of its message.
 
 use super::error::{Error, Result};
 use super::framing::Format;
 use super::messages::Empty;
 use super::schema::{Message, write_name};
-use std::borrow::Cow;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
 use std::mem::take;
 
-/// Shorter lists are encoded at once.
-const EAGER_BYTES: usize = 1024;
+/// A list, an item or a value of up to so many bytes is encoded at once.
+pub const WHOLE_BYTES: usize = 2048;
 
 /// The tag and the name of a field.
 #[derive(Clone, Copy)]
@@ -20,89 +23,179 @@ pub enum Field {
     Many(u8, &'static str),
 }
 
+/// Begins a field of protobuf that has `length` bytes.
+pub fn begin_field(field: Field, length: usize, out: &mut Vec<u8>) {
+    let (Field::One(tag, _) | Field::Many(tag, _)) = field;
+    out.push(tag << 3 | 2);
+    prost::encode_length_delimiter(length, out).expect("a vector grows");
+}
+
+/// All bytes of such a field.
+pub fn field_len(length: usize) -> usize {
+    1 + prost::length_delimiter_len(length) + length
+}
+
 impl Field {
     /// Begins its item `index`, which has `length` bytes.
     fn begin(self, format: Format, index: usize, length: usize, out: &mut Vec<u8>) {
-        let (Self::One(tag, _) | Self::Many(tag, _)) = self;
-        if format == Format::Json {
-            return out.extend((index > 0).then_some(b','));
+        match format {
+            Format::Grpc => begin_field(self, length, out),
+            Format::Json => out.extend((index > 0).then_some(b',')),
         }
-        out.push(tag << 3 | 2);
-        prost::encode_length_delimiter(length, out).expect("a vector grows");
     }
 }
 
-/// Writes its next part, and returns whether it has more.
-type Piece = Box<dyn FnMut(&mut Vec<u8>) -> bool + Send>;
+/// Makes a message of an item of a list.
+pub trait Show<T>: Send + 'static {
+    /// The length of [`Self::encode`].
+    fn encoded_len(&self, item: &T) -> usize;
+    /// Writes all of its protobuf.
+    fn encode(&self, item: &T, out: &mut Vec<u8>);
+    /// The same message in either format, to be written in parts.
+    fn reply(&self, format: Format, item: &T) -> Reply;
+}
+
+/// Shows items as the small messages that a function makes of them.
+pub struct AsMessage<T, M>(pub fn(&T) -> M);
+
+impl<T: 'static, M: Message> Show<T> for AsMessage<T, M> {
+    fn encoded_len(&self, item: &T) -> usize {
+        self.0(item).encoded_len()
+    }
+
+    fn encode(&self, item: &T, out: &mut Vec<u8>) {
+        self.0(item).encode(out).expect("a vector grows");
+    }
+
+    fn reply(&self, format: Format, item: &T) -> Reply {
+        Reply::of(format, &self.0(item))
+    }
+}
+
+/// As [`Piece::write`].
+type Writer = Box<dyn FnMut(&mut Vec<u8>, usize) -> bool + Send>;
+
+enum Piece {
+    Raw(Bytes),
+    Base64(Bytes),
+    Items(Writer),
+}
+
+impl Piece {
+    /// Writes its next bytes, and returns whether it has more. `out` is shorter than `goal`, and
+    /// passes it by little more than [`WHOLE_BYTES`].
+    fn write(&mut self, out: &mut Vec<u8>, goal: usize) -> bool {
+        let room = goal - out.len();
+        match self {
+            Self::Raw(bytes) => {
+                let length = room.min(bytes.len());
+                out.extend_from_slice(&bytes[..length]);
+                bytes.advance(length);
+                !bytes.is_empty()
+            }
+            Self::Base64(bytes) => {
+                let length = (room.div_ceil(4) * 3).min(bytes.len());
+                out.extend(BASE64_STANDARD.encode(&bytes[..length]).bytes());
+                bytes.advance(length);
+                !bytes.is_empty()
+            }
+            Self::Items(write) => write(out, goal),
+        }
+    }
+}
 
 pub struct Reply {
     format: Format,
     pieces: VecDeque<Piece>,
-    /// The bytes of all pieces, and of their largest part. For JSON they are upper bounds.
+    /// The bytes that the pieces have yet to write.
     piece_bytes: usize,
-    part_bytes: usize,
     /// It follows the pieces.
     tail: Vec<u8>,
 }
 
-fn encode(format: Format, message: &impl Message, out: &mut Vec<u8>) {
-    match format {
-        Format::Grpc => message.encode(out).expect("a vector grows"),
-        Format::Json => message.write(&[], out),
-    }
-}
-
 impl Reply {
-    pub fn of(format: Format, message: &impl Message) -> Self {
-        let mut tail = Vec::with_capacity(message.encoded_len());
-        encode(format, message, &mut tail);
+    /// These bytes as they are.
+    pub fn raw(format: Format, tail: Vec<u8>) -> Self {
         Self {
             format,
             pieces: VecDeque::new(),
             piece_bytes: 0,
-            part_bytes: 0,
             tail,
         }
     }
 
+    pub fn of(format: Format, message: &impl Message) -> Self {
+        // The frame and a short list fit without a second allocation.
+        let mut tail = Vec::with_capacity(message.encoded_len() + 32);
+        match format {
+            Format::Grpc => message.encode(&mut tail).expect("a vector grows"),
+            Format::Json => message.write(&[], &mut tail),
+        }
+        Self::raw(format, tail)
+    }
+
+    /// The bytes that are left to send.
     pub fn bytes(&self) -> usize {
         self.piece_bytes + self.tail.len()
     }
 
-    /// Adds a field with the message that `view` makes of each item.
-    pub fn with_items<T: Send + 'static, M: Message>(
+    /// Adds a field with the message that `show` makes of each item.
+    pub fn with_items<T: Send + 'static>(
         self,
         field: Field,
         items: Vec<T>,
-        view: impl Fn(&T) -> Cow<'_, M> + Send + 'static,
+        show: impl Show<T>,
     ) -> Self {
         let format = self.format;
-        let sizes = items
-            .iter()
-            .map(|item| match (format, view(item).encoded_len()) {
-                (Format::Grpc, length) => 1 + prost::length_delimiter_len(length) + length,
-                (Format::Json, length) => length / 3 * 4 + 400,
-            });
-        let (bytes, largest) = sizes.fold((0, 0), |(sum, max), size| (sum + size, size.max(max)));
-        let mut items = items.into_iter().enumerate();
-        let mut piece = move |out: &mut Vec<u8>| {
-            if let Some((index, item)) = items.next() {
-                let message = view(&item);
-                field.begin(format, index, message.encoded_len(), out);
-                encode(format, &*message, out);
+        let sizes = items.iter().enumerate().map(|(index, item)| match format {
+            Format::Grpc => field_len(show.encoded_len(item)),
+            Format::Json => usize::from(index > 0) + show.reply(format, item).bytes(),
+        });
+        let bytes = sizes.sum();
+        let (mut items, mut begun) = (items.into_iter().enumerate(), None::<Self>);
+        let mut write = move |out: &mut Vec<u8>, goal: usize| {
+            if let Some(reply) = &mut begun {
+                reply.write(out, goal);
+                begun.take_if(|reply| reply.pieces.is_empty());
+            } else if let Some((index, item)) = items.next() {
+                let length = show.encoded_len(&item);
+                field.begin(format, index, length, out);
+                match format {
+                    Format::Grpc if length <= WHOLE_BYTES || out.len() + length <= goal => {
+                        show.encode(&item, out);
+                    }
+                    _ => begun = Some(show.reply(format, &item)),
+                }
             }
-            items.len() > 0
+            begun.is_some() || items.len() > 0
         };
         match bytes {
             0 => self,
-            1..=EAGER_BYTES => self.with_field(field, |reply| {
+            1..=WHOLE_BYTES => self.with_field(field, |reply| {
                 reply.tail.reserve(bytes);
-                while piece(&mut reply.tail) {}
+                while write(&mut reply.tail, usize::MAX) {}
             }),
             _ => self.with_field(field, |reply| {
-                reply.add_pieces([Box::new(piece) as Piece], bytes, largest)
+                reply.add_pieces([Piece::Items(Box::new(write))], bytes);
             }),
         }
+    }
+
+    /// Adds a field with these bytes.
+    pub fn with_bytes(self, field: Field, bytes: Option<Bytes>) -> Self {
+        let Some(bytes) = bytes else { return self };
+        let length = bytes.len();
+        self.with_field(field, |reply| match reply.format {
+            Format::Grpc => {
+                begin_field(field, length, &mut reply.tail);
+                reply.add_pieces([Piece::Raw(bytes)], length);
+            }
+            Format::Json => {
+                reply.tail.push(b'"');
+                reply.add_pieces([Piece::Base64(bytes)], length.div_ceil(3) * 4);
+                reply.tail.push(b'"');
+            }
+        })
     }
 
     /// Adds a field with other replies.
@@ -124,56 +217,54 @@ impl Reply {
     }
 
     /// As it stands in a body.
-    pub fn framed(self, is_in_stream: bool) -> Result<Self> {
+    pub fn framed(mut self, is_in_stream: bool) -> Result<Self> {
         let length = i32::try_from(self.bytes()).map_err(|_| Error::RESPONSE_TOO_LARGE)?;
-        let mut framed;
         match self.format {
-            Format::Json if !is_in_stream => framed = self,
+            Format::Json if !is_in_stream => {}
             Format::Json => {
-                framed = self.inside(1, "result");
-                framed.tail.push(b'\n');
+                self = self.inside(1, "result");
+                self.tail.push(b'\n');
             }
             Format::Grpc => {
-                framed = Self::of(self.format, &Empty {});
-                framed.tail.reserve(5 + self.tail.len());
-                framed
-                    .tail
-                    .extend([0].into_iter().chain(length.to_be_bytes()));
-                framed.append(self);
+                let mut head = [0; 5];
+                head[1..].copy_from_slice(&length.to_be_bytes());
+                match self.pieces.is_empty() {
+                    true => drop(self.tail.splice(..0, head)),
+                    false => self.put_first(head.to_vec()),
+                }
             }
         }
-        Ok(framed)
-    }
-
-    /// Some clients of the gateway take each chunk of HTTP as one message.
-    fn chunk_bytes(&self) -> usize {
-        match self.format {
-            Format::Grpc => 64 << 10,
-            Format::Json => 1 << 20,
-        }
-    }
-
-    /// No chunk is larger.
-    pub fn chunk_bytes_max(&self) -> usize {
-        self.piece_bytes.min(self.chunk_bytes() + self.part_bytes) + self.tail.len()
+        Ok(self)
     }
 
     pub fn is_sent(&self) -> bool {
-        self.pieces.is_empty() && self.tail.is_empty()
+        self.bytes() == 0
     }
 
-    pub fn next_chunk(&mut self) -> Vec<u8> {
-        if self.pieces.is_empty() {
+    /// The next `length` bytes, or all that are left.
+    pub fn next_chunk(&mut self, length: usize) -> Vec<u8> {
+        if self.pieces.is_empty() && self.tail.len() <= length {
             return take(&mut self.tail);
         }
-        let mut chunk = Vec::with_capacity(self.chunk_bytes_max());
-        while chunk.len() < self.chunk_bytes() && !self.pieces.is_empty() {
-            self.pieces.pop_front_if(|piece| !piece(&mut chunk));
-        }
-        if self.pieces.is_empty() {
-            chunk.append(&mut self.tail);
+        let mut chunk = Vec::with_capacity(self.bytes().min(length.saturating_add(WHOLE_BYTES)));
+        self.write(&mut chunk, length);
+        if chunk.len() > length {
+            self.put_first(chunk.split_off(length));
         }
         chunk
+    }
+
+    /// Writes until `out` has `goal` bytes. Afterwards the tail is empty.
+    fn write(&mut self, out: &mut Vec<u8>, goal: usize) {
+        if !self.tail.is_empty() {
+            self.add_pieces([], 0);
+        }
+        let before = out.len();
+        while out.len() < goal && !self.pieces.is_empty() {
+            self.pieces.pop_front_if(|piece| !piece.write(out, goal));
+        }
+        self.piece_bytes -= out.len() - before;
+        assert!(!self.pieces.is_empty() || self.piece_bytes == 0);
     }
 
     fn with_field(mut self, field: Field, write: impl FnOnce(&mut Self)) -> Self {
@@ -195,24 +286,22 @@ impl Reply {
 
     fn append(&mut self, other: Self) {
         if !other.pieces.is_empty() {
-            self.add_pieces(other.pieces, other.piece_bytes, other.part_bytes);
+            self.add_pieces(other.pieces, other.piece_bytes);
         }
         self.tail.extend(other.tail);
     }
 
-    fn add_pieces(
-        &mut self,
-        pieces: impl IntoIterator<Item = Piece>,
-        bytes: usize,
-        largest: usize,
-    ) {
-        let before = take(&mut self.tail);
-        self.piece_bytes += before.len() + bytes;
-        self.part_bytes = self.part_bytes.max(before.len()).max(largest);
-        self.pieces.push_back(Box::new(move |out| {
-            out.extend(&before);
-            false
-        }));
+    fn put_first(&mut self, bytes: Vec<u8>) {
+        self.piece_bytes += bytes.len();
+        self.pieces.push_front(Piece::Raw(bytes.into()));
+    }
+
+    fn add_pieces(&mut self, pieces: impl IntoIterator<Item = Piece>, bytes: usize) {
+        self.piece_bytes += self.tail.len() + bytes;
+        if !self.tail.is_empty() {
+            self.pieces
+                .push_back(Piece::Raw(take(&mut self.tail).into()));
+        }
         self.pieces.extend(pieces);
     }
 }

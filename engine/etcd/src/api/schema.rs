@@ -86,6 +86,9 @@ macro_rules! messages {
     (@struct $h:tt $f:tt many(int32) $($r:tt)*) => {
         messages!(@struct $h $f [int32, repeated] Vec<i32>; $($r)*);
     };
+    (@struct $h:tt $f:tt many(int64) $($r:tt)*) => {
+        messages!(@struct $h $f [int64, repeated] Vec<i64>; $($r)*);
+    };
     (@struct $h:tt $f:tt many($of:ident) $($r:tt)*) => {
         messages!(@struct $h $f [message, repeated] Vec<$of>; $($r)*);
     };

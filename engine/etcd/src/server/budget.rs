@@ -1,81 +1,157 @@
 //! Bounds what clients can make this member hold, for each connection and for all.
+//!
+//! Each kind of call has pools of its own, so that no kind can starve another.
 
 use crate::api::error::{Error, Result};
+use crate::hits::Limit;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
+use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub enum Pool {
     /// Calls that end by themselves.
     Calls,
     /// Streams, and calls that wait for a lock.
     Streams,
-    /// The bytes of requests.
+    /// The streams that keep leases alive, or watch the health.
+    Renewals,
+    /// Each takes a thread and keeps a view of the store.
+    Backups,
+    /// The bytes of single requests.
     Requests,
+    /// The bytes of requests that their streams have yet to read.
+    Backlog,
     /// The bytes of lists that point at the keys of responses.
     Lists,
-    /// The encoded bytes that wait for their socket.
+    /// The encoded bytes that wait for their socket. Their streams have the window for them.
     Chunks,
+    /// The bytes of unsent events that the history no longer has.
+    Compacted,
 }
 
+const POOLS: usize = 9;
 /// The limit of each pool for a connection, and for all.
-const LIMITS: [(usize, usize); 5] = [
-    (8192, 32_768),
-    (4096, 32_768),
-    (128 << 20, 256 << 20),
-    (16 << 20, 128 << 20),
-    (32 << 20, 256 << 20),
+const LIMITS: [(usize, usize, Limit); POOLS] = [
+    (8192, 32_768, Limit::Calls),
+    (65_536, 131_072, Limit::Streams),
+    (8192, 65_536, Limit::Renewals),
+    (4, 16, Limit::Backups),
+    (128 << 20, 256 << 20, Limit::Requests),
+    (64 << 20, 128 << 20, Limit::Backlog),
+    (64 << 20, 256 << 20, Limit::Lists),
+    (32 << 20, 256 << 20, Limit::Chunks),
+    (128 << 20, 256 << 20, Limit::Compacted),
 ];
-/// Smaller amounts of bytes are not counted. The number of calls bounds them.
+/// More streams of HTTP/2 than a connection can have calls, so that a refusal always has one.
+pub const STREAMS_MAX: u32 = 1 << 17;
+/// Smaller amounts of bytes are not counted, where the number of calls bounds them.
 pub const FREE_BYTES: usize = 4096;
-/// A connection is closed if its own share of a pool stays full so long.
+/// A call waits no longer for its connection's share of a pool.
 pub const STALL: Duration = Duration::from_secs(30);
 /// The largest holders are closed if a whole pool stands still so long.
-const STANDSTILL: Duration = Duration::from_secs(2);
+const STANDSTILL: Duration = Duration::from_secs(3);
+
+struct Share {
+    free: Semaphore,
+    /// The calls that wait for it.
+    waiting: AtomicUsize,
+    /// How often a wait has ended.
+    grants: AtomicU64,
+}
+
+impl Share {
+    fn new(limit: usize) -> Self {
+        Self {
+            free: Semaphore::new(limit),
+            waiting: AtomicUsize::new(0),
+            grants: AtomicU64::new(0),
+        }
+    }
+
+    async fn wait_for(&self, amount: usize) -> tokio::sync::SemaphorePermit<'_> {
+        struct Waiting<'a>(&'a AtomicUsize);
+        impl Drop for Waiting<'_> {
+            fn drop(&mut self) {
+                self.0.fetch_sub(1, Ordering::Relaxed);
+            }
+        }
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        let _waiting = Waiting(&self.waiting);
+        let granted = self.free.acquire_many(amount as u32).await;
+        self.grants.fetch_add(1, Ordering::Relaxed);
+        granted.expect("no pool closes")
+    }
+}
 
 pub struct Budget {
-    pools: [(Arc<Semaphore>, AtomicU64); 5],
+    pools: [Share; POOLS],
     accounts: Mutex<Vec<Weak<Account>>>,
 }
 
 /// The share of one connection.
 pub struct Account {
     budget: Arc<Budget>,
-    pools: [Arc<Semaphore>; 5],
+    pools: [Share; POOLS],
+    pub client: SocketAddr,
     /// The connection must close.
     pub evicted: Notify,
 }
 
 /// An amount of a pool, until this is dropped.
 #[derive(Default)]
-pub struct Charge(Option<[OwnedSemaphorePermit; 2]>);
+pub struct Charge(Option<(Arc<Account>, Pool, usize)>);
 
 impl Charge {
-    pub fn shrink_to(&mut self, amount: usize) {
-        for permit in self.0.iter_mut().flatten() {
-            permit.split(permit.num_permits().saturating_sub(amount));
+    pub fn amount(&self) -> usize {
+        self.0.as_ref().map_or(0, |(_, _, amount)| *amount)
+    }
+
+    /// Few bytes count as none.
+    pub fn shrink_to(&mut self, bytes: usize) {
+        if let Some((account, pool, amount)) = &mut self.0 {
+            let kept = if bytes > FREE_BYTES { bytes } else { 0 }.min(*amount);
+            for share in account.shares(*pool) {
+                share.free.add_permits(*amount - kept);
+            }
+            *amount = kept;
         }
+    }
+
+    /// Whether it holds something for which another call waits.
+    pub fn is_wanted(&self) -> bool {
+        self.0.as_ref().is_some_and(|(account, pool, amount)| {
+            let has_waiting = |share: &&Share| share.waiting.load(Ordering::Relaxed) > 0;
+            *amount > 0 && account.shares(*pool).iter().any(has_waiting)
+        })
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.shrink_to(0);
     }
 }
 
 impl Budget {
     pub fn new() -> Arc<Self> {
         Arc::new(Self {
-            pools: LIMITS.map(|(_, all)| (Arc::new(Semaphore::new(all)), AtomicU64::new(0))),
+            pools: LIMITS.map(|(_, all, _)| Share::new(all)),
             accounts: Mutex::default(),
         })
     }
 
-    pub fn open(self: &Arc<Self>) -> Arc<Account> {
+    pub fn open(self: &Arc<Self>, client: SocketAddr) -> Arc<Account> {
         let account = Arc::new(Account {
             budget: Arc::clone(self),
-            pools: LIMITS.map(|(own, _)| Arc::new(Semaphore::new(own))),
+            pools: LIMITS.map(|(own, ..)| Share::new(own)),
+            client,
             evicted: Notify::new(),
         });
         let mut accounts = self.accounts.lock();
@@ -88,12 +164,10 @@ impl Budget {
 
     /// Closes the largest holders, until half of the pool is free.
     fn evict(&self, pool: usize) {
-        let mut holders: Vec<_> = self
-            .accounts
-            .lock()
-            .iter()
+        let held = |one: &Account| LIMITS[pool].0 - one.pools[pool].free.available_permits();
+        let mut holders: Vec<_> = (self.accounts.lock().iter())
             .filter_map(Weak::upgrade)
-            .map(|one| (LIMITS[pool].0 - one.pools[pool].available_permits(), one))
+            .map(|one| (held(&one), one))
             .collect();
         holders.sort_by_key(|(held, _)| Reverse(*held));
         let mut total: usize = holders.iter().map(|(held, _)| held).sum();
@@ -108,44 +182,68 @@ impl Budget {
 }
 
 impl Account {
-    pub fn try_take(&self, pool: Pool, amount: usize) -> Result<Charge> {
-        let take = |from: &Arc<Semaphore>| {
-            Arc::clone(from)
-                .try_acquire_many_owned(amount as u32)
-                .map_err(|_| Error::BUSY)
-        };
-        Ok(Charge(Some([
-            take(&self.pools[pool as usize])?,
-            take(&self.budget.pools[pool as usize].0)?,
-        ])))
+    fn shares(&self, pool: Pool) -> [&Share; 2] {
+        [&self.pools, &self.budget.pools].map(|pools| &pools[pool as usize])
     }
 
-    /// Waits for bytes. More than the connection's limit count as that limit.
-    pub async fn take(&self, pool: Pool, bytes: usize) -> Result<Charge> {
-        if bytes <= FREE_BYTES {
-            return Ok(Charge::default());
-        }
-        let pool = pool as usize;
-        let take = |from: &Arc<Semaphore>| {
-            Arc::clone(from).acquire_many_owned(bytes.min(LIMITS[pool].0) as u32)
+    pub fn hit(&self, limit: Limit) {
+        limit.hit(Some(self.client));
+    }
+
+    /// More than half of the connection's limit counts as that half, so that it leaves room.
+    fn counted(pool: Pool, amount: usize) -> usize {
+        amount.min(LIMITS[pool as usize].0 / 2)
+    }
+
+    /// Fails if the pool is full.
+    pub fn try_take(self: &Arc<Self>, pool: Pool, amount: usize) -> Result<Charge> {
+        let amount = Self::counted(pool, amount);
+        let take = |share: &'_ Share| {
+            share
+                .free
+                .try_acquire_many(amount as u32)
+                .map(|got| got.forget())
         };
-        let Ok(Ok(own)) = timeout(STALL, take(&self.pools[pool])).await else {
-            self.evicted.notify_one();
+        let [own, shared] = self.shares(pool);
+        let taken =
+            take(own).and_then(|()| take(shared).inspect_err(|_| own.free.add_permits(amount)));
+        if taken.is_err() {
+            self.hit(LIMITS[pool as usize].2);
+            return Err(Error::BUSY);
+        }
+        Ok(Charge(Some((Arc::clone(self), pool, amount))))
+    }
+
+    /// Waits for bytes.
+    pub async fn take(self: &Arc<Self>, pool: Pool, bytes: usize) -> Result<Charge> {
+        match self.try_take(pool, bytes) {
+            Ok(charge) => Ok(charge),
+            Err(_) => Box::pin(self.wait_for(pool, Self::counted(pool, bytes))).await,
+        }
+    }
+
+    async fn wait_for(self: &Arc<Self>, pool: Pool, bytes: usize) -> Result<Charge> {
+        let [own, shared] = self.shares(pool);
+        let Ok(own) = timeout(STALL, own.wait_for(bytes)).await else {
+            // Its socket takes nothing, so no call of this connection can go on.
+            if pool == Pool::Chunks {
+                self.evicted.notify_one();
+            }
             return Err(Error::TIMEOUT);
         };
-        let (shared, grants) = &self.budget.pools[pool];
-        let mut waiting = pin!(take(shared));
+        let (mut waiting, grants) = (pin!(shared.wait_for(bytes)), &shared.grants);
         loop {
             let before = grants.load(Ordering::Relaxed);
-            if let Ok(granted) = timeout(STANDSTILL, &mut waiting).await {
-                grants.fetch_add(1, Ordering::Relaxed);
-                return Ok(Charge(Some([own, granted.expect("no pool closes")])));
+            if let Ok(shared) = timeout(STANDSTILL, &mut waiting).await {
+                own.forget();
+                shared.forget();
+                return Ok(Charge(Some((Arc::clone(self), pool, bytes))));
             }
             if grants
                 .compare_exchange(before, before + 1, Ordering::Relaxed, Ordering::Relaxed)
                 .is_ok()
             {
-                self.budget.evict(pool);
+                self.budget.evict(pool as usize);
             }
         }
     }

@@ -1,11 +1,13 @@
 //! The work that no client asks for. Each function runs as long as the member.
 
-use super::member::{Member, in_time, member_id, random_id};
+use super::member::{Condition, Member, in_time, member_id, random_id};
+use super::renewals;
 use crate::api::error::Result;
 use crate::api::messages::{MemberInfo, Revision};
 use crate::state::machine::Question;
 use crate::state::store::{Announcement, Command};
 use prost::Message;
+use quorate_engine::Fault;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,8 +15,10 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 const TICK: Duration = Duration::from_millis(100);
-/// Streams that need a leader end after this time without one.
+/// Calls that need a leader fail after this time without one.
 const CUT_OFF_AFTER: Duration = Duration::from_secs(3);
+/// A leader takes at least so long to notice that it has lost its majority, with the default timeouts.
+const MAJORITY_MISSED_AFTER: Duration = Duration::from_millis(1500);
 /// An election takes less.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
 const EXPIRIES_PER_TICK: usize = 2000;
@@ -30,6 +34,10 @@ pub fn start(member: &Arc<Member>, retention: Option<Retention>) {
     tokio::spawn(announce(Arc::clone(member)));
     tokio::spawn(follow_leader(Arc::clone(member)));
     tokio::spawn(expire(Arc::clone(member)));
+    tokio::spawn(sweep(Arc::clone(member)));
+    for member in std::iter::repeat_n(Arc::clone(member), renewals::ASKERS) {
+        tokio::spawn(async move { renewals::keep_asking(&member).await });
+    }
     retention.map(|retention| tokio::spawn(compact(Arc::clone(member), retention)));
 }
 
@@ -79,25 +87,46 @@ async fn announce_once(member: &Member) -> Result<()> {
 }
 
 async fn follow_leader(member: Arc<Member>) {
-    let (mut led_at, mut current_at, mut epoch) = (Instant::now(), Instant::now(), 0);
+    let (mut leaderless, mut current_at, mut epoch) = (Duration::ZERO, Instant::now(), 0);
+    let mut had_majority = false;
     loop {
         let status = member.node.status();
         if status.leader.is_some() {
             member
                 .leader_changes
                 .fetch_add((status.epoch != epoch).into(), Ordering::Relaxed);
-            (led_at, epoch) = (Instant::now(), status.epoch);
+            epoch = status.epoch;
         }
-        let is_cut_off = led_at.elapsed() > CUT_OFF_AFTER;
-        member
-            .is_cut_off
-            .send_if_modified(|known| std::mem::replace(known, is_cut_off) != is_cut_off);
+        // Ticks count, and not the clock: a member that was paused has not looked for a leader.
+        leaderless = match (status.leader, status.health.fault) {
+            (None, _) => leaderless + TICK,
+            (_, Some(Fault::NoMajority)) if had_majority => MAJORITY_MISSED_AFTER,
+            (_, Some(Fault::NoMajority)) => leaderless + TICK,
+            _ => Duration::ZERO,
+        };
+        had_majority = status.leads && leaderless.is_zero();
         if status.health.is_current {
             current_at = Instant::now();
         }
         let of_disk = status.health.fault.filter(|fault| fault.is_of_disk());
-        let stuck = of_disk.filter(|_| current_at.elapsed() > STUCK_AFTER);
-        (member.stuck).send_if_modified(|known| std::mem::replace(known, stuck) != stuck);
+        member.condition.send_if_modified(|known| {
+            let now = Condition {
+                is_cut_off: leaderless >= CUT_OFF_AFTER,
+                stuck: of_disk.filter(|_| current_at.elapsed() > STUCK_AFTER),
+                ..*known
+            };
+            std::mem::replace(known, now) != now
+        });
+        sleep(TICK).await;
+    }
+}
+
+/// Frees what Compact has given up. Calls and commands run between the slices.
+async fn sweep(member: Arc<Member>) {
+    loop {
+        while member.machine.sweep() {
+            tokio::task::yield_now().await;
+        }
         sleep(TICK).await;
     }
 }

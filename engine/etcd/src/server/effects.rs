@@ -3,17 +3,13 @@
 use crate::api::framing::Format;
 use crate::api::messages::{DeleteResponse, Done, Header, RangeResponse, TxnResponse};
 use crate::api::reply::{Field, Reply};
-use crate::state::range::Shown;
+use crate::state::shown::Shown;
 use crate::state::txn::{Effect, Outcome};
 
 pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
-    let with_keys = |reply: Reply, field, entries, shown: Shown| {
-        reply.with_items(field, entries, move |entry| shown.of(entry))
-    };
     match effect {
         Effect::None | Effect::Put(None) => Reply::of(format, &Done { header }),
-        Effect::Put(Some(old)) => with_keys(
-            Reply::of(format, &Done { header }),
+        Effect::Put(Some(old)) => Reply::of(format, &Done { header }).with_items(
             Field::One(2, "prev_kv"),
             vec![old],
             Shown::All,
@@ -28,7 +24,7 @@ pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
                     count: found.count,
                 },
             );
-            with_keys(head, Field::Many(2, "kvs"), found.entries, found.shown)
+            head.with_items(Field::Many(2, "kvs"), found.entries, found.shown)
         }
         Effect::Delete(deleted, old) => {
             let head = Reply::of(
@@ -39,7 +35,7 @@ pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
                     prev_kvs: Vec::new(),
                 },
             );
-            with_keys(head, Field::Many(3, "prev_kvs"), old, Shown::All)
+            head.with_items(Field::Many(3, "prev_kvs"), old, Shown::All)
         }
         Effect::Txn(succeeded, all) => {
             let inner = all.into_iter().map(|Outcome { revision, effect }| {

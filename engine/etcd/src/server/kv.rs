@@ -1,21 +1,25 @@
 //! The service KV.
 
 use super::budget::Charge;
-use super::call::{Answer, Call, Sink};
+use super::call::{Answer, Call};
 use super::effects::reply;
 use super::rehearsal::rehearse;
+use super::sink::Sink;
 use crate::api::checks::check;
 use crate::api::error::{Error, Result, UNIMPLEMENTED, UNKNOWN};
 use crate::api::messages::{
-    DeleteRequest, Op, PutRequest, RangeRequest, Revision, TxnRequest, order, sort,
+    DeleteRequest, Header, Op, PutRequest, RangeRequest, Revision, TxnRequest, order, sort,
 };
-use crate::state::keys::{Entry, Steps};
-use crate::state::range::Found;
+use crate::state::entry::Entry;
+use crate::state::keys::Steps;
+use crate::state::range::{Found, is_sorted, limit_of};
 use crate::state::txn::{self, Effect, Outcome};
 use prost::Message;
 
 /// A response of RangeStream has this many bytes, and one key more.
 const STREAM_BYTES: i64 = 512 << 10;
+/// It reads so many keys at a time, so a slow client makes the member hold no long list.
+const STREAM_KEYS: usize = 256;
 
 pub async fn range(call: &Call, request: RangeRequest) -> Result<Answer> {
     answer(call, read(call, &request).await?, None).await
@@ -92,17 +96,17 @@ pub async fn run_txn(call: &Call, request: TxnRequest) -> Result<Outcome> {
     {
         return txn::read(
             Op::Txn(&request),
-            &mut call.member.machine.lock().store.keys,
+            &mut call.member.state().await?.store.keys,
         );
     }
-    let mut view = call.member.machine.lock().store.keys.clone();
+    let mut view = call.member.state().await?.store.keys.clone();
     Ok(call
         .scan(0, move || txn::read(Op::Txn(&request), &mut view))
         .await?
         .0)
 }
 
-pub async fn range_stream(call: Call, request: RangeRequest, sink: Sink) -> Result<()> {
+pub async fn range_stream(call: &Call, mut request: RangeRequest, sink: &Sink) -> Result<()> {
     check(Op::Range(&request), 0)?;
     let unsupported = |what| {
         Error::new(
@@ -121,31 +125,57 @@ pub async fn range_stream(call: Call, request: RangeRequest, sink: Sink) -> Resu
         request.max_create_revision,
     ];
     unsupported("revision filters").unless(filters == [0; 4])?;
-    let (revision, mut found, _lists) = find(&call, &request).await?;
+    let (mut left, mut whole) = (limit_of(&request), None);
+    loop {
+        let keys = if is_sorted(&request) {
+            left
+        } else {
+            left.min(STREAM_KEYS)
+        };
+        request.limit = i64::try_from(keys).unwrap_or(0);
+        let (now, mut page, lists) = find(call, &request).await?;
+        let (revision, count) = *whole.get_or_insert((now, page.count));
+        left -= page.entries.len();
+        let last = page.entries.last().filter(|_| page.more && left > 0);
+        let next_key = last.map(|last| [last.key(), &[0]].concat());
+        let is_last = next_key.is_none();
+        (page.count, page.more) = (count * i64::from(is_last), page.more && is_last);
+        let header = call.member.header(revision).filter(|_| is_last);
+        send_page(call, page, header, (sink, &lists)).await?;
+        let Some(key) = next_key else { return Ok(()) };
+        (request.key, request.serializable) = (key.into(), true);
+        if request.revision <= 0 {
+            request.revision = revision;
+        }
+    }
+}
+
+/// Its last response has `header`, `count` and `more`.
+async fn send_page(
+    call: &Call,
+    mut page: Found,
+    header: Option<Header>,
+    (sink, lists): (&Sink, &Charge),
+) -> Result<()> {
+    let send = |header, found| {
+        let response = reply(call.format, header, Effect::Range(found));
+        sink.send_listed(response.inside(1, "range_response"), lists)
+    };
     let mut bytes = 0;
-    for entry in std::mem::take(&mut found.entries) {
+    for entry in std::mem::take(&mut page.entries) {
         if bytes >= STREAM_BYTES {
             let part = Found {
-                entries: std::mem::take(&mut found.entries),
-                shown: found.shown,
+                entries: std::mem::take(&mut page.entries),
+                shown: page.shown,
                 ..Found::default()
             };
-            sink.send(reply(call.format, None, Effect::Range(part)).inside(1, "range_response"))
-                .await?;
+            send(None, part).await?;
             bytes = 0;
         }
         bytes += entry.bytes();
-        found.entries.push(entry);
+        page.entries.push(entry);
     }
-    sink.send(
-        reply(
-            call.format,
-            call.member.header(revision),
-            Effect::Range(found),
-        )
-        .inside(1, "range_response"),
-    )
-    .await
+    send(header, page).await
 }
 
 /// The revision of the store, and the result of a Range.
@@ -170,7 +200,7 @@ async fn read(call: &Call, request: &RangeRequest) -> Result<Outcome> {
     }
     txn::read(
         Op::Range(request),
-        &mut call.member.machine.lock().store.keys,
+        &mut call.member.state().await?.store.keys,
     )
 }
 

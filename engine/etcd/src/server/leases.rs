@@ -1,19 +1,15 @@
 //! The service Lease. Grants and revokes are commands, and only the leader knows the time left.
 
-use super::call::{Answer, Call, Sink, Source};
-use super::kv;
-use super::member::{TIMEOUT, in_time, random_id};
-use crate::api::error::{Error, Result};
+use super::call::{Answer, Call};
+use super::member::random_id;
+use super::sink::Sink;
+use super::source::Source;
+use super::{kv, renewals};
+use crate::api::error::Result;
 use crate::api::messages::{Done, Empty, GrantRequest, LeaseId, LeaseResponse};
-use crate::api::reply::{Field, Reply};
+use crate::api::reply::{AsMessage, Field, Reply};
 use crate::state::machine::Question;
 use crate::state::store::TTL_MIN;
-use prost::Message;
-use std::borrow::Cow;
-use std::time::{Duration, Instant};
-
-/// A client counts a TTL from its arrival. So a later response of the leader is asked for again.
-const FRESH: Duration = Duration::from_secs(1);
 
 pub async fn grant(call: &Call, GrantRequest { ttl, id }: GrantRequest) -> Result<Answer> {
     let id = if id == 0 { random_id() } else { id };
@@ -39,24 +35,46 @@ pub async fn revoke(call: &Call, lease: LeaseId) -> Result<Answer> {
     .await
 }
 
-pub async fn keep_alive(call: Call, mut source: Source, sink: Sink) -> Result<()> {
-    while let Some(request) = source.next().await? {
-        let LeaseId { id, .. } = call.format.decode(request)?;
-        sink.send(call.reply(&ask(&call, id, true).await?)).await?;
+/// All requests that have arrived go to the leader together.
+pub async fn keep_alive(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
+    while let Some(first) = source.next().await? {
+        let (mut next, mut leases) = (Some(first), Vec::new());
+        while let Some(request) = next {
+            leases.push(call.format.decode::<LeaseId>(request)?.id);
+            next = match leases.len() {
+                renewals::LEASES_MAX => None,
+                _ => source.next_at_hand()?,
+            };
+        }
+        let (header, ttls) = renewals::renew(&call.member, leases.clone()).await?;
+        for (id, ttl) in leases.into_iter().zip(ttls) {
+            sink.send(call.reply(&LeaseResponse {
+                header: header.clone(),
+                id,
+                ttl,
+                ..LeaseResponse::default()
+            }))
+            .await?;
+        }
     }
     Ok(())
 }
 
 pub async fn time_to_live(call: &Call, LeaseId { id, keys }: LeaseId) -> Result<Answer> {
-    let mut response = ask(call, id, false).await?;
+    let question = Question {
+        lease: id,
+        ..Question::default()
+    };
+    let (header, response) = renewals::ask(&call.member, &question).await?;
+    let mut response = LeaseResponse { header, ..response };
     if !keys {
         return Ok(call.answer(&response));
     }
     call.member.catch_up().await?;
-    let (view, format) = (call.member.machine.lock().store.keys.clone(), call.format);
+    let (view, format) = (call.member.state().await?.store.keys.clone(), call.format);
     let (reply, mut charge) = call
         .scan(view.bytes as usize, move || {
-            response.keys = view.of_lease(id).cloned().collect();
+            response.keys = view.of_lease(id).map(|entry| entry.kv().key).collect();
             Ok(Reply::of(format, &response))
         })
         .await?;
@@ -75,32 +93,9 @@ pub async fn list(call: &Call, _: Empty) -> Result<Answer> {
             Ok(head.with_items(
                 Field::Many(2, "leases"),
                 view.keys().copied().collect(),
-                |&id| Cow::<LeaseId>::Owned(LeaseId { id, keys: false }),
+                AsMessage(|&id| LeaseId { id, keys: false }),
             ))
         })
         .await?;
     Ok(Answer(reply, charge))
-}
-
-async fn ask(call: &Call, lease: i64, renews: bool) -> Result<LeaseResponse> {
-    let (start, question) = (
-        Instant::now(),
-        Question {
-            lease,
-            renews,
-            member: 0,
-        },
-    );
-    while start.elapsed() < TIMEOUT {
-        // Taken first, so that the lease is known to be alive at the header's revision.
-        let (sent, header) = (Instant::now(), call.member.header_of_now());
-        let response = in_time(call.member.node.ask_leader(question.encode_to_vec())).await?;
-        if sent.elapsed() < FRESH {
-            return Ok(LeaseResponse {
-                header,
-                ..LeaseResponse::decode(&*response)?
-            });
-        }
-    }
-    Err(Error::TIMEOUT)
 }

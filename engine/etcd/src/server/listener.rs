@@ -2,27 +2,23 @@
 
 use super::budget::{Budget, STALL};
 use super::member::Member;
-use super::routes;
+use super::routes::Connection;
 pub use super::routes::Offer;
-use super::socket::Gathering;
+use super::socket::{PREFACE, Socket, Stream};
+use super::{http1, http2};
+use crate::hits::Limit;
 use crate::tls::Acceptor;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
-use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 /// A connection must begin its first request within this time. Clients of gRPC connect again.
 const FIRST_REQUEST: Duration = Duration::from_secs(60);
-const STREAMS_MAX: u32 = 8192;
 
 pub struct Port {
     pub socket: TcpListener,
@@ -34,41 +30,21 @@ pub struct Port {
 pub struct Server {
     member: Arc<Member>,
     budget: Arc<Budget>,
-    http: Builder<TokioExecutor>,
     connections: Arc<Semaphore>,
     connections_max: u32,
 }
 
 impl Server {
     pub fn new(member: Arc<Member>, connections_max: u32) -> Arc<Self> {
-        let mut http = Builder::new(TokioExecutor::new());
-        http.http1()
-            .timer(TokioTimer::new())
-            .header_read_timeout(Duration::from_secs(600))
-            // A copy of a chunk would not count against the budget.
-            .writev(true)
-            .max_buf_size(64 << 10);
-        http.http2()
-            .timer(TokioTimer::new())
-            .auto_date_header(false)
-            .max_concurrent_streams(STREAMS_MAX)
-            // Clients cancel many calls after a pause of this member.
-            .max_pending_accept_reset_streams(STREAMS_MAX as usize)
-            .max_send_buf_size(16 << 10)
-            .initial_stream_window_size(256 << 10)
-            .keep_alive_interval(Duration::from_secs(600))
-            .keep_alive_timeout(2 * STALL);
         Arc::new(Self {
             member,
             budget: Budget::new(),
-            http,
             connections: Semaphore::new(connections_max as usize).into(),
             connections_max,
         })
     }
 
     pub async fn listen(self: Arc<Self>, port: Port) {
-        let mut was_full = false;
         loop {
             match (
                 port.socket.accept().await,
@@ -80,13 +56,8 @@ impl Server {
                         server.greet(stream, client, tls, port.offer).await;
                         drop(place);
                     });
-                    was_full &= self.connections.available_permits() < 16;
                 }
-                (Ok(_), Err(_)) if std::mem::replace(&mut was_full, true) => {}
-                (Ok(_), Err(_)) => tracing::warn!(
-                    limit = self.connections_max,
-                    "new connections are refused. Find the client that opens so many"
-                ),
+                (Ok((_, client)), Err(_)) => Limit::Connections.hit(Some(client)),
                 (Err(error), _) => {
                     tracing::warn!(%error, "cannot accept a connection");
                     sleep(Duration::from_millis(200)).await;
@@ -97,7 +68,7 @@ impl Server {
 
     /// Ends the streams, and gives the other calls a moment.
     pub async fn stop(&self) {
-        self.member.is_stopping.send_replace(true);
+        (self.member.condition).send_modify(|condition| condition.is_stopping = true);
         let _ = timeout(
             Duration::from_secs(2),
             self.connections.acquire_many(self.connections_max),
@@ -115,10 +86,10 @@ impl Server {
         let _ = stream.set_nodelay(true);
         let _ = rustix::net::sockopt::set_socket_keepalive(&stream, true);
         let Some(tls) = tls else {
-            return self.serve(stream, client, offer).await;
+            return self.serve(Box::new(stream), client, offer).await;
         };
         match timeout(STALL, tls.accept(stream)).await {
-            Ok(Ok(stream)) => self.serve(stream, client, offer).await,
+            Ok(Ok(stream)) => self.serve(Box::new(stream), client, offer).await,
             Ok(Err(error)) if error.kind() == std::io::ErrorKind::InvalidData => {
                 tracing::warn!(%client, %error, "a handshake of TLS has failed")
             }
@@ -126,42 +97,56 @@ impl Server {
         }
     }
 
-    async fn serve(
-        &self,
-        stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
-        client: SocketAddr,
-        offer: Offer,
-    ) {
-        let (account, is_used) = (self.budget.open(), AtomicBool::new(false));
-        let service = service_fn(|request| {
-            is_used.store(true, Ordering::Relaxed);
-            let served = Box::pin(routes::serve(
-                Arc::clone(&self.member),
-                Arc::clone(&account),
-                offer,
-                request,
-            ));
-            async { Ok::<_, Infallible>(served.await) }
+    async fn serve(&self, mut stream: Box<dyn Stream>, client: SocketAddr, offer: Offer) {
+        let connection = Arc::new(Connection {
+            member: Arc::clone(&self.member),
+            account: self.budget.open(client),
+            offer,
+            is_used: AtomicBool::new(false),
         });
-        let mut connection = pin!(
-            self.http
-                .serve_connection(TokioIo::new(Gathering(stream)), service)
-        );
-        let mut stopping = self.member.is_stopping.subscribe();
-        let ending = async {
-            let _ = timeout(FIRST_REQUEST, stopping.wait_for(|is_set| *is_set)).await;
-            if is_used.load(Ordering::Relaxed) {
-                let _ = stopping.wait_for(|is_set| *is_set).await;
+        let ending = || async {
+            let mut condition = self.member.condition.subscribe();
+            let _ = timeout(FIRST_REQUEST, condition.wait_for(|now| now.is_stopping)).await;
+            if connection.is_used.load(Ordering::Relaxed) {
+                let _ = condition.wait_for(|now| now.is_stopping).await;
             }
+        };
+        let served = async {
+            let received = tokio::select! {
+                received = first_bytes(&mut stream) => received?,
+                () = ending() => return None,
+            };
+            if received.starts_with(PREFACE) {
+                http2::serve(&connection, Socket::new(stream, &received), ending()).await;
+            } else {
+                http1::serve(&connection, stream, received, ending()).await;
+            }
+            Some(())
+        };
+        let overdue = async {
+            ending().await;
+            sleep(STALL).await;
         };
         tokio::select! {
             biased;
-            _ = &mut connection => return,
-            () = account.evicted.notified() => {
-                return tracing::warn!(%client, "closed a connection that reads too slowly");
+            _ = served => {}
+            () = connection.account.evicted.notified() => {
+                connection.account.hit(Limit::SlowConnection);
             }
-            () = ending => connection.as_mut().graceful_shutdown(),
+            () = overdue => {}
         }
-        let _ = timeout(STALL, connection).await;
     }
+}
+
+/// Enough of them to tell HTTP/2 from HTTP/1. `None`: the client has left.
+async fn first_bytes(stream: &mut Box<dyn Stream>) -> Option<Vec<u8>> {
+    let mut received = Vec::with_capacity(PREFACE.len());
+    while received.len() < PREFACE.len() && PREFACE.starts_with(&received) {
+        stream
+            .read_buf(&mut received)
+            .await
+            .ok()
+            .filter(|read| *read > 0)?;
+    }
+    Some(received)
 }

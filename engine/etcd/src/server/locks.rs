@@ -2,7 +2,8 @@
 //!
 //! Each claim is the key `NAME/LEASE`. The oldest one holds the lock, or leads.
 
-use super::call::{Answer, Call, Sink};
+use super::call::{Answer, Call};
+use super::sink::Sink;
 use super::watch::Watcher;
 use super::{kv, leases, member};
 use crate::api::error::{Error, Result, UNKNOWN};
@@ -11,7 +12,7 @@ use crate::api::messages::{
     LockResponse, Op, Proclamation, PutRequest, RangeRequest, TxnRequest, UnlockRequest,
     WatchCreate, order, result, sort, target,
 };
-use crate::state::keys::Entry;
+use crate::state::entry::Entry;
 use crate::state::txn::Effect;
 use crate::state::watches::Progress;
 use bytes::Bytes;
@@ -73,11 +74,16 @@ pub async fn leader(call: &Call, claim: Claim) -> Result<Answer> {
     )))
 }
 
-pub async fn observe(call: Call, claim: Claim, sink: Sink) -> Result<()> {
+pub async fn observe(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
+    call.until_interrupted(show_leaders(call, claim, sink))
+        .await
+}
+
+async fn show_leaders(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
     let mut oldest = claims(&claim.name, order::ASCEND);
     let mut shown = None;
     loop {
-        let (now, first) = match first_of(&call, &oldest).await {
+        let (now, first) = match first_of(call, &oldest).await {
             Err(error) if error == Error::COMPACTED => {
                 oldest.revision = 0;
                 continue;
@@ -90,10 +96,10 @@ pub async fn observe(call: Call, claim: Claim, sink: Sink) -> Result<()> {
             now
         };
         if let Some(first) = first.filter(|first| shown.as_ref() != Some(first)) {
-            sink.send(call.reply(&show(&call, revision, shown.insert(first))))
+            sink.send(call.reply(&show(call, revision, shown.insert(first))))
                 .await?;
         }
-        oldest.revision = next_change(&call, &[(&oldest.key, &oldest.range_end)], revision).await?;
+        oldest.revision = next_change(call, &[(&oldest.key, &oldest.range_end)], revision).await?;
         oldest.serializable = true;
     }
 }
@@ -101,7 +107,7 @@ pub async fn observe(call: Call, claim: Claim, sink: Sink) -> Result<()> {
 fn show(call: &Call, revision: i64, first: &Entry) -> LeaderResponse {
     LeaderResponse {
         header: call.member.header(revision),
-        kv: Some(first.kv.clone()),
+        kv: Some(first.kv()),
     }
 }
 
@@ -142,14 +148,14 @@ async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64)
         watcher.create(create).0.map_err(|_| Error::BUSY)?;
     }
     loop {
-        tokio::select! {
-            () = watcher.wake.notified() => {}
-            error = call.interrupted() => return Err(error),
-        }
-        let (due, _) = watcher.take_due(call, Progress::None).await?;
+        let woken = async {
+            watcher.wake.notified().await;
+            watcher.take_due(call, Progress::None).await
+        };
+        let (due, _) = call.until_interrupted(woken).await?;
         let first = due.queued.iter().find_map(|(_, changes)| changes.first());
         if let Some(revision) = first
-            .map(|change| change.new.mod_revision)
+            .map(|change| change.new.mod_revision())
             .or(due.compacted.map(|_| 0))
         {
             return Ok(revision);
@@ -273,7 +279,7 @@ async fn enter(call: Call, claim: Claim) -> Result<(LeaderKey, Waiting)> {
     };
     let outcome = kv::run_put(&call, put).await?;
     let rev = match outcome.effect {
-        Effect::Put(Some(old)) => old.create_revision,
+        Effect::Put(Some(old)) => old.create_revision(),
         _ => outcome.revision,
     };
     let own = LeaderKey {
@@ -296,14 +302,14 @@ async fn acquire(call: &Call, claim: Claim) -> Result<(i64, LeaderKey)> {
     loop {
         let (revision, found, _) = kv::find(call, &newest).await?;
         match &found.entries[..] {
-            [first] if first.key == own.key => {
+            [first] if first.key() == own.key => {
                 waiting.0 = None;
                 return Ok((revision, own));
             }
-            [first, before] if first.key == own.key => {
+            [first, before] if first.key() == own.key => {
                 next_change(
                     call,
-                    &[(&own.key, &Bytes::new()), (&before.key, &Bytes::new())],
+                    &[(&own.key, &Bytes::new()), (&before.kv().key, &Bytes::new())],
                     revision,
                 )
                 .await?

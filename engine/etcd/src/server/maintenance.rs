@@ -1,17 +1,17 @@
 //! The services Maintenance and Cluster.
 
-use super::budget::Pool;
-use super::call::{Answer, Call, Sink};
+use super::call::{Answer, Call};
 use super::member::{Member, TIMEOUT, member_id};
+use super::sink::Sink;
 use crate::api::error::{Error, INTERNAL, Result, UNAVAILABLE, UNIMPLEMENTED};
 use crate::api::interval::Interval;
 use crate::api::messages::{
-    Alarm, AlarmRequest, AlarmResponse, Done, Empty, HashResponse, HealthResponse, MemberInfo,
-    MemberListRequest, MemberListResponse, MoveLeaderRequest, Revision, SnapshotResponse,
-    StatusResponse, VERSION, action, alarm,
+    Alarm, AlarmRequest, AlarmResponse, Done, Empty, HashResponse, MemberInfo, MemberListRequest,
+    MemberListResponse, MoveLeaderRequest, Revision, SnapshotResponse, StatusResponse, VERSION,
+    action, alarm,
 };
 use crate::state::backup;
-use prost::Message;
+use crate::state::keys::Steps;
 use quorate_engine::{Fault, Status};
 use std::hash::Hasher;
 use std::io::{self, BufWriter, Write};
@@ -105,27 +105,22 @@ pub async fn nothing(call: &Call, _: Empty) -> Result<Answer> {
     }))
 }
 
-pub async fn health(call: &Call, _: Empty) -> Result<Answer> {
-    const SERVING: i32 = 1;
-    const NOT_SERVING: i32 = 2;
-    let status = match *call.member.stuck.borrow() {
-        None => SERVING,
-        Some(_) => NOT_SERVING,
-    };
-    Ok(call.answer(&HealthResponse { status }))
-}
-
 pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer> {
-    let keys = call.member.machine.lock().store.keys.clone();
+    let keys = call.member.state().await?.store.keys.clone();
     let (header, hash_revision) = (call.member.header(keys.revision), keys.readable(revision)?);
     let (response, _) = call
         .scan(0, move || {
-            let mut hasher = siphasher::sip::SipHasher13::new();
+            let (mut hasher, mut bytes) = (siphasher::sip::SipHasher13::new(), Vec::new());
             keys.scan(
                 Interval(&[0], &[0]),
                 hash_revision,
-                &mut keys.steps_max(),
-                |entry| hasher.write(&entry.encode_to_vec()),
+                &mut Steps(usize::MAX),
+                |entry| {
+                    bytes.clear();
+                    entry.fields().encode(&mut bytes);
+                    hasher.write(&bytes);
+                    true
+                },
             )?;
             Ok(HashResponse {
                 header,
@@ -211,14 +206,12 @@ impl Write for Blobs {
     }
 }
 
-pub async fn snapshot(call: Call, _: Empty, sink: Sink) -> Result<()> {
-    // It takes a thread and keeps a view, so few may run at once.
-    let _lists = call.account.take(Pool::Lists, 8 << 20).await?;
+pub async fn snapshot(call: &Call, _: Empty, sink: &Sink) -> Result<()> {
     // A survivor of a lost majority must still give its keys away.
     if call.member.catch_up().await.is_err() {
         tracing::warn!("this member reaches no majority, so its backup may lack the last writes");
     }
-    let mut store = call.member.machine.lock().store.clone();
+    let mut store = call.member.state().await?.store.clone();
     store.cluster.earlier_terms = call.member.header(0).unwrap_or_default().raft_term;
     let (blobs, mut written) = tokio::sync::mpsc::channel(2);
     let writer = tokio::task::spawn_blocking(move || {

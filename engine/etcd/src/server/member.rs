@@ -2,14 +2,15 @@
 
 use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{Header, MemberInfo};
-use crate::state::machine::Machine;
+use crate::state::machine::{Machine, State};
 use crate::state::store::Command;
 use crate::state::txn::Outcome;
+use parking_lot::MutexGuard;
 use prost::Message;
 use quorate_engine::{Fault, Health, Node, Pending, Proposal};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use tokio::sync::{Semaphore, SetOnce, watch};
+use tokio::sync::{Mutex, Semaphore, SetOnce, mpsc, oneshot, watch};
 
 /// A call fails after this time without a quorum.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,6 +26,22 @@ pub struct Limits {
     pub progress_interval: Duration,
 }
 
+/// What makes calls end or fail.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub struct Condition {
+    /// It has run for some seconds without a leader that has a majority.
+    pub is_cut_off: bool,
+    /// The fault of its disk, while that keeps it from following. Clients must use other members.
+    pub stuck: Option<Fault>,
+    pub is_stopping: bool,
+}
+
+pub struct Renewal {
+    pub leases: Vec<i64>,
+    /// Gets a header, and the TTL of each lease.
+    pub done: oneshot::Sender<Result<(Option<Header>, Vec<i64>)>>,
+}
+
 pub struct Member {
     pub node: Node<Machine>,
     pub machine: Machine,
@@ -32,13 +49,15 @@ pub struct Member {
     pub info: MemberInfo,
     /// The cluster's id and its earlier terms. They are set when the state has caught up.
     pub cluster: SetOnce<(u64, u64)>,
-    /// Whether it has had no leader for some seconds.
-    pub is_cut_off: watch::Sender<bool>,
-    /// The fault of its disk, while that keeps it from following. Clients must use other members.
-    pub stuck: watch::Sender<Option<Fault>>,
-    pub is_stopping: watch::Sender<bool>,
+    pub condition: watch::Sender<Condition>,
+    /// The streams that wait for the leader to renew their leases.
+    pub renewals: (
+        mpsc::UnboundedSender<Renewal>,
+        Mutex<mpsc::UnboundedReceiver<Renewal>>,
+    ),
     pub leader_changes: AtomicU64,
     pub failed_proposals: AtomicU64,
+    pub renewal_rounds: AtomicU64,
     /// The threads for long reads.
     pub scans: std::sync::Arc<Semaphore>,
 }
@@ -67,8 +86,9 @@ pub fn unavailable(fault: Fault) -> Error {
 
 impl Member {
     pub fn new(node: Node<Machine>, machine: Machine, limits: Limits, info: MemberInfo) -> Self {
-        let (cluster, is_cut_off, stuck, is_stopping, leader_changes, failed_proposals) =
+        let (cluster, condition, leader_changes, failed_proposals, renewal_rounds) =
             Default::default();
+        let (renewals, waiting) = mpsc::unbounded_channel();
         let scans =
             Semaphore::new(1 + tokio::runtime::Handle::current().metrics().num_workers()).into();
         Self {
@@ -77,11 +97,11 @@ impl Member {
             limits,
             info,
             cluster,
-            is_cut_off,
-            stuck,
-            is_stopping,
+            condition,
+            renewals: (renewals, waiting.into()),
             leader_changes,
             failed_proposals,
+            renewal_rounds,
             scans,
         }
     }
@@ -94,6 +114,28 @@ impl Member {
             revision,
             raft_term: earlier_terms + u64::from(self.node.status().epoch),
         })
+    }
+
+    pub fn condition(&self) -> Condition {
+        *self.condition.borrow()
+    }
+
+    /// The state for a look at its keys. It waits while they are loaded from a snapshot.
+    pub async fn loaded(&self) -> MutexGuard<'_, State> {
+        loop {
+            if let state = self.machine.lock()
+                && !state.is_loading
+            {
+                return state;
+            }
+            Box::pin(tokio::time::sleep(Duration::from_millis(20))).await;
+        }
+    }
+
+    /// The same for a call, which does not wait without end.
+    pub async fn state(&self) -> Result<MutexGuard<'_, State>> {
+        let loaded = tokio::time::timeout(TIMEOUT, self.loaded()).await;
+        loaded.map_err(|_| Error::TIMEOUT)
     }
 
     pub fn health(&self) -> Health {
@@ -117,7 +159,7 @@ impl Member {
 
     /// Makes the next look at the state linearizable.
     pub async fn catch_up(&self) -> Result<()> {
-        let (read, stuck) = (self.node.read(|_| ()), *self.stuck.borrow());
+        let (read, stuck) = (self.node.read(|_| ()), self.condition().stuck);
         match stuck {
             None => in_time(read).await,
             Some(fault) => {
@@ -145,7 +187,7 @@ impl Member {
     }
 
     async fn commit(&self, only_in_epoch: Option<u32>, bytes: Vec<u8>) -> Result<Outcome> {
-        let (start, stuck) = (Instant::now(), *self.stuck.borrow());
+        let (start, stuck) = (Instant::now(), self.condition().stuck);
         // The leader would commit it, and this member would never learn the result.
         stuck.map(unavailable).map_or(Ok(()), Err)?;
         loop {

@@ -1,10 +1,10 @@
 //! The pages for probes and for Prometheus.
 
-use super::call::{Body, page};
 use super::maintenance::alarms;
 use super::member::Member;
+use super::sink::Page;
 use crate::api::messages::VERSION;
-use hyper::{Response, Uri};
+use hyper::Uri;
 use quorate_engine::FileSystem;
 use serde_json::json;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,15 @@ use std::sync::atomic::Ordering;
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 
-pub async fn serve(member: &Member, uri: &Uri) -> Response<Body> {
+fn page(status: u16, content_type: &'static str, text: impl Into<String>) -> Page {
+    Page {
+        status,
+        content_type,
+        text: text.into(),
+    }
+}
+
+pub async fn serve(member: &Member, uri: &Uri) -> Page {
     let asks = |word| {
         uri.query()
             .is_some_and(|query| query.split('&').any(|part| part == word))
@@ -20,7 +28,7 @@ pub async fn serve(member: &Member, uri: &Uri) -> Response<Body> {
     let has_quorum = async || {
         member.cluster.initialized()
             && member.node.status().leader.is_some()
-            && member.stuck.borrow().is_none()
+            && member.condition().stuck.is_none()
             && member.catch_up().await.is_ok()
     };
     match uri.path() {
@@ -66,7 +74,7 @@ pub async fn serve(member: &Member, uri: &Uri) -> Response<Body> {
     }
 }
 
-fn check(name: &str, holds: bool) -> Response<Body> {
+fn check(name: &str, holds: bool) -> Page {
     match holds {
         true => page(200, TEXT, "ok\n"),
         false => page(503, TEXT, format!("[-]{name} failed\n")),
@@ -101,7 +109,7 @@ fn metrics(member: &Member) -> String {
         ("server_quota_backend_bytes", member.limits.quota),
         ("mvcc_db_total_size_in_bytes", store.bytes()),
         ("mvcc_db_total_size_in_use_in_bytes", store.bytes()),
-        ("debugging_mvcc_keys_total", store.keys.live as i64),
+        ("debugging_mvcc_keys_total", store.keys.live() as i64),
         ("debugging_mvcc_current_revision", store.keys.revision),
         ("debugging_mvcc_compact_revision", store.keys.compacted),
         ("debugging_mvcc_watch_stream_total", streams),
@@ -111,12 +119,18 @@ fn metrics(member: &Member) -> String {
         add("gauge", name, value);
     }
     for (name, value) in [
+        ("etcd_unswept_changes", store.keys.unswept() as usize),
         ("disk_full", usize::from(status.health.is_disk_full)),
         ("uncounted_voters", status.health.uncounted_voters),
     ] {
         text += &format!("# TYPE quorate_{name} gauge\nquorate_{name} {value}\n");
     }
-    text + &file_system_metric(member.node.file_system())
+    let (name, rounds) = ("quorate_etcd_renewal_rounds_total", &member.renewal_rounds);
+    text += &format!(
+        "# TYPE {name} counter\n{name} {}\n",
+        rounds.load(Ordering::Relaxed)
+    );
+    text + &crate::hits::metric() + &file_system_metric(member.node.file_system())
 }
 
 /// The metric of `quorate` with the same name.

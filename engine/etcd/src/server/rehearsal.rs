@@ -18,7 +18,7 @@ pub async fn rehearse(call: &Call, op: Op<'_>) -> Result<()> {
         return Ok(());
     }
     let mut view = {
-        let keys = &call.member.machine.lock().store.keys;
+        let keys = &call.member.state().await?.store.keys;
         if surely_fits(keys, lists, single, call.member.limits.request_bytes) {
             return Ok(());
         }
@@ -28,7 +28,7 @@ pub async fn rehearse(call: &Call, op: Op<'_>) -> Result<()> {
     let run = move || {
         let op = op.op().expect("it was made of one");
         // The commit finds all other errors, on the state of its moment.
-        let Ok(mut plan) = Plan::of(op, &view, &|_| true) else {
+        let Ok(mut plan) = Plan::of(op, &view, view.steps_max(), &|_| true) else {
             return Ok(());
         };
         let mut outcome = plan.run(op, &mut view);

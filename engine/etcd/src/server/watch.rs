@@ -1,22 +1,25 @@
 //! The service Watch. `state/watches.rs` decides what is due.
 
-use super::budget::Charge;
-use super::call::{Call, Sink, Source};
-use crate::api::error::Result;
-use crate::api::messages::{Event, WatchCreate, WatchRequest, WatchResponse};
+use super::budget::{Charge, Pool};
+use super::call::Call;
+use super::sink::Sink;
+use super::source::Source;
+use crate::api::error::{Error, Result};
+use crate::api::messages::{WatchCreate, WatchRequest, WatchResponse};
 use crate::api::reply::Field;
-use crate::state::keys::Change;
+use crate::state::catch_up::{QUICK_STEPS, Watch};
+use crate::state::history::Change;
+use crate::state::keys::Steps;
 use crate::state::machine::Machine;
-use crate::state::watches::{Due, Progress, Watch};
-use std::borrow::Cow;
+use crate::state::shown::AsEvent;
+use crate::state::watches::{Due, Progress};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
 /// A response takes no further revision after this many bytes.
 const RESPONSE_BYTES: i64 = 256 << 10;
-/// A longer part of the history is read on another thread.
-const QUICK_CHANGES: usize = 4096;
 
 /// A stream in the member's list, until this is dropped.
 pub struct Watcher {
@@ -56,32 +59,26 @@ impl Watcher {
     /// The span is read into `queued` here, so a stalled client keeps no view of the keys.
     pub async fn take_due(&self, call: &Call, progress: Progress) -> Result<(Due, Charge)> {
         let mut due = {
-            let state = &mut *self.machine.lock();
+            let state = &mut *call.member.loaded().await;
             state
                 .watches
                 .take_due(self.number, &state.store.keys, progress)
         };
-        let Some((watch, keys, revisions)) = due.span.take() else {
+        let Some(span) = due.span.take() else {
             return Ok((due, Charge::default()));
         };
-        let (is_long, known) = (
-            keys.changes(revisions.clone()).nth(QUICK_CHANGES).is_some(),
-            keys.known(),
-        );
-        let read = move || {
-            let changes: Vec<_> = keys
-                .changes(revisions)
-                .filter(|change| watch.wants(&change.new))
-                .map(|change| watch.show(change, &keys))
-                .collect();
-            Ok((watch, changes))
+        let watch = Arc::clone(&span.watch);
+        let ((changes, behind), mut charge) = match span.read(&mut Steps(QUICK_STEPS)) {
+            Some(read) => (read, Charge::default()),
+            None => {
+                let bytes = span.events_max() * size_of::<Change>();
+                let read = move || Ok(span.read(&mut Steps(usize::MAX)).expect("no limit"));
+                call.scan(bytes, read).await?
+            }
         };
-        let (read, mut charge) = match is_long {
-            true => call.scan(known * size_of::<Change>(), read).await?,
-            false => (read()?, Charge::default()),
-        };
-        charge.shrink_to(size_of_val(&read.1[..]));
-        due.queued.push(read);
+        charge.shrink_to(size_of_val(&changes[..]));
+        (self.machine.lock().watches).advance(self.number, watch.0.watch_id, behind);
+        due.queued.push((watch, changes));
         tokio::task::yield_now().await;
         Ok((due, charge))
     }
@@ -95,8 +92,8 @@ fn response(call: &Call, watch_id: i64, revision: i64) -> WatchResponse {
     }
 }
 
-pub async fn serve(call: Call, mut source: Source, sink: Sink) -> Result<()> {
-    let (watcher, interval) = (Watcher::open(&call), call.member.limits.progress_interval);
+pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
+    let (watcher, interval) = (Watcher::open(call), call.member.limits.progress_interval);
     let (mut ticks, mut has_requests) = (interval_at(Instant::now() + interval, interval), true);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -107,25 +104,50 @@ pub async fn serve(call: Call, mut source: Source, sink: Sink) -> Result<()> {
                 let request = request?;
                 has_requests = request.is_some();
                 let request = call.format.decode(request.unwrap_or_default())?;
-                obey(&call, &watcher, request, &sink).await?
+                obey(call, &watcher, request, sink).await?
             }
         };
-        let (due, _lists) = watcher.take_due(&call, progress).await?;
-        for (watch, changes) in due.queued {
-            send_events(&call, &watch, &changes, &sink).await?;
+        let (due, lists) = watcher.take_due(call, progress).await?;
+        let sent = async {
+            for (watch, changes) in &due.queued {
+                send_events(call, watch, changes, (sink, &lists)).await?;
+            }
+            Result::Ok(())
+        };
+        tokio::select! {
+            biased;
+            result = sent => result?,
+            error = too_much_is_compacted(call, &due) => return Err(error),
         }
+        drop((due.queued, lists));
         if let Some((id, compact_revision)) = due.compacted {
             sink.send(call.reply(&WatchResponse {
                 canceled: true,
                 compact_revision,
-                ..response(&call, id, 0)
+                ..response(call, id, 0)
             }))
             .await?;
         }
         for id in due.progress {
-            sink.send(call.reply(&response(&call, id, due.revision)))
+            sink.send(call.reply(&response(call, id, due.revision)))
                 .await?;
         }
+    }
+}
+
+/// Unsent events share their memory with the history. They count against the budget when Compact
+/// has passed them, and this ends if they do not fit.
+async fn too_much_is_compacted(call: &Call, due: &Due) -> Error {
+    let events = || due.queued.iter().flat_map(|(_, changes)| changes);
+    let mut first = None;
+    while first.is_none_or(|first| first > call.member.machine.lock().store.keys.compacted) {
+        sleep(Duration::from_secs(1)).await;
+        first = first.or_else(|| events().map(|change| change.new.mod_revision()).min());
+    }
+    let bytes = events().map(Change::bytes).sum::<i64>() as usize;
+    match call.account.try_take(Pool::Compacted, bytes) {
+        Ok(_charge) => std::future::pending().await,
+        Err(_) => Error::TIMEOUT,
     }
 }
 
@@ -170,10 +192,10 @@ async fn send_events(
     call: &Call,
     watch: &Watch,
     mut changes: &[Change],
-    sink: &Sink,
+    (sink, lists): (&Sink, &Charge),
 ) -> Result<()> {
     let is_one_revision =
-        |one: &Change, other: &Change| one.new.mod_revision == other.new.mod_revision;
+        |one: &Change, other: &Change| one.new.mod_revision() == other.new.mod_revision();
     while !changes.is_empty() {
         let mut bytes = changes[0].bytes();
         let end = changes.windows(2).position(|pair| {
@@ -187,22 +209,15 @@ async fn send_events(
         let last = &part[part.len() - 1];
         let head = WatchResponse {
             fragment: rest.first().is_some_and(|next| is_one_revision(last, next)),
-            ..response(call, watch.0.watch_id, last.new.mod_revision)
+            ..response(call, watch.0.watch_id, last.new.mod_revision())
         };
         let (head, events) = (call.reply(&head), part.to_vec());
-        let encode = move || {
-            Ok(
-                head.with_items(Field::Many(11, "events"), events, |change| {
-                    Cow::<Event>::Owned(change.event())
-                }),
-            )
+        let encode = move || Ok(head.with_items(Field::Many(11, "events"), events, AsEvent));
+        let reply = match part.len() {
+            ..=QUICK_STEPS => encode()?,
+            _ => call.scan(0, encode).await?.0,
         };
-        sink.send(if part.len() > QUICK_CHANGES {
-            call.scan(0, encode).await?.0
-        } else {
-            encode()?
-        })
-        .await?;
+        sink.send_listed(reply, lists).await?;
         changes = rest;
     }
     Ok(())

@@ -1,85 +1,24 @@
 //! All keys with their versions since the last Compact. A clone shares the memory, so it is a cheap
 //! view for another thread.
+//!
+//! Compact only moves a mark, and [`Keys::sweep`] frees the memory later. No outcome, size, hash or
+//! saved byte depends on how far the sweep has come.
 
+use super::bookmarks::Bookmarks;
+use super::entry::{Entry, Fields};
+use super::history::{Change, History};
+use super::tree::{Met, Then, Tree};
 use crate::api::error::{Error, Result};
 use crate::api::interval::Interval;
-use crate::api::messages::{Event, KeyValue, event};
-use bytes::Bytes;
-use imbl::{OrdMap, OrdSet};
-use std::ops::{Deref, RangeInclusive};
-use std::sync::Arc;
+use crate::api::messages::KeyValue;
+use imbl::OrdSet;
+use std::cmp::Ordering;
+use std::ops::Range;
 
-/// The memory of a version or a lease, beside key and value. It decides the outcome of commands.
-pub const ITEM_BYTES: i64 = 256;
+/// A count that takes more steps leaves a bookmark.
+const CHEAP_COUNT_STEPS: usize = 256;
 
-/// A key at one revision. A tombstone has only `key` and `mod_revision`.
-#[derive(Debug)]
-pub struct Version {
-    pub kv: KeyValue,
-    /// Its number among the writes of that revision, while the history has them.
-    step: u32,
-}
-
-pub type Entry = Arc<Version>;
-
-impl Deref for Version {
-    type Target = KeyValue;
-
-    fn deref(&self) -> &KeyValue {
-        &self.kv
-    }
-}
-
-impl PartialEq for Version {
-    fn eq(&self, other: &Self) -> bool {
-        self.kv == other.kv
-    }
-}
-
-impl Version {
-    pub fn is_live(&self) -> bool {
-        self.version != 0
-    }
-
-    pub fn bytes(&self) -> i64 {
-        (self.key.len() + self.value.len()) as i64 + ITEM_BYTES
-    }
-
-    /// Compact keeps the last tombstones, so they could keep a store full for ever.
-    fn counted_bytes(&self) -> i64 {
-        self.bytes() * i64::from(self.is_live())
-    }
-
-    fn place(&self) -> (i64, u32) {
-        (self.mod_revision, self.step)
-    }
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct Change {
-    pub new: Entry,
-    pub old: Option<Entry>,
-}
-
-impl Change {
-    pub fn bytes(&self) -> i64 {
-        self.new.bytes() + self.old.as_deref().map_or(0, Version::bytes)
-    }
-
-    pub fn event(&self) -> Event {
-        Event {
-            kind: if self.new.is_live() {
-                event::PUT
-            } else {
-                event::DELETE
-            },
-            kv: Some(self.new.kv.clone()),
-            prev_kv: self.old.as_ref().map(|old| old.kv.clone()),
-        }
-    }
-}
-
-/// The versions that an operation may still visit.
+/// The keys, groups of keys and versions that an operation may still visit.
 pub struct Steps(pub usize);
 
 impl Steps {
@@ -89,21 +28,62 @@ impl Steps {
             .map(|left| self.0 = left)
             .ok_or(Error::TOO_MANY_OPS)
     }
+
+    /// Enough for a few scans of so many versions, so a short request cannot take minutes.
+    fn for_scans_of(versions: usize) -> Self {
+        Self(4 * versions + 1_000_000)
+    }
+}
+
+/// Orders live keys by their lease.
+#[derive(Clone)]
+struct Leased(Entry);
+
+impl Ord for Leased {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (self.0.lease(), self.0.key()).cmp(&(other.0.lease(), other.0.key()))
+    }
+}
+
+impl PartialOrd for Leased {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Leased {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Leased {}
+
+/// What the last Compact has given up.
+#[derive(Clone, Default)]
+struct Waste {
+    /// All changes before this position.
+    kept_from: u64,
+    /// The replaced versions at these positions, which are changes of the compacted revision.
+    replaced: Range<u64>,
+    /// The counted bytes of all versions that any Compact has given up.
+    bytes: i64,
 }
 
 /// Each version is the latest of its key, or the `old` one of exactly one change.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone)]
 pub struct Keys {
-    latest: OrdMap<Bytes, Entry>,
-    history: OrdMap<(i64, u32), Change>,
-    leased: OrdSet<(i64, Bytes)>,
+    latest: Tree,
+    history: History,
+    leased: OrdSet<Leased>,
+    waste: Waste,
+    bookmarks: Bookmarks,
     pub revision: i64,
     /// Reads reach back to here. It is -1 before the first Compact.
     pub compacted: i64,
     /// The history is whole from here on. An import has no events of its first revision.
     pub history_from: i64,
     pub bytes: i64,
-    pub live: usize,
 }
 
 impl Default for Keys {
@@ -112,34 +92,61 @@ impl Default for Keys {
     }
 }
 
+impl PartialEq for Keys {
+    fn eq(&self, other: &Self) -> bool {
+        let marks = |keys: &Self| (keys.revision, keys.compacted, keys.history_from);
+        marks(self) == marks(other) && self.versions().eq(other.versions())
+    }
+}
+
+impl std::fmt::Debug for Keys {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} to {} ", self.compacted, self.revision)?;
+        f.debug_list().entries(self.versions()).finish()
+    }
+}
+
 impl Keys {
     pub fn at(revision: i64, compacted: i64, history_from: i64) -> Self {
-        let (latest, history, leased) = Default::default();
+        let (latest, history, leased, waste, bookmarks) = Default::default();
         Self {
             latest,
             history,
             leased,
+            waste,
+            bookmarks,
             revision,
             compacted,
             history_from,
             bytes: 0,
-            live: 0,
         }
     }
 
-    /// The keys, with the deleted ones that are not compacted.
-    pub fn known(&self) -> usize {
-        self.latest.len()
+    pub fn live(&self) -> usize {
+        self.latest.live()
+    }
+
+    pub fn history(&self) -> &History {
+        &self.history
     }
 
     /// One scan takes no more.
     pub fn scan_steps(&self) -> usize {
-        self.latest.len() + self.history.len()
+        let Range { start, end } = self.history.positions();
+        self.latest.known() + (end - start) as usize
     }
 
-    /// Enough for a few scans of everything, so a short request cannot take minutes.
+    /// The limit of an operation. It is too high while the sweep has work.
     pub fn steps_max(&self) -> Steps {
-        Steps(4 * self.scan_steps() + 1_000_000)
+        Steps::for_scans_of(self.scan_steps())
+    }
+
+    /// No more than [`Self::steps_max`] will be after the sweep.
+    pub fn sure_steps(&self) -> Steps {
+        match self.unswept() {
+            0 => self.steps_max(),
+            _ => Steps::for_scans_of(self.live()),
+        }
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&Entry> {
@@ -148,7 +155,7 @@ impl Keys {
 
     /// The keys of now, in their order.
     pub fn all(&self) -> impl Iterator<Item = &Entry> {
-        self.latest.values().filter(|entry| entry.is_live())
+        self.latest.entries().filter(|entry| entry.is_live())
     }
 
     /// The revision that a read means.
@@ -164,28 +171,109 @@ impl Keys {
             .map(|()| revision)
     }
 
-    /// Visits the keys of a readable revision, in their order.
+    /// A walk that ends with the first error.
+    fn walk<'a>(
+        &'a self,
+        keys: Interval<'_>,
+        mut visit: impl FnMut(Met<'a>) -> Result<Then>,
+    ) -> Result<()> {
+        let mut result = Ok(());
+        self.latest.walk(keys, |met| {
+            visit(met).unwrap_or_else(|error| {
+                result = Err(error);
+                Then::Stop
+            })
+        });
+        result
+    }
+
+    /// Visits the keys of now for a command. Each key and each tombstone that is not compacted
+    /// takes one step, on all members and in all releases.
+    pub fn scan_now(
+        &self,
+        keys: Interval<'_>,
+        steps: &mut Steps,
+        mut visit: impl FnMut(&Entry),
+    ) -> Result<()> {
+        self.walk(keys, |met| {
+            match met {
+                Met::Group(group) if group.live == 0 && group.changed < self.compacted => {
+                    return Ok(Then::Skip);
+                }
+                Met::Key(entry) if !is_waste(entry, self.compacted) => {
+                    steps.take(1)?;
+                    entry.is_live().then(|| visit(entry));
+                }
+                _ => {}
+            }
+            Ok(Then::Enter)
+        })
+    }
+
+    /// Visits the keys of a readable revision in their order, while `visit` wants more.
     pub fn scan(
         &self,
         keys: Interval<'_>,
         revision: i64,
         steps: &mut Steps,
-        mut visit: impl FnMut(&Entry),
+        mut visit: impl FnMut(&Entry) -> bool,
     ) -> Result<()> {
-        let mut step = |latest| {
-            self.back_to(latest, revision, steps)
-                .map(|entry| entry.into_iter().for_each(&mut visit))
-        };
-        match keys {
-            Interval(key, []) => self.latest.get(key).map_or(Ok(()), step),
-            _ if !keys.has(keys.0) => Ok(()),
-            _ => self
-                .latest
-                .range::<_, [u8]>(keys)
-                .try_for_each(|(_, latest)| step(latest)),
-        }
+        self.walk(keys, |met| {
+            Ok(match met {
+                Met::Group(group) if group.live == 0 && group.flipped <= revision => {
+                    steps.take(1)?;
+                    Then::Skip
+                }
+                Met::Group(_) => Then::Enter,
+                Met::Key(latest) => match self.back_to(latest, revision, steps)? {
+                    Some(entry) if !visit(entry) => Then::Stop,
+                    _ => Then::Enter,
+                },
+            })
+        })
     }
 
+    /// The number of keys at a readable revision.
+    pub fn count(&self, keys: Interval<'_>, revision: i64, steps: &mut Steps) -> Result<usize> {
+        // A Txn can still change the present revision.
+        if revision == self.revision || keys.1.is_empty() || !keys.has(keys.0) {
+            return self.count_anew(keys, revision, steps);
+        }
+        let (known, before) = (self.bookmarks.take(keys, revision), steps.0);
+        let count = match &known {
+            Some(known) if known.key == keys.0 => Ok(known.count),
+            Some(known) => (self.count_anew(Interval(&known.key, keys.0), revision, steps))
+                .map(|passed| known.count - passed),
+            None => self.count_anew(keys, revision, steps),
+        };
+        match (&count, known) {
+            (Err(_), Some(known)) => self.bookmarks.put_back(known),
+            (Ok(count), known) if known.is_some() || before - steps.0 > CHEAP_COUNT_STEPS => {
+                self.bookmarks.add(keys, revision, *count);
+            }
+            _ => {}
+        }
+        count
+    }
+
+    /// It looks at single keys only where some were created or deleted after `revision`.
+    fn count_anew(&self, keys: Interval<'_>, revision: i64, steps: &mut Steps) -> Result<usize> {
+        let mut count = 0;
+        self.walk(keys, |met| {
+            steps.take(1)?;
+            count += match met {
+                Met::Group(group) if group.flipped > revision => return Ok(Then::Enter),
+                Met::Group(group) => group.live,
+                Met::Key(entry) if entry.mod_revision() <= revision => entry.is_live().into(),
+                Met::Key(entry) if entry.is_live() && entry.create_revision() <= revision => 1,
+                Met::Key(entry) => self.back_to(entry, revision, steps)?.is_some().into(),
+            };
+            Ok(Then::Skip)
+        })?;
+        Ok(count)
+    }
+
+    /// The live version that the key of `from` had at `revision`.
     fn back_to<'a>(
         &'a self,
         from: &'a Entry,
@@ -194,122 +282,156 @@ impl Keys {
     ) -> Result<Option<&'a Entry>> {
         let mut entry = Some(from);
         steps.take(1)?;
-        while let Some(newer) = entry.filter(|entry| entry.mod_revision > revision) {
+        while let Some(newer) = entry.filter(|entry| entry.mod_revision() > revision) {
             steps.take(1)?;
-            entry = self.history[&newer.place()].old.as_ref();
+            entry = self.history.step_back(newer, revision);
         }
         Ok(entry.filter(|entry| entry.is_live()))
     }
 
-    pub fn changes(&self, revisions: RangeInclusive<i64>) -> impl Iterator<Item = &Change> {
-        let all = self
-            .history
-            .range((*revisions.start(), 0)..)
-            .map(|(_, change)| change);
-        all.take_while(move |change| change.new.mod_revision <= *revisions.end())
+    /// The positions of the changes from `revision` on, which is not before `history_from`.
+    pub fn positions_from(&self, revision: i64) -> Range<u64> {
+        self.history.position_of(revision)..self.history.positions().end
+    }
+
+    /// The changes of an interval from `revision` on, which is after the last Compact. It finds
+    /// them by their keys, so those of other keys cost nothing.
+    pub fn changes_of(
+        &self,
+        keys: Interval<'_>,
+        revision: i64,
+        steps: &mut Steps,
+    ) -> Result<Vec<&Change>> {
+        assert!(revision > self.compacted);
+        let mut changes = Vec::new();
+        self.walk(keys, |met| {
+            steps.take(1)?;
+            let mut next = match met {
+                Met::Group(group) if group.changed < revision => return Ok(Then::Skip),
+                Met::Group(_) => None,
+                Met::Key(entry) => Some(entry),
+            };
+            while let Some(entry) = next.filter(|entry| entry.mod_revision() >= revision) {
+                // The result keeps its values in memory, so large ones count more.
+                steps.take(1 + (entry.value().len() >> 10))?;
+                let change = self.history.change_of(entry);
+                changes.push(change);
+                next = change.old.as_ref();
+            }
+            Ok(Then::Enter)
+        })?;
+        changes.sort_by_cached_key(|change| self.history.position(&change.new));
+        Ok(changes)
     }
 
     /// The `prev_kv` of an event: its key one revision earlier.
-    pub fn before(&self, change: &Change) -> Option<Entry> {
-        let old = change.old.as_ref().filter(|_| change.new.version != 1)?;
-        self.back_to(old, change.new.mod_revision - 1, &mut Steps(usize::MAX))
+    pub fn before(&self, Change { new, old }: &Change) -> Option<Entry> {
+        let has_one = new.version() != 1 && new.mod_revision() > self.compacted;
+        let old = old.as_ref().filter(|_| has_one)?;
+        self.back_to(old, new.mod_revision() - 1, &mut Steps(usize::MAX))
             .ok()?
             .cloned()
     }
 
-    pub fn of_lease(&self, lease: i64) -> impl Iterator<Item = &Bytes> {
-        let all = self.leased.range((lease, Bytes::new())..);
-        all.take_while(move |(own, _)| *own == lease)
-            .map(|(_, key)| key)
+    pub fn of_lease(&self, lease: i64) -> impl Iterator<Item = &Entry> {
+        let fields = Fields {
+            lease,
+            ..Fields::default()
+        };
+        let all = self.leased.range(Leased(Entry::new(fields, 0))..);
+        all.map(|leased| &leased.0)
+            .take_while(move |entry| entry.lease() == lease)
     }
 
     /// All versions. Writing them in this order gives the same keys.
     pub fn versions(&self) -> impl Iterator<Item = &Entry> {
-        let replaced = self
-            .history
-            .values()
-            .filter_map(|change| change.old.as_ref());
-        let early = self
-            .latest
-            .values()
-            .chain(replaced)
-            .filter(|entry| entry.mod_revision < self.history_from);
-        early.chain(self.history.values().map(|change| &change.new))
+        let end = self.history.positions().end;
+        let latest = (self.latest.entries()).filter(|entry| !is_waste(entry, self.compacted));
+        let replacing = self.history.changes(self.waste.replaced.end..end);
+        let early = latest
+            .chain(replacing.filter_map(|change| change.old.as_ref()))
+            .filter(|entry| entry.mod_revision() < self.history_from);
+        let kept = self.history.changes(self.waste.kept_from..end);
+        early.chain(kept.map(|change| &change.new))
     }
 
     /// Writes the version that `make` derives from the live one, and returns that live one.
     pub fn write(
         &mut self,
         key: &[u8],
-        make: impl FnOnce(Option<&Entry>) -> KeyValue,
+        make: impl FnOnce(Option<&Entry>, u32) -> Entry,
     ) -> Option<Entry> {
-        let slot = self.latest.get_mut(key);
-        let old = slot.as_deref().cloned();
-        let live = old.clone().filter(|old| old.is_live());
-        let mut kv = make(live.as_ref());
-        // Copies keep no buffer of a request.
-        kv.key = old
-            .as_ref()
-            .map_or_else(|| Bytes::copy_from_slice(key), |old| old.key.clone());
-        kv.value = Bytes::copy_from_slice(&kv.value);
-        let last = self
-            .history
-            .get_max()
-            .map(|(place, _)| *place)
-            .filter(|place| place.0 == kv.mod_revision);
-        let new = Arc::new(Version {
-            kv,
-            step: last.map_or(0, |place| place.1 + 1),
-        });
-        match slot {
-            Some(slot) => *slot = Arc::clone(&new),
-            None => _ = self.latest.insert(new.key.clone(), Arc::clone(&new)),
+        let number = self.history.positions().end as u32;
+        let (old, new) =
+            (self.latest).write(key, |old| make(old.filter(|old| old.is_live()), number));
+        let old = old.filter(|old| !is_waste(old, self.compacted));
+        let live = old.clone().filter(Entry::is_live);
+        if let Some(old) = live.as_ref().filter(|old| old.lease() != 0) {
+            self.leased.remove(&Leased(old.clone()));
         }
-        if let Some(old) = live.as_ref().filter(|old| old.lease != 0) {
-            self.leased.remove(&(old.lease, old.key.clone()));
+        if new.lease() != 0 {
+            self.leased.insert(Leased(new.clone()));
         }
-        if new.lease != 0 {
-            self.leased.insert((new.lease, new.key.clone()));
-        }
-        self.live = self.live + usize::from(new.is_live()) - usize::from(live.is_some());
         self.bytes += new.counted_bytes();
-        self.revision = self.revision.max(new.mod_revision);
-        if new.mod_revision >= self.history_from {
-            self.history.insert(new.place(), Change { new, old });
+        self.revision = self.revision.max(new.mod_revision());
+        if new.mod_revision() >= self.history_from {
+            self.history.push(Change { new, old }, self.history_from);
         }
         live
     }
 
     /// Takes a version from a snapshot or from another store.
     pub fn adopt(&mut self, kv: &KeyValue) {
-        self.write(&kv.key, |_| kv.clone());
+        self.write(&kv.key, |_, number| Entry::new(kv.into(), number));
     }
 
     pub fn delete(&mut self, key: &[u8], mod_revision: i64) {
-        self.write(key, |_| KeyValue {
+        let tombstone = Fields {
+            key,
             mod_revision,
-            ..KeyValue::default()
-        });
+            ..Fields::default()
+        };
+        self.write(key, |_, number| Entry::new(tombstone, number));
     }
 
-    /// Frees all that no read and no watch from `revision` on needs.
+    /// Gives up all that no read and no watch from `revision` on needs. Its time does not depend on
+    /// how much that is.
     pub fn compact(&mut self, revision: i64) {
+        assert!((self.compacted..=self.revision).contains(&revision));
         (self.compacted, self.history_from) = (revision, self.history_from.max(revision));
-        while let Some(&(place, _)) = self
-            .history
-            .get_min()
-            .filter(|(place, _)| place.0 < revision)
-        {
-            let Change { new, old } = self.history.remove(&place).expect("it is the first");
-            self.bytes -= old.map_or(0, |old| old.counted_bytes());
-            if !new.is_live() && Arc::ptr_eq(&self.latest[&new.key], &new) {
-                self.latest.remove(&new.key);
+        let [kept_from, end] = [revision, revision + 1].map(|at| self.history.position_of(at));
+        let bytes = (self.history.replaced_bytes(end)).unwrap_or(self.waste.bytes);
+        self.bytes -= bytes - self.waste.bytes;
+        assert!(self.bytes >= 0 && bytes >= self.waste.bytes);
+        self.waste = Waste {
+            kept_from,
+            replaced: kept_from..end,
+            bytes,
+        };
+    }
+
+    /// The changes that the sweep has yet to visit.
+    pub fn unswept(&self) -> u64 {
+        let Range { start, end } = self.waste.replaced;
+        (self.waste.kept_from - self.history.positions().start) + (end - start)
+    }
+
+    /// Frees what Compact has given up, of at most `changes` changes.
+    pub fn sweep(&mut self, changes: u64) {
+        for _ in 0..changes.min(self.unswept()) {
+            if self.history.positions().start < self.waste.kept_from {
+                let Change { new, .. } = self.history.pop_first();
+                if !new.is_live() && self.latest.get(new.key()).is_some_and(|one| one.is(&new)) {
+                    self.latest.remove_tombstone(new.key());
+                }
+            } else if let Some(position) = self.waste.replaced.next() {
+                self.history.forget_old(position);
             }
         }
-        let mut step = 0;
-        while let Some(change) = self.history.get_mut(&(revision, step)) {
-            self.bytes -= change.old.take().map_or(0, |old| old.counted_bytes());
-            step += 1;
-        }
     }
+}
+
+/// Whether it is a tombstone that Compact has given up.
+fn is_waste(entry: &Entry, compacted: i64) -> bool {
+    !entry.is_live() && entry.mod_revision() < compacted
 }

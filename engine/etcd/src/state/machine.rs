@@ -1,6 +1,7 @@
 //! Connects the state to `quorate-engine`.
 
 use super::deadlines::Deadlines;
+use super::keys::Keys;
 use super::saved::{load, save};
 use super::store::{Command, Store};
 use super::txn::Outcome;
@@ -15,9 +16,15 @@ use quorate_engine::{Committed, Save, Snapshot, StateMachine, Status};
 use std::io;
 use std::sync::Arc;
 
+/// Calls and commands wait for one such slice of the sweep at most.
+const SWEEP_CHANGES: u64 = 256;
+
 messages! {
-    /// A request to the leader: about a lease, or a sign of life of a member.
-    Question { 1 lease: int64, 2 renews: bool, 3 member: uint64 }
+    /// A request to the leader: about a lease, or a sign of life of a member. With `renewals`, its
+    /// response is `Renewed`.
+    Question { 1 lease: int64, 2 renews: bool, 3 member: uint64, 4 renewals: many(int64) }
+    /// A leader of release 0.3.0 does not know `renewals`, and its response lacks this tag.
+    Renewed { 9 ttls: many(int64) }
 }
 
 #[derive(Default)]
@@ -26,6 +33,9 @@ pub struct State {
     pub watches: Watches,
     /// Only a leader has them.
     pub deadlines: Option<Deadlines>,
+    /// The keys have made room for those of a snapshot, and only their revisions are left. Nothing
+    /// may read them.
+    pub is_loading: bool,
 }
 
 /// The engine and the server share the state. The server holds its lock only for short steps.
@@ -40,6 +50,7 @@ impl Machine {
     pub fn replace(&self, store: Store) {
         let mut state = self.lock();
         let old = std::mem::replace(&mut state.store, store);
+        state.is_loading = false;
         state.watches.on_replaced(old.keys.revision);
         state.deadlines = state
             .deadlines
@@ -47,6 +58,25 @@ impl Machine {
             .map(|old| Deadlines::new(old.epoch, state.store.leases.values()));
         // Freeing the old store needs no lock.
         drop(state);
+    }
+
+    /// Frees the keys, so that those of a snapshot take their memory.
+    fn make_room(&self) {
+        let mut state = self.lock();
+        let keys = &mut state.store.keys;
+        let empty = Keys::at(keys.revision, keys.compacted, keys.history_from);
+        let _freed_without_the_lock = std::mem::replace(keys, empty);
+        state.is_loading = true;
+        drop(state);
+    }
+
+    /// Frees a slice of what Compact has given up. Returns whether more is left.
+    pub fn sweep(&self) -> bool {
+        let mut state = self.lock();
+        state.store.keys.sweep(SWEEP_CHANGES);
+        let has_more = state.store.keys.unswept() > 0;
+        MutexGuard::unlock_fair(state);
+        has_more
     }
 }
 
@@ -63,9 +93,14 @@ impl StateMachine for Machine {
             store,
             watches,
             deadlines,
+            ..
         } = &mut *self.lock();
-        let (known, outcome) = (store.keys.revision, store.apply(&command));
-        watches.on_changes(&store.keys, known);
+        let end = |store: &Store| store.keys.history().positions().end;
+        let (known, outcome) = (end(store), store.apply(&command));
+        let written = known..end(store);
+        // So the sweep keeps up with the writes, however little time its own task gets.
+        store.keys.sweep(written.end - written.start);
+        watches.on_changes(&store.keys, written);
         if let Some(deadlines) = deadlines {
             command
                 .leases()
@@ -80,6 +115,7 @@ impl StateMachine for Machine {
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
+        self.make_room();
         load(snapshot).map(|store| self.replace(store))
     }
 
@@ -103,17 +139,24 @@ impl StateMachine for Machine {
         let (state, id) = (&mut *self.lock(), question.lease);
         let deadlines = state.deadlines.as_mut().expect("this member leads");
         deadlines.hear(question.member);
-        let (ttl, granted_ttl) = match (state.store.leases.get(&id), question.renews) {
-            (Some(lease), true) if deadlines.left(id).is_some() => {
+        let mut renew = |id| match state.store.leases.get(&id) {
+            Some(lease) if deadlines.left(id).is_some() => {
                 deadlines.renew(lease);
-                (lease.ttl, 0)
+                lease.ttl
             }
-            (_, true) => (0, 0),
-            (Some(lease), false) => (
+            _ => 0,
+        };
+        if !question.renewals.is_empty() {
+            let ttls = question.renewals.into_iter().map(renew).collect();
+            return Renewed { ttls }.encode_to_vec();
+        }
+        let (ttl, granted_ttl) = match state.store.leases.get(&id) {
+            _ if question.renews => (renew(id), 0),
+            Some(lease) => (
                 deadlines.left(id).unwrap_or_default().as_secs() as i64,
                 lease.ttl,
             ),
-            (None, false) => (-1, 0),
+            None => (-1, 0),
         };
         LeaseResponse {
             id,

@@ -1,11 +1,11 @@
 //! Finds, filters and sorts the keys of a Range.
 
-use super::keys::{Entry, Keys, Steps};
+use super::entry::Entry;
+use super::keys::{Keys, Steps};
+use super::shown::Shown;
 use crate::api::error::Result;
 use crate::api::interval::Interval;
-use crate::api::messages::{KeyValue, RangeRequest, order, sort};
-use bytes::Bytes;
-use std::borrow::Cow;
+use crate::api::messages::{RangeRequest, order, sort};
 
 #[derive(Debug, Default, PartialEq)]
 pub struct Found {
@@ -15,72 +15,74 @@ pub struct Found {
     pub more: bool,
 }
 
-/// The fields of a key that a response has.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub enum Shown {
-    #[default]
-    All,
-    NoValue,
-    NoValueOrLease,
+/// Whether its order is not that of the store.
+pub fn is_sorted(range: &RangeRequest) -> bool {
+    range.sort_target != sort::KEY || range.sort_order == order::DESCEND
 }
 
-impl Shown {
-    pub fn of(self, entry: &Entry) -> Cow<'_, KeyValue> {
-        let lease = match self {
-            Self::All => return Cow::Borrowed(&entry.kv),
-            Self::NoValue => entry.lease,
-            Self::NoValueOrLease => 0,
-        };
-        Cow::Owned(KeyValue {
-            key: entry.key.clone(),
-            value: Bytes::new(),
-            lease,
-            ..entry.kv
-        })
+pub fn limit_of(range: &RangeRequest) -> usize {
+    usize::try_from(range.limit)
+        .ok()
+        .filter(|limit| *limit > 0)
+        .unwrap_or(usize::MAX)
+}
+
+/// [`find`] collects no more entries.
+pub fn entries_max(keys: &Keys, range: &RangeRequest) -> usize {
+    let interval = Interval(&range.key, &range.range_end);
+    let now = (keys.count(interval, keys.revision, &mut Steps(usize::MAX))).expect("no limit");
+    let later = match range.revision {
+        ..=0 => 0..0,
+        revision => keys.positions_from(revision + 1),
+    };
+    let all = now + (later.end - later.start) as usize;
+    match () {
+        () if range.count_only => 0,
+        () if is_sorted(range) => all,
+        () => all.min(limit_of(range).saturating_add(1)),
     }
 }
 
 pub fn find(keys: &Keys, range: &RangeRequest, steps: &mut Steps) -> Result<Found> {
-    let limit = usize::try_from(range.limit)
-        .ok()
-        .filter(|limit| *limit > 0)
-        .unwrap_or(usize::MAX);
-    let is_sorted = range.sort_target != sort::KEY || range.sort_order == order::DESCEND;
+    let (limit, is_sorted) = (limit_of(range), is_sorted(range));
     let within = |revision, min, max| revision >= min && (max == 0 || revision <= max);
-    let (mut entries, mut count) = (Vec::new(), 0);
     let (interval, revision) = (
         Interval(&range.key, &range.range_end),
         keys.readable(range.revision)?,
     );
-    keys.scan(interval, revision, steps, |entry| {
-        count += 1;
-        if !range.count_only
-            && (is_sorted || entries.len() <= limit)
-            && within(
-                entry.mod_revision,
+    let (mut entries, mut count, mut has_all) = (Vec::new(), 0, !range.count_only);
+    if has_all {
+        keys.scan(interval, revision, steps, |entry| {
+            count += 1;
+            if within(
+                entry.mod_revision(),
                 range.min_mod_revision,
                 range.max_mod_revision,
-            )
-            && within(
-                entry.create_revision,
+            ) && within(
+                entry.create_revision(),
                 range.min_create_revision,
                 range.max_create_revision,
-            )
-        {
-            entries.push(entry.clone());
-        }
-    })?;
+            ) {
+                entries.push(entry.clone());
+            }
+            has_all = is_sorted || entries.len() <= limit;
+            has_all
+        })?;
+    }
+    if !has_all {
+        count = keys.count(interval, revision, steps)?;
+    }
     if range.sort_target == sort::VALUE {
-        steps.take(entries.iter().map(|entry| entry.value.len() >> 14).sum())?;
+        steps.take(entries.iter().map(|entry| entry.value().len() >> 14).sum())?;
     }
     if is_sorted {
         entries.sort_by(|one, other| {
             let ascending = match range.sort_target {
-                sort::VERSION => one.version.cmp(&other.version),
-                sort::CREATE => one.create_revision.cmp(&other.create_revision),
-                sort::MOD => one.mod_revision.cmp(&other.mod_revision),
-                sort::VALUE => one.value.cmp(&other.value),
-                _ => one.key.cmp(&other.key),
+                sort::VERSION => one.version().cmp(&other.version()),
+                sort::CREATE => one.create_revision().cmp(&other.create_revision()),
+                sort::MOD => one.mod_revision().cmp(&other.mod_revision()),
+                sort::VALUE => one.value().cmp(other.value()),
+                _ => one.key().cmp(other.key()),
             };
             if range.sort_order == order::DESCEND {
                 ascending.reverse()
@@ -100,7 +102,7 @@ pub fn find(keys: &Keys, range: &RangeRequest, steps: &mut Steps) -> Result<Foun
     Ok(Found {
         entries,
         shown,
-        count,
+        count: count as i64,
         more,
     })
 }

@@ -3,6 +3,7 @@
 //! A head comes first, then the leases, then the versions. Each is protobuf behind a length of four
 //! bytes, big-endian. An empty message ends each list.
 
+use super::entry::Entry;
 use super::keys::Keys;
 use super::store::{Cluster, Lease, Store};
 use crate::api::messages::{Empty, KeyValue};
@@ -35,8 +36,17 @@ pub fn save(store: &Store, out: &mut dyn Write) -> io::Result<()> {
         .values()
         .try_for_each(|lease| write(lease, out))?;
     write(&Empty {}, out)?;
-    keys.versions()
-        .try_for_each(|entry| write(&entry.kv, out))?;
+    let (mut message, mut bytes) = (Vec::new(), 0);
+    for entry in keys.versions() {
+        let fields = entry.fields();
+        message.clear();
+        message.extend((fields.encoded_len() as u32).to_be_bytes());
+        fields.encode(&mut message);
+        out.write_all(&message)?;
+        bytes += entry.counted_bytes();
+    }
+    // Not equal: Compact keeps a version that its own revision has replaced, and does not count it.
+    assert!(keys.bytes <= bytes, "the quota counts only saved versions");
     write(&Empty {}, out)
 }
 
@@ -50,7 +60,7 @@ pub fn load(input: &mut dyn Read) -> io::Result<Store> {
     check((1..1 << 62).contains(&revision) && (-1..=revision).contains(&compacted))?;
     check((compacted..=compacted + 1).contains(&history_from))?;
     let mut store = Store {
-        keys: Keys::at(revision, compacted, history_from),
+        keys: Keys::at(revision, -1, history_from),
         cluster: cluster.unwrap_or_default(),
         ..Store::default()
     };
@@ -64,6 +74,7 @@ pub fn load(input: &mut dyn Read) -> io::Result<Store> {
         store.keys.adopt(&kv);
     }
     store.keys.compact(compacted);
+    check(store.keys.bytes <= store.keys.versions().map(Entry::counted_bytes).sum::<i64>())?;
     Ok(store)
 }
 

@@ -1,6 +1,7 @@
 //! The replicated state, and the commands of the log. No command makes it fail.
 
-use super::keys::{ITEM_BYTES, Keys};
+use super::entry::ITEM_BYTES;
+use super::keys::Keys;
 use super::txn::{Effect, Outcome, Plan};
 use crate::api::error::{Error, Result};
 use crate::api::messages::{
@@ -82,7 +83,7 @@ impl Store {
 
     pub fn apply(&mut self, command: &Command) -> Result<Outcome> {
         if let Some(op) = command.op() {
-            let mut plan = Plan::of(op, &self.keys, &|id| self.leases.contains_key(&id))?;
+            let mut plan = self.plan(op)?;
             self.check_room(plan.growth, command.quota)?;
             return Ok(plan.run(op, &mut self.keys));
         } else if let Some(Revision { revision }) = command.compact {
@@ -112,6 +113,20 @@ impl Store {
             revision: self.keys.revision,
             effect: Effect::None,
         })
+    }
+
+    /// The limit of a plan follows the size of the swept store. Only a plan of millions of steps
+    /// needs it exactly, and that one finishes the sweep.
+    fn plan(&mut self, op: Op<'_>) -> Result<Plan> {
+        loop {
+            let has_lease = |id| self.leases.contains_key(&id);
+            match Plan::of(op, &self.keys, self.keys.sure_steps(), &has_lease) {
+                Err(error) if error == Error::TOO_MANY_OPS && self.keys.unswept() > 0 => {
+                    self.keys.sweep(u64::MAX);
+                }
+                plan => return plan,
+            }
+        }
     }
 
     pub fn grant(&mut self, id: i64, ttl: i64) -> Result<()> {
@@ -151,7 +166,9 @@ impl Store {
         self.leases.remove(&id).ok_or(Error::NO_LEASE)?;
         let keys: Vec<_> = self.keys.of_lease(id).cloned().collect();
         let revision = self.keys.revision + 1;
-        keys.iter().for_each(|key| self.keys.delete(key, revision));
+        for entry in keys {
+            self.keys.delete(entry.key(), revision);
+        }
         Ok(())
     }
 

@@ -1,13 +1,12 @@
 //! Carries an operation out. A plan first decides all compares and finds all errors, so that a
 //! failed Txn writes nothing.
 
-use super::keys::{Entry, ITEM_BYTES, Keys, Steps};
-use super::range::{Found, find};
+use super::entry::{Entry, Fields, ITEM_BYTES};
+use super::keys::{Keys, Steps};
+use super::range::{Found, entries_max, find};
 use crate::api::error::{Error, Result};
 use crate::api::interval::Interval;
-use crate::api::messages::{
-    Compare, KeyValue, Op, RangeRequest, RequestOp, TxnRequest, result, target,
-};
+use crate::api::messages::{Compare, Op, RangeRequest, RequestOp, TxnRequest, result, target};
 use std::collections::VecDeque;
 
 /// Longer reads leave the state's lock, and go on in a view.
@@ -51,7 +50,7 @@ fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = Op<'_>> {
     ops.iter().filter_map(RequestOp::op)
 }
 
-fn holds(compare: &Compare, kv: &KeyValue) -> bool {
+fn holds(compare: &Compare, kv: Fields<'_>) -> bool {
     let against = |own: i64, operand: Option<i64>| own.cmp(&operand.unwrap_or(0));
     let order = match compare.target {
         target::VERSION => against(kv.version, compare.version),
@@ -59,7 +58,7 @@ fn holds(compare: &Compare, kv: &KeyValue) -> bool {
         target::MOD => against(kv.mod_revision, compare.mod_revision),
         target::LEASE => against(kv.lease, compare.lease),
         target::VALUE if kv.version == 0 => return false,
-        target::VALUE => kv.value[..].cmp(compare.value.as_deref().unwrap_or_default()),
+        target::VALUE => kv.value.cmp(compare.value.as_deref().unwrap_or_default()),
         _ => std::cmp::Ordering::Equal,
     };
     match compare.result {
@@ -72,10 +71,15 @@ fn holds(compare: &Compare, kv: &KeyValue) -> bool {
 }
 
 impl Plan {
-    pub fn of(op: Op<'_>, keys: &Keys, has_lease: &impl Fn(i64) -> bool) -> Result<Self> {
+    pub fn of(
+        op: Op<'_>,
+        keys: &Keys,
+        steps: Steps,
+        has_lease: &impl Fn(i64) -> bool,
+    ) -> Result<Self> {
         let mut plan = Self {
             branches: VecDeque::new(),
-            steps: keys.steps_max(),
+            steps,
             revision: keys.revision + 1,
             puts: 0,
             growth: 0,
@@ -109,9 +113,8 @@ impl Plan {
             Op::Delete(delete) => {
                 // It may also pass each key that this Txn has put.
                 self.steps.take(self.puts)?;
-                keys.scan(
+                keys.scan_now(
                     Interval(&delete.key, &delete.range_end),
-                    keys.revision,
                     &mut self.steps,
                     |_| (),
                 )
@@ -120,10 +123,10 @@ impl Plan {
                 let mut succeeded = true;
                 for compare in &txn.compare {
                     let (interval, mut all) = (Interval(&compare.key, &compare.range_end), None);
-                    keys.scan(interval, keys.revision, &mut self.steps, |entry| {
-                        all = Some(all != Some(false) && holds(compare, entry));
+                    keys.scan_now(interval, &mut self.steps, |entry| {
+                        all = Some(all != Some(false) && holds(compare, entry.fields()));
                     })?;
-                    succeeded &= all.unwrap_or_else(|| holds(compare, &KeyValue::default()));
+                    succeeded &= all.unwrap_or_else(|| holds(compare, Fields::default()));
                 }
                 self.branches.push_back(succeeded);
                 branch(txn, succeeded).try_for_each(|op| self.add(op, keys, has_lease))
@@ -138,29 +141,32 @@ impl Plan {
                 Effect::Range,
             ),
             Op::Put(put) => {
-                let old = keys.write(&put.key, |old| KeyValue {
-                    create_revision: old.map_or(self.revision, |old| old.create_revision),
-                    mod_revision: self.revision,
-                    version: old.map_or(1, |old| old.version + 1),
-                    value: old
-                        .filter(|_| put.ignore_value)
-                        .map_or(&put.value, |old| &old.value)
-                        .clone(),
-                    lease: old
-                        .filter(|_| put.ignore_lease)
-                        .map_or(put.lease, |old| old.lease),
-                    ..KeyValue::default()
+                let old = keys.write(&put.key, |old, number| {
+                    let old = old.map(Entry::fields);
+                    let fields = Fields {
+                        key: &put.key,
+                        create_revision: old.map_or(self.revision, |old| old.create_revision),
+                        mod_revision: self.revision,
+                        version: old.map_or(1, |old| old.version + 1),
+                        value: old
+                            .filter(|_| put.ignore_value)
+                            .map_or(&put.value, |old| old.value),
+                        lease: old
+                            .filter(|_| put.ignore_lease)
+                            .map_or(put.lease, |old| old.lease),
+                    };
+                    Entry::new(fields, number)
                 });
                 Effect::Put(old.filter(|_| put.prev_kv))
             }
             Op::Delete(delete) => {
                 let (interval, mut old) = (Interval(&delete.key, &delete.range_end), Vec::new());
-                keys.scan(interval, keys.revision, &mut Steps(usize::MAX), |entry| {
+                keys.scan_now(interval, &mut Steps(usize::MAX), |entry| {
                     old.push(entry.clone())
                 })
                 .expect("no limit");
                 old.iter()
-                    .for_each(|entry| keys.delete(&entry.key, self.revision));
+                    .for_each(|entry| keys.delete(entry.key(), self.revision));
                 Effect::Delete(
                     old.len() as i64,
                     if delete.prev_kv { old } else { Vec::new() },
@@ -185,7 +191,7 @@ impl Plan {
 
 /// Carries out an operation that writes nothing.
 pub fn read(op: Op<'_>, keys: &mut Keys) -> Result<Outcome> {
-    Ok(Plan::of(op, keys, &|_| false)?.run(op, keys))
+    Ok(Plan::of(op, keys, keys.steps_max(), &|_| false)?.run(op, keys))
 }
 
 impl Outcome {
@@ -198,7 +204,9 @@ impl Outcome {
     pub fn keys(&self) -> usize {
         match &self.effect {
             Effect::Range(Found { entries, .. }) | Effect::Delete(_, entries) => entries.len(),
-            Effect::Deferred(deferred) => deferred.0.known().max(QUICK_STEPS + 1),
+            Effect::Deferred(deferred) => {
+                entries_max(&deferred.0, &deferred.1).max(QUICK_STEPS + 1)
+            }
             Effect::Txn(_, all) => all.iter().map(|one| 1 + one.keys()).sum(),
             Effect::Put(_) | Effect::None => 1,
         }

@@ -3,13 +3,16 @@
 //! A watch that keeps up gets each change into a short queue. Any other one is *behind*: it has
 //! only a revision, and reads the history when its client is ready. So it costs a write nothing.
 
-use super::keys::{Change, Keys, Version};
-use crate::api::interval::Interval;
+use super::catch_up::{Behind, Span, Watch};
+use super::history::Change;
+use super::keys::Keys;
 use crate::api::messages::{WatchCreate, filter};
+use crate::hits::Limit;
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use foldhash::HashMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
-use std::ops::RangeInclusive;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -17,43 +20,16 @@ use tokio::sync::Notify;
 const QUEUED_MAX: (i64, i64) = (4 << 20, 256 << 20);
 /// The bytes of the watches themselves, for a stream and for all.
 const WATCHES_MAX: (usize, usize) = (64 << 20, 256 << 20);
-/// A watch that is behind takes this much of the history at a time, and the rest of that revision.
-const SPAN_BYTES: i64 = 512 << 10;
+/// A watch that is behind by no more changes reads them under the lock, and then keeps up.
+const LAST_CHANGES: u64 = 256;
 const PREFIX_BYTES_MAX: usize = 256;
 
-/// The request of a client, with the id that it got.
-pub struct Watch(pub WatchCreate);
+fn prefix_of(watch: &Watch) -> &[u8] {
+    &watch.0.key[..watch.interval().prefix().len().min(PREFIX_BYTES_MAX)]
+}
 
-impl Watch {
-    fn interval(&self) -> Interval<'_> {
-        Interval(&self.0.key, &self.0.range_end)
-    }
-
-    fn prefix(&self) -> &[u8] {
-        &self.0.key[..self.interval().prefix().len().min(PREFIX_BYTES_MAX)]
-    }
-
-    fn bytes(&self) -> usize {
-        self.0.key.len() + self.0.range_end.len() + 640
-    }
-
-    pub fn wants(&self, new: &Version) -> bool {
-        let unwanted = if new.is_live() {
-            filter::NOPUT
-        } else {
-            filter::NODELETE
-        };
-        self.interval().has(&new.key)
-            && !self.0.filters.contains(&unwanted)
-            && new.mod_revision >= self.0.start_revision
-    }
-
-    pub fn show(&self, change: &Change, keys: &Keys) -> Change {
-        Change {
-            new: change.new.clone(),
-            old: self.0.prev_kv.then(|| keys.before(change)).flatten(),
-        }
-    }
+fn bytes_of(watch: &Watch) -> usize {
+    watch.0.key.len() + watch.0.range_end.len() + 640
 }
 
 /// The number of a stream, and the id of a watch in it.
@@ -65,7 +41,7 @@ struct Index(BTreeMap<usize, HashMap<Box<[u8]>, BTreeSet<Name>>>);
 
 impl Index {
     fn set(&mut self, stream: u64, watch: &Watch, is_listed: bool) {
-        let (prefix, name) = (watch.prefix(), (stream, watch.0.watch_id));
+        let (prefix, name) = (prefix_of(watch), (stream, watch.0.watch_id));
         let of_length = self.0.entry(prefix.len()).or_default();
         let names = of_length.entry(prefix.into()).or_default();
         match is_listed {
@@ -96,8 +72,9 @@ struct Stream {
     next_id: i64,
     queues: BTreeMap<i64, Vec<Change>>,
     queued_bytes: i64,
-    /// Each with the next revision that it needs.
-    behind: VecDeque<(i64, i64)>,
+    behind: BTreeMap<i64, Behind>,
+    /// The watch that has read the history last. They take turns.
+    last_turn: i64,
     /// Those that had events since the last notification of progress.
     active: BTreeSet<i64>,
     wake: Arc<Notify>,
@@ -107,8 +84,8 @@ struct Stream {
 #[derive(Default)]
 pub struct Due {
     pub queued: Vec<(Arc<Watch>, Vec<Change>)>,
-    /// One watch that is behind must read these revisions.
-    pub span: Option<(Arc<Watch>, Keys, RangeInclusive<i64>)>,
+    /// One watch that is behind must read the history, and then [`Watches::advance`].
+    pub span: Option<Span>,
     /// Or it has ended, because the history begins at this revision.
     pub compacted: Option<(i64, i64)>,
     /// These ids then have all events up to `revision`. -1 stands for the whole stream.
@@ -185,6 +162,7 @@ impl Watches {
         } else if !watch.interval().has(&watch.0.key) {
             return Err("mvcc: watcher range is empty");
         } else if stream.watch_bytes > WATCHES_MAX.0 || self.watch_bytes > WATCHES_MAX.1 {
+            Limit::Watches.hit(None);
             return Err("etcdserver: too many requests");
         } else if watch.0.watch_id == 0 {
             watch.0.watch_id = (stream.next_id..)
@@ -196,24 +174,19 @@ impl Watches {
         }
         let id = watch.0.watch_id;
         if (1..=keys.revision).contains(&start) {
-            stream.behind.push_back((id, start));
+            stream.behind.insert(id, Behind::from(start));
             stream.wake.notify_one();
         } else {
             self.index.set(number, &watch, true);
         }
-        stream.watch_bytes += watch.bytes();
-        self.watch_bytes += watch.bytes();
+        stream.watch_bytes += bytes_of(&watch);
+        self.watch_bytes += bytes_of(&watch);
         stream.watches.insert(id, Arc::new(watch));
         Ok(id)
     }
 
     /// Returns whether the watch existed.
     pub fn cancel(&mut self, number: u64, id: i64) -> bool {
-        self.streams
-            .get_mut(&number)
-            .expect(OPEN)
-            .behind
-            .retain(|(other, _)| *other != id);
         self.remove(number, id).is_some()
     }
 
@@ -223,24 +196,26 @@ impl Watches {
         self.index.set(number, &watch, false);
         stream.queues.remove(&id);
         stream.active.remove(&id);
-        stream.watch_bytes -= watch.bytes();
-        self.watch_bytes -= watch.bytes();
+        stream.behind.remove(&id);
+        stream.watch_bytes -= bytes_of(&watch);
+        self.watch_bytes -= bytes_of(&watch);
         Some(())
     }
 
-    /// Queues the changes after the revision `known`.
-    pub fn on_changes(&mut self, keys: &Keys, known: i64) {
+    /// Queues the changes at these positions of the history.
+    pub fn on_changes(&mut self, keys: &Keys, positions: Range<u64>) {
         if self.index.0.is_empty() {
             return;
         }
-        for change in keys.changes(known + 1..=keys.revision) {
+        for change in keys.history().changes(positions) {
             let mut full = Vec::new();
-            for (number, id) in self.index.near(&change.new.key) {
+            for (number, id) in self.index.near(change.new.key()) {
                 let stream = self.streams.get_mut(&number).expect(OPEN);
                 let watch = &stream.watches[&id];
                 if !watch.wants(&change.new) {
                     continue;
                 } else if stream.queued_bytes > QUEUED_MAX.0 || self.queued_bytes > QUEUED_MAX.1 {
+                    Limit::WatchQueue.hit(None);
                     full.push((number, id));
                     continue;
                 }
@@ -251,7 +226,7 @@ impl Watches {
                 stream.wake.notify_one();
             }
             full.into_iter()
-                .for_each(|name| self.leave_behind(name, change.new.mod_revision));
+                .for_each(|name| self.leave_behind(name, change.new.mod_revision()));
         }
     }
 
@@ -274,13 +249,13 @@ impl Watches {
             .queues
             .entry(id)
             .or_default()
-            .retain(|change| change.new.mod_revision < from);
-        stream
-            .behind
-            .push_back((id, from.max(watch.0.start_revision)));
+            .retain(|change| change.new.mod_revision() < from);
+        let next = from.max(watch.0.start_revision);
+        stream.behind.insert(id, Behind::from(next));
         stream.wake.notify_one();
     }
 
+    /// The keys must not be loading.
     pub fn take_due(&mut self, number: u64, keys: &Keys, progress: Progress) -> Due {
         let stream = self.streams.get_mut(&number).expect(OPEN);
         let mut due = Due {
@@ -295,27 +270,34 @@ impl Watches {
                 .map(|(id, queue)| (stream.watches[&id].clone(), queue)),
         );
         due.progress = stream.progress(progress, keys.revision);
-        let Some((id, from)) = stream.behind.pop_front() else {
+        let later = (Bound::Excluded(stream.last_turn), Bound::Unbounded);
+        let next = stream.behind.range(later).next();
+        let Some((&id, &behind)) = next.or(stream.behind.first_key_value()) else {
             return due;
         };
+        stream.last_turn = id;
         stream.wake.notify_one();
-        if from < keys.history_from {
+        if behind.next < keys.history_from {
             self.remove(number, id);
             due.compacted = Some((id, keys.history_from));
             return due;
         }
-        let mut bytes = 0;
-        let last = keys.changes(from..=keys.revision).find(|change| {
-            bytes += change.bytes();
-            bytes > SPAN_BYTES
-        });
-        let last = last.map_or(keys.revision, |change| change.new.mod_revision);
-        match last < keys.revision {
-            true => stream.behind.push_back((id, last + 1)),
-            false => self.index.set(number, &stream.watches[&id], true),
+        let (watch, left) = (&stream.watches[&id], keys.positions_from(behind.next));
+        if left.end - left.start > LAST_CHANGES {
+            due.span = Some(Span::new(Arc::clone(watch), keys.clone(), behind));
+            return due;
         }
-        due.span = Some((stream.watches[&id].clone(), keys.clone(), from..=last));
+        let changes = watch.select(keys.history().changes(left), keys);
+        due.queued.push((Arc::clone(watch), changes));
+        stream.behind.remove(&id);
+        self.index.set(number, watch, true);
         due
+    }
+
+    /// A watch has read its span.
+    pub fn advance(&mut self, number: u64, id: i64, behind: Behind) {
+        let stream = self.streams.get_mut(&number).expect(OPEN);
+        *stream.behind.get_mut(&id).expect("it is behind") = behind;
     }
 }
 
@@ -334,7 +316,7 @@ impl Stream {
             ),
             Progress::Periodic => {
                 let mut busy = take(&mut self.active);
-                busy.extend(self.behind.iter().map(|(id, _)| id));
+                busy.extend(self.behind.keys());
                 begun
                     .filter(|watch| watch.progress_notify && !busy.contains(&watch.watch_id))
                     .map(|watch| watch.watch_id)

@@ -134,7 +134,9 @@ impl Stream {
         let mut framed = Reply::of(Format::Grpc, request)
             .framed(true)
             .expect("a request is below 2 GiB");
-        let _ = self.requests.send_data(framed.next_chunk().into(), is_last);
+        let _ = self
+            .requests
+            .send_data(framed.next_chunk(usize::MAX).into(), is_last);
     }
 
     pub async fn next<R: Message>(&mut self) -> Result<Option<R>> {

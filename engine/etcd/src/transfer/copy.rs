@@ -75,7 +75,7 @@ async fn read_keys(source: &Client) -> Result<Keys> {
     );
     loop {
         page.kvs.iter().for_each(|kv| keys.adopt(kv));
-        progress.show(format_args!("copied {} of {total} keys", keys.live));
+        progress.show(format_args!("copied {} of {total} keys", keys.live()));
         let Some(last) = page.kvs.last().filter(|_| page.more) else {
             return Ok(keys);
         };
@@ -115,6 +115,7 @@ async fn follow(source: &Client, keys: &mut Keys, progress: &mut Progress) -> Re
             .flat_map(|event| &event.kv)
             .for_each(|kv| keys.adopt(kv));
         keys.compact(keys.revision);
+        keys.sweep(u64::MAX);
         progress.show(format_args!(
             "following the changes, at revision {}. Stop the writers to finish",
             keys.revision
@@ -128,7 +129,7 @@ async fn read_leases(source: &Client, store: &mut Store) -> Result<()> {
     let used: BTreeSet<i64> = store
         .keys
         .all()
-        .map(|entry| entry.lease)
+        .map(|entry| entry.lease())
         .filter(|id| *id != 0)
         .collect();
     let (all, mut progress) = (

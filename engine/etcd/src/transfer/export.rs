@@ -6,7 +6,7 @@ use super::leases::Leases;
 use super::progress::Progress;
 use crate::api::error::Result;
 use crate::api::messages::{Done, Op, PutRequest, RangeRequest, RangeResponse, TxnRequest};
-use crate::state::keys::Entry;
+use crate::state::entry::Entry;
 use crate::state::store::Store;
 use std::collections::BTreeSet;
 
@@ -49,26 +49,26 @@ pub async fn export(
 /// lease keep that order, and two leases never share a revision.
 async fn write(store: &Store, target: &Client, leases: &Leases<'_>) -> Result<()> {
     let mut entries: Vec<&Entry> = store.keys.all().collect();
-    entries.sort_by_key(|entry| (entry.lease != 0, entry.create_revision));
+    entries.sort_by_key(|entry| (entry.lease() != 0, entry.create_revision()));
     let (mut rest, mut progress) = (&entries[..], Progress::default());
     let mut ungranted: BTreeSet<i64> = store.leases.keys().copied().collect();
     while let Some(first) = rest.first() {
-        if ungranted.remove(&first.lease) {
-            leases.grant(&store.leases[&first.lease]).await?;
+        if ungranted.remove(&first.lease()) {
+            leases.grant(&store.leases[&first.lease()]).await?;
         }
         let mut bytes = 0;
         let fitting = rest.iter().take(TXN_OPS).take_while(|entry| {
             bytes += entry.bytes();
-            bytes <= TXN_BYTES && entry.lease == first.lease
+            bytes <= TXN_BYTES && entry.lease() == first.lease()
         });
         let part = rest
             .split_off(..fitting.count().max(1))
             .expect("they were counted");
         let put = |entry: &&Entry| {
             Op::Put(&PutRequest {
-                key: entry.key.clone(),
-                value: entry.value.clone(),
-                lease: entry.lease,
+                key: entry.kv().key,
+                value: entry.kv().value,
+                lease: entry.lease(),
                 ..PutRequest::default()
             })
             .into()

@@ -1,10 +1,12 @@
 //! Three members, with and without a leader.
 
+use crate::common::frames::{Frames, SETTINGS};
 use crate::common::members::Members;
 use crate::common::script::Session;
-use crate::common::{assert_has, block_on, until};
+use crate::common::{assert_has, block_on, output, pause, until};
 use quorate_etcd::transfer::client::Client;
-use std::time::Instant;
+use rustix::process::Signal;
+use std::time::{Duration, Instant};
 
 #[test]
 fn r30_r54_r58_r59_each_member_serves_all_calls() {
@@ -103,6 +105,64 @@ fn r56_r57_r59_a_member_without_a_quorum_serves_only_its_own_copy() {
     }
     members.start(1);
     plain.run("until put {key: b} \n next => {events: [b]}");
+}
+
+fn needing_a_leader(members: &Members, member: u16) -> Session {
+    let mut session = members.session(member);
+    (session.client.metadata).insert("hasleader", "true".parse().unwrap());
+    session
+}
+
+#[test]
+fn a_watch_that_needs_a_leader_outlasts_an_election_and_a_pause_of_its_member() {
+    let mut members = Members::new(3, "").started();
+    let [leader, follower, other] = members.roles();
+    let [mut early, mut late] = [0; 2].map(|_| needing_a_leader(&members, follower));
+    early.run("watch {key: a}");
+    // No election can end before the other voter runs again.
+    members.running[&other].signal(Signal::STOP);
+    members.kill(leader);
+    late.run("until status {} => {leader: ~} \n watch {key: a} => {created: true}");
+    members.running[&follower].signal(Signal::STOP);
+    pause(3500);
+    for member in [other, follower] {
+        members.running[&member].signal(Signal::CONT);
+    }
+    early.run("until puts a \n next => {events: [a]}");
+    late.run("next => {events: [a]}");
+}
+
+#[test]
+fn a_leader_that_is_cut_off_ends_the_watches_that_need_one() {
+    // It does not resign, so it knows only that no majority fetches.
+    let flags = "--quorate controller.quorum.progress.timeout.ms=600000";
+    let members = Members::new(3, flags).relayed().started();
+    let leader = members.roles()[0];
+    let mut session = needing_a_leader(&members, leader);
+    session.run("watch {key: a}");
+    members.cut_off(leader);
+    session.run("next => 14 no leader");
+}
+
+#[test]
+fn a_starting_member_does_not_greet_clients_that_wait_for_it() {
+    let mut members = Members::new(3, "");
+    members.start(0);
+    let mut waiting = until("its port", || Frames::connect(members.port(0)).ok());
+    let patience = |seconds| Some(Duration::from_secs(seconds));
+    waiting.0.set_read_timeout(patience(1)).unwrap();
+    assert!(waiting.next().is_err());
+    let probe = format!(
+        "-sf -m 60 --noproxy * --http2-prior-knowledge {}/livez",
+        members.url(0)
+    );
+    assert_eq!(
+        output(&mut members.command("curl", &probe)).unwrap(),
+        "ok\n"
+    );
+    members.start(1);
+    waiting.0.set_read_timeout(patience(90)).unwrap();
+    assert_eq!(waiting.next().unwrap().0, SETTINGS);
 }
 
 #[test]

@@ -197,7 +197,7 @@ fn a_txn_that_reads_too_much_is_refused_before_it_writes() {
             .unwrap();
     }
     let txn = |reads| {
-        let reads = ", {get: {key: '!', end: '~~', limit: 1}}".repeat(reads);
+        let reads = ", {get: {key: '!', end: '~~', limit: 1, sort_order: 2}}".repeat(reads);
         format!("txn {{success: [{{put: {{key: written}}}}{reads}]}}")
     };
     assert_eq!(session.call(&txn(120)).unwrap_err().code, 8);

@@ -16,8 +16,11 @@ macro_rules! scripts {
 }
 
 mod cluster;
+mod growth;
+mod grpc;
 mod keys;
 mod leases;
+mod model;
 mod moving;
 mod starts;
 mod state;

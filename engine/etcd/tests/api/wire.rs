@@ -4,6 +4,8 @@ use crate::common::members::Members;
 use crate::common::{assert_has, block_on};
 use quorate_etcd::api::error::Error;
 use quorate_etcd::api::messages::*;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 
 #[test]
 fn r07_a_large_request_is_refused() {
@@ -134,7 +136,8 @@ fn a_request_in_gzip_has_the_same_limit() {
             ..PutRequest::default()
         };
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        std::io::Write::write_all(&mut gzip, &prost::Message::encode_to_vec(&put)).unwrap();
+        gzip.write_all(&prost::Message::encode_to_vec(&put))
+            .unwrap();
         let gzip = gzip.finish().unwrap();
         let frame = [&[1][..], &(gzip.len() as u32).to_be_bytes(), &gzip].concat();
         let mut call = block_on(session.client.open("KV/Put")).unwrap();
@@ -144,4 +147,28 @@ fn a_request_in_gzip_has_the_same_limit() {
             code
         );
     }
+}
+
+/// etcd3gw and lua-resty-etcd take each chunk of HTTP as one message.
+#[test]
+fn a_large_revision_is_one_chunk_of_a_json_watch() {
+    let members = Members::new(1, "").started();
+    let mut session = members.session(0);
+    session.fill(30, 100_000);
+    let mut socket = TcpStream::connect(("127.0.0.1", members.port(0))).unwrap();
+    let body = r#"{"create_request":{"key":"AA==","range_end":"AA==","prev_kv":true}}"#;
+    let length = body.len();
+    let head = format!("POST /v3/watch HTTP/1.1\r\nhost: a\r\ncontent-length: {length}\r\n\r\n");
+    socket.write_all((head + body).as_bytes()).unwrap();
+    let mut lines = BufReader::new(socket).lines().map(Result::unwrap);
+    lines.find(String::is_empty);
+    let mut events = || {
+        let [length, text, _] = [(); 3].map(|()| lines.next().unwrap());
+        assert_eq!(usize::from_str_radix(&length, 16), Ok(text.len() + 1));
+        let message: serde_json::Value = serde_json::from_str(&text).unwrap();
+        message["result"]["events"].as_array().map_or(0, Vec::len)
+    };
+    assert_eq!(events(), 0);
+    session.run("del {key: a, end: z} \n puts a");
+    assert_eq!((events(), events()), (30, 1));
 }

@@ -1,6 +1,7 @@
 //! Members as processes, and clients for them.
 #![allow(dead_code)] // each test program uses a part
 
+pub mod frames;
 pub mod members;
 pub mod random;
 pub mod script;

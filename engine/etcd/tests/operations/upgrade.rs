@@ -1,8 +1,11 @@
 //! This release beside 0.3.0, which `build-releases` builds from the repository.
 
 use crate::common::members::Members;
+use crate::common::random::Random;
+use crate::common::script::Session;
 use crate::common::{PROGRAM, output, until};
-use quorate_etcd::api::messages::{Empty, SnapshotResponse};
+use quorate_etcd::api::messages::{Done, Empty, HashResponse, SnapshotResponse};
+use quorate_etcd::state::store::Command as Change;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -70,6 +73,86 @@ fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
             ));
         }
     }
+}
+
+/// Members compare hashes of these bytes, and each decides alone whether a write fits the quota.
+#[test]
+fn both_releases_save_the_same_bytes_and_count_the_same_quota() {
+    let mut members = Members::new(3, "--quota-backend-bytes=40000");
+    for (member, program) in (0..).zip([&older_release(), PROGRAM, PROGRAM]) {
+        program.clone_into(&mut members.program);
+        members.start(member);
+    }
+    let sessions = [0, 1].map(|member| members.session(member));
+    let mut random = Random {
+        seed: 5,
+        revision: 1,
+    };
+    for _ in 0..15 {
+        for _ in 0..60 {
+            let (command, writer) = (random.command(), &sessions[0]);
+            let done = match &command {
+                Change { put: Some(put), .. } => writer.download::<Done>("KV/Put", put),
+                Change { txn: Some(txn), .. } => writer.download("KV/Txn", &**txn),
+                Change {
+                    delete: Some(delete),
+                    ..
+                } => writer.download("KV/DeleteRange", &**delete),
+                Change {
+                    compact: Some(compact),
+                    ..
+                } => writer.download("KV/Compact", compact),
+                Change {
+                    grant: Some(grant), ..
+                } => writer.download("Lease/LeaseGrant", grant),
+                Change { revoke, .. } => {
+                    writer.download("Lease/LeaseRevoke", revoke.as_ref().unwrap())
+                }
+            };
+            if let Ok(
+                [
+                    Done {
+                        header: Some(header),
+                    },
+                ],
+            ) = done.as_deref()
+            {
+                random.revision = header.revision;
+            }
+        }
+        let of_member = |session: &Session| {
+            let parts = session.download::<SnapshotResponse>("Maintenance/Snapshot", &Empty {});
+            let bytes = Vec::from_iter(parts.unwrap().into_iter().flat_map(|part| part.blob));
+            let hash = session.download::<HashResponse>("Maintenance/HashKV", &Empty {});
+            (
+                bytes,
+                hash.unwrap()[0].hash,
+                session.call("status {}").unwrap()["dbSize"].clone(),
+            )
+        };
+        // A backup has the term, which an election between the two would change.
+        until("equal states", || {
+            (of_member(&sessions[0]) == of_member(&sessions[1])).then_some(())
+        });
+    }
+}
+
+#[test]
+fn leases_are_renewed_through_a_leader_of_the_older_release() {
+    let mut members = Members::new(3, "");
+    for (member, program) in (0..).zip([&older_release(), PROGRAM, PROGRAM]) {
+        program.clone_into(&mut members.program);
+        members.start(member);
+    }
+    let id = &members.session(0).call("status {}").unwrap()["header"]["member_id"];
+    until("the older leader", || {
+        let leader = members.roles()[0];
+        let _ = (members.session(leader)).call(&format!("move {{targetID: {id}}}"));
+        (leader == 0).then_some(())
+    });
+    (members.session(1)).run(
+        "grant {ID: 1, TTL: 60} \n renew {ID: 1} => {TTL: 60} \n renew {ID: 2} => {ID: 2, TTL: ~}",
+    );
 }
 
 #[test]

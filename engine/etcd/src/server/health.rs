@@ -1,0 +1,40 @@
+//! The service Health of gRPC. As in etcd, it knows only the whole server, whose name is empty.
+
+use super::call::{Answer, Call};
+use super::member::Condition;
+use super::sink::Sink;
+use crate::api::error::{Error, NOT_FOUND, Result};
+use crate::api::messages::{HealthRequest, HealthResponse};
+
+const SERVING: i32 = 1;
+const NOT_SERVING: i32 = 2;
+const SERVICE_UNKNOWN: i32 = 3;
+
+fn status(request: &HealthRequest, condition: Condition) -> i32 {
+    match condition.stuck {
+        _ if !request.service.is_empty() => SERVICE_UNKNOWN,
+        None if !condition.is_stopping => SERVING,
+        _ => NOT_SERVING,
+    }
+}
+
+pub async fn check(call: &Call, request: HealthRequest) -> Result<Answer> {
+    let status = status(&request, call.member.condition());
+    Error::new(NOT_FOUND, "unknown service").unless(status != SERVICE_UNKNOWN)?;
+    Ok(call.answer(&HealthResponse { status }))
+}
+
+/// Sends the status, and each change of it. It outlasts the faults that end other streams.
+pub async fn watch(call: &Call, request: HealthRequest, sink: &Sink) -> Result<()> {
+    let (mut condition, mut sent) = (call.member.condition.subscribe(), None);
+    loop {
+        let now = *condition.borrow_and_update();
+        let status = status(&request, now);
+        if sent.replace(status) != Some(status) {
+            sink.send(call.reply(&HealthResponse { status })).await?;
+        }
+        if now.is_stopping || condition.changed().await.is_err() {
+            return Err(Error::STOPPED);
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Serves one connection of HTTP/1.1: pages, and calls in JSON.
+
+use super::outlet::{Body, Outlet};
+use super::routes::{self, Connection};
+use super::socket::Stream;
+use super::source::Inlet;
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::server::conn::http1::Builder;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+
+/// `received` are the first bytes of `stream`. After `ending`, it takes no further request.
+pub async fn serve(
+    connection: &Arc<Connection>,
+    stream: Box<dyn Stream>,
+    received: Vec<u8>,
+    ending: impl Future<Output = ()>,
+) {
+    let service = service_fn(|request: Request<Incoming>| {
+        let ((head, response), (messages, body)) = (oneshot::channel(), mpsc::unbounded_channel());
+        let (head, connection) = (Some(head), Arc::clone(connection));
+        let outlet = Outlet::Http1 { head, messages };
+        tokio::spawn(
+            async move { routes::serve(&connection, request.map(Inlet::Http1), outlet).await },
+        );
+        async {
+            let messages = body;
+            (response.await).map(|head| head.map(|length| Body { messages, length }))
+        }
+    });
+    let (reader, writer) = tokio::io::split(stream);
+    let reader = tokio::io::AsyncReadExt::chain(std::io::Cursor::new(received), reader);
+    let mut http = pin!(
+        Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(Duration::from_secs(600))
+            // Otherwise it would copy each message as a whole.
+            .writev(true)
+            .max_buf_size(64 << 10)
+            .serve_connection(TokioIo::new(tokio::io::join(reader, writer)), service)
+    );
+    tokio::select! {
+        biased;
+        _ = &mut http => return,
+        () = ending => http.as_mut().graceful_shutdown(),
+    }
+    let _ = http.await;
+}

@@ -1,0 +1,98 @@
+//! Serves one connection of HTTP/2. Its task also runs all its calls, so the responses that become
+//! ready together leave in one write.
+
+use super::budget::{STALL, STREAMS_MAX};
+use super::outlet::{Chunk, Outlet};
+use super::routes::{self, Connection};
+use super::sink::CHUNK_BYTES;
+use super::socket::Socket;
+use super::source::Inlet;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use h2::server::Builder;
+use h2::{Ping, PingPong};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::task::coop::unconstrained;
+use tokio::time::{sleep, timeout};
+
+const PING_EVERY: Duration = Duration::from_secs(600);
+
+fn builder() -> Builder {
+    let mut builder = Builder::new();
+    builder
+        .max_concurrent_streams(STREAMS_MAX)
+        // Clients cancel many calls after a pause of this member.
+        .max_pending_accept_reset_streams(8192)
+        .max_header_list_size(16 << 10)
+        .max_send_buffer_size(CHUNK_BYTES)
+        .initial_window_size(256 << 10)
+        // It is wider than the budget for requests, which bounds the memory. See `Source::buffer`.
+        .initial_connection_window_size(1 << 30);
+    builder
+}
+
+/// After `ending`, it takes no further request.
+pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<Output = ()>) {
+    let mut ending = pin!(ending);
+    // Clients of gRPC wait for the greeting, and call other members meanwhile. Probes do not wait.
+    tokio::select! {
+        biased;
+        _ = connection.member.cluster.wait() => {}
+        () = poll_fn(|cx| socket.poll_request(cx)) => {}
+        () = &mut ending => return,
+    }
+    let Ok(mut http) = builder().handshake::<_, Chunk>(socket.clone()).await else {
+        return;
+    };
+    let pings = http.ping_pong().expect("it is taken once");
+    let (mut calls, mut is_ending) = (FuturesUnordered::new(), false);
+    let rounds = poll_fn(|cx| {
+        if !is_ending && ending.as_mut().poll(cx).is_ready() {
+            is_ending = true;
+            http.graceful_shutdown();
+        }
+        run_woken(&mut calls, cx);
+        while let Poll::Ready(next) = http.poll_accept(cx) {
+            let Some(Ok((request, head))) = next else {
+                return Poll::Ready(());
+            };
+            let outlet = Outlet::Http2 { head, body: None };
+            calls.push(routes::serve(connection, request.map(Inlet::Http2), outlet));
+        }
+        // If these calls respond at once, `h2` asks for another round.
+        run_woken(&mut calls, cx);
+        match socket.poll_send(cx) {
+            Poll::Ready(Err(_)) => Poll::Ready(()),
+            _ => Poll::Pending,
+        }
+    });
+    tokio::select! {
+        biased;
+        () = rounds => {}
+        () = until_silent(pings) => {}
+    }
+}
+
+/// Each call ends its own turn. With tokio's budget for a task, each round would visit all woken
+/// calls and serve only a few of them.
+fn run_woken(calls: &mut FuturesUnordered<impl Future<Output = ()>>, cx: &mut Context<'_>) {
+    let _ = pin!(unconstrained(async {
+        while calls.next().await.is_some() {}
+    }))
+    .poll(cx);
+}
+
+async fn until_silent(mut pings: PingPong) {
+    loop {
+        sleep(PING_EVERY).await;
+        if !matches!(
+            timeout(2 * STALL, pings.ping(Ping::opaque())).await,
+            Ok(Ok(_))
+        ) {
+            return;
+        }
+    }
+}

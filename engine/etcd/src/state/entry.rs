@@ -1,0 +1,207 @@
+//! One version of a key, in one allocation.
+
+use crate::api::messages::KeyValue;
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// The quota counts this for a version or a lease, beside key and value. It decides the outcome of
+/// commands.
+pub const ITEM_BYTES: i64 = 256;
+
+// The layout: these numbers, the key, the value, and the lease if there is one.
+const MOD_REVISION: usize = 0;
+const CREATE_REVISION: usize = 8;
+const VERSION: usize = 16;
+const NUMBER: usize = 24;
+/// Its lowest bit says whether there is a lease.
+const KEY_LENGTH: usize = 28;
+const KEY: usize = 32;
+
+/// The fields of a version. A tombstone has only `key` and `mod_revision`.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Fields<'a> {
+    pub key: &'a [u8],
+    pub value: &'a [u8],
+    pub create_revision: i64,
+    pub mod_revision: i64,
+    pub version: i64,
+    pub lease: i64,
+}
+
+impl<'a> From<&'a KeyValue> for Fields<'a> {
+    fn from(kv: &'a KeyValue) -> Self {
+        Self {
+            key: &kv.key,
+            value: &kv.value,
+            create_revision: kv.create_revision,
+            mod_revision: kv.mod_revision,
+            version: kv.version,
+            lease: kv.lease,
+        }
+    }
+}
+
+/// A key at one revision. A clone shares the memory.
+#[derive(Clone)]
+pub struct Entry(Arc<[u8]>);
+
+impl Entry {
+    /// `number` is the lower half of its position in the history.
+    pub fn new(fields: Fields<'_>, number: u32) -> Self {
+        let has_lease = fields.lease != 0;
+        let key_length = u32::try_from(fields.key.len() << 1).expect("a key is below 2 GiB");
+        let parts: [&[u8]; 8] = [
+            &fields.mod_revision.to_ne_bytes(),
+            &fields.create_revision.to_ne_bytes(),
+            &fields.version.to_ne_bytes(),
+            &number.to_ne_bytes(),
+            &(key_length | u32::from(has_lease)).to_ne_bytes(),
+            fields.key,
+            fields.value,
+            &fields.lease.to_ne_bytes()[..8 * usize::from(has_lease)],
+        ];
+        let length = parts.iter().map(|part| part.len()).sum();
+        let mut bytes: Arc<[u8]> = std::iter::repeat_n(0, length).collect();
+        let mut rest = Arc::get_mut(&mut bytes).expect("it is new");
+        for part in parts {
+            let place = rest.split_off_mut(..part.len()).expect("it was counted");
+            place.copy_from_slice(part);
+        }
+        Self(bytes)
+    }
+
+    fn read<const N: usize>(&self, at: usize) -> [u8; N] {
+        *self.0[at..].first_chunk().expect("the layout has it")
+    }
+
+    fn key_end(&self) -> usize {
+        KEY + (u32::from_ne_bytes(self.read(KEY_LENGTH)) >> 1) as usize
+    }
+
+    fn value_end(&self) -> usize {
+        self.0.len() - 8 * (u32::from_ne_bytes(self.read(KEY_LENGTH)) & 1) as usize
+    }
+
+    pub fn key(&self) -> &[u8] {
+        &self.0[KEY..self.key_end()]
+    }
+
+    pub fn value(&self) -> &[u8] {
+        &self.0[self.key_end()..self.value_end()]
+    }
+
+    pub fn mod_revision(&self) -> i64 {
+        i64::from_ne_bytes(self.read(MOD_REVISION))
+    }
+
+    pub fn create_revision(&self) -> i64 {
+        i64::from_ne_bytes(self.read(CREATE_REVISION))
+    }
+
+    pub fn version(&self) -> i64 {
+        i64::from_ne_bytes(self.read(VERSION))
+    }
+
+    pub fn lease(&self) -> i64 {
+        let lease = self.0[self.value_end()..].first_chunk();
+        lease.map_or(0, |bytes| i64::from_ne_bytes(*bytes))
+    }
+
+    pub fn number(&self) -> u32 {
+        u32::from_ne_bytes(self.read(NUMBER))
+    }
+
+    pub fn is_live(&self) -> bool {
+        self.version() != 0
+    }
+
+    /// Whether both are the same write.
+    pub fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    pub fn bytes(&self) -> i64 {
+        (self.value_end() - KEY) as i64 + ITEM_BYTES
+    }
+
+    /// Compact keeps the last tombstones, so they could keep a store full for ever.
+    pub fn counted_bytes(&self) -> i64 {
+        self.bytes() * i64::from(self.is_live())
+    }
+
+    pub fn fields(&self) -> Fields<'_> {
+        Fields {
+            key: self.key(),
+            value: self.value(),
+            create_revision: self.create_revision(),
+            mod_revision: self.mod_revision(),
+            version: self.version(),
+            lease: self.lease(),
+        }
+    }
+
+    /// Its key and value share the memory of this entry.
+    pub fn kv(&self) -> KeyValue {
+        let bytes = Bytes::from_owner(Arc::clone(&self.0));
+        KeyValue {
+            key: bytes.slice(KEY..self.key_end()),
+            value: bytes.slice(self.key_end()..self.value_end()),
+            create_revision: self.create_revision(),
+            mod_revision: self.mod_revision(),
+            version: self.version(),
+            lease: self.lease(),
+        }
+    }
+}
+
+impl PartialEq for Entry {
+    fn eq(&self, other: &Self) -> bool {
+        self.fields() == other.fields()
+    }
+}
+
+impl std::fmt::Debug for Entry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.kv().fmt(f)
+    }
+}
+
+impl Fields<'_> {
+    fn numbers(&self) -> [i64; 4] {
+        [
+            self.create_revision,
+            self.mod_revision,
+            self.version,
+            self.lease,
+        ]
+    }
+
+    /// The length of [`Self::encode`].
+    pub fn encoded_len(&self) -> usize {
+        let number = |value: u64| match value {
+            0 => 0,
+            _ => 1 + prost::encoding::encoded_len_varint(value),
+        };
+        let bytes = [self.key, self.value].map(|part| number(part.len() as u64) + part.len());
+        let numbers = self.numbers().map(|value| number(value.cast_unsigned()));
+        bytes.iter().chain(&numbers).sum()
+    }
+
+    /// Writes the protobuf of a [`KeyValue`], without making one.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        const BYTES: u8 = 2;
+        let mut field = |tag: u8, wire_type: u8, value: i64, bytes: &[u8]| {
+            if value != 0 {
+                out.push(tag << 3 | wire_type);
+                prost::encoding::encode_varint(value.cast_unsigned(), out);
+                out.extend_from_slice(bytes);
+            }
+        };
+        field(1, BYTES, self.key.len() as i64, self.key);
+        field(2, 0, self.create_revision, &[]);
+        field(3, 0, self.mod_revision, &[]);
+        field(4, 0, self.version, &[]);
+        field(5, BYTES, self.value.len() as i64, self.value);
+        field(6, 0, self.lease, &[]);
+    }
+}

@@ -1,0 +1,138 @@
+//! How the cost of the store grows, in steps.
+
+use crate::common::script::message;
+use quorate_etcd::api::error::Error;
+use quorate_etcd::api::messages::*;
+use quorate_etcd::state::catch_up::{Behind, Span, Watch};
+use quorate_etcd::state::keys::{Keys, Steps};
+use quorate_etcd::state::machine::Machine;
+use quorate_etcd::state::range::{Found, find};
+use quorate_etcd::state::store::{Command, Store};
+use std::sync::Arc;
+
+fn put(keys: &mut Keys, key: &str) {
+    let (old, revision) = (keys.get(key.as_bytes()), keys.revision + 1);
+    keys.adopt(&KeyValue {
+        key: key.to_owned().into(),
+        create_revision: old.map_or(revision, |old| old.create_revision()),
+        mod_revision: revision,
+        version: old.map_or(1, |old| old.version() + 1),
+        ..KeyValue::default()
+    });
+}
+
+fn filled(count: usize) -> Keys {
+    let mut keys = Keys::default();
+    (0..count).for_each(|number| put(&mut keys, &format!("k{number:06}")));
+    keys
+}
+
+fn measured(keys: &Keys, range: &RangeRequest) -> (Found, usize) {
+    let mut steps = Steps(usize::MAX);
+    (find(keys, range, &mut steps).unwrap(), usize::MAX - steps.0)
+}
+
+/// The steps of each page.
+fn list(keys: &Keys, revision: i64, count: usize) -> Vec<usize> {
+    let mut range: RangeRequest = message("{key: k, end: l, limit: 100}");
+    range.revision = revision;
+    let pages = (0..count / 100).map(|page| {
+        let (found, steps) = measured(keys, &range);
+        assert_eq!(found.count as usize, count - 100 * page);
+        range.key = [found.entries[99].key(), &[0]].concat().into();
+        steps
+    });
+    pages.collect()
+}
+
+#[test]
+fn the_pages_of_a_list_cost_what_its_keys_cost() {
+    let [few, many] = [3000, 30_000].map(|count| {
+        let mut keys = filled(count);
+        let (revision, now) = (keys.revision, list(&keys, 0, count));
+        assert!(now.iter().all(|steps| *steps < 300), "{now:?}");
+        // Everywhere, keys are deleted and created while the list runs.
+        for number in (0..count).step_by(10) {
+            keys.delete(format!("k{number:06}").as_bytes(), keys.revision + 1);
+            put(&mut keys, &format!("k{number:06}+"));
+        }
+        [now, list(&keys, revision, count)].map(|pages| pages.iter().sum::<usize>())
+    });
+    assert!(many[0] <= 15 * few[0], "{few:?} {many:?}");
+    assert!(many[1] <= 15 * few[1], "{few:?} {many:?}");
+}
+
+#[test]
+fn a_read_of_any_version_costs_the_logarithm_of_their_number() {
+    let (mut keys, mut range) = (Keys::default(), message::<RangeRequest>("{key: a}"));
+    for round in 1..=2 {
+        (0..20_000).for_each(|_| put(&mut keys, "a"));
+        for revision in (keys.compacted.max(2)..=keys.revision).step_by(7) {
+            range.revision = revision;
+            let (found, steps) = measured(&keys, &range);
+            assert_eq!(found.entries[0].mod_revision(), revision);
+            assert!(steps <= 3 * 15, "{steps} steps at {revision}");
+        }
+        keys.compact(12_345 * round);
+        keys.sweep(u64::MAX);
+    }
+}
+
+#[test]
+fn a_compact_frees_nothing_itself_and_its_sweep_works_in_slices() {
+    let mut store = Store {
+        keys: filled(5000),
+        ..Store::default()
+    };
+    let delete = message::<DeleteRequest>("{key: k, end: l}").into();
+    (store.apply(&Command::with(|command| command.delete = Some(delete)))).unwrap();
+    put(&mut store.keys, "a");
+    let (revision, held) = (store.keys.revision, store.keys.scan_steps());
+    let compact = Command::with(|command| command.compact = Some(Revision { revision }));
+    store.apply(&compact).unwrap();
+    assert_eq!((store.keys.scan_steps(), store.bytes()), (held, 257));
+    let machine = Machine::default();
+    machine.replace(store);
+    let left = || machine.lock().store.keys.scan_steps();
+    let (mut before, mut has_more) = (held, true);
+    while has_more {
+        has_more = machine.sweep();
+        assert!(before - left() <= 2 * 256);
+        before = left();
+    }
+    assert_eq!(left(), 2);
+}
+
+/// The limit of a Txn counts the history that Compact has kept, and nothing that it has given up.
+#[test]
+fn the_limit_of_a_txn_does_not_depend_on_the_sweep() {
+    let mut keys = filled(10_000);
+    keys.compact(5002);
+    // The limit is 4 * (10,000 + 5,000) + 1,000,000.
+    for (scans, error) in [(106, None), (107, Some(Error::TOO_MANY_OPS))] {
+        let txn = TxnRequest {
+            compare: vec![message("{key: a, end: z}"); scans],
+            ..TxnRequest::default()
+        };
+        let mut store = Store {
+            keys: keys.clone(),
+            ..Store::default()
+        };
+        let outcome = store.apply(&Command::with(|command| command.txn = Some(txn.into())));
+        assert_eq!(outcome.err(), error);
+    }
+}
+
+#[test]
+fn a_watch_resumes_at_the_cost_of_its_own_events() {
+    let mut keys = filled(20_000);
+    let start = keys.revision + 1;
+    (0..30_000).for_each(|number| put(&mut keys, &format!("other/{}", number % 3000)));
+    put(&mut keys, "k000007");
+    for request in ["{key: k000007}", "{key: k, end: l}"] {
+        let watch = Arc::new(Watch(message(request)));
+        let span = Span::new(watch, keys.clone(), Behind::from(start));
+        let (events, behind) = span.read(&mut Steps(300)).expect(request);
+        assert_eq!((events.len(), behind.next), (1, keys.revision + 1));
+    }
+}

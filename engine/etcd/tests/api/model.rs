@@ -1,0 +1,247 @@
+//! The store beside a plain list of all its revisions, and beside itself with another sweep.
+
+use crate::common::random::Random;
+use prost::Message;
+use quorate_etcd::api::framing::Format;
+use quorate_etcd::api::interval::Interval;
+use quorate_etcd::api::messages::*;
+use quorate_etcd::api::reply::{Field, Reply};
+use quorate_etcd::api::schema::Json;
+use quorate_etcd::state::catch_up::{Behind, Span, Watch};
+use quorate_etcd::state::entry::Entry;
+use quorate_etcd::state::history::Change;
+use quorate_etcd::state::keys::{Keys, Steps};
+use quorate_etcd::state::range::find;
+use quorate_etcd::state::saved::{load, save};
+use quorate_etcd::state::shown::AsEvent;
+use quorate_etcd::state::store::{Command, Store};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+fn saved(store: &Store) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    save(store, &mut bytes).unwrap();
+    bytes
+}
+
+#[test]
+fn no_outcome_size_or_saved_byte_depends_on_the_sweep() {
+    for seed in 0..8 {
+        let mut random = Random { seed, revision: 1 };
+        let [mut eager, mut slow, mut lazy] = [(); 3].map(|()| Store::default());
+        for round in 0..600 {
+            random.revision = eager.keys.revision;
+            let command = Command {
+                quota: 40_000,
+                ..random.command()
+            };
+            let outcome = eager.apply(&command);
+            eager.keys.sweep(u64::MAX);
+            slow.keys.sweep(random.below(3) as u64);
+            for other in [&mut slow, &mut lazy] {
+                assert_eq!(other.apply(&command), outcome, "seed {seed}");
+                assert_eq!(other.bytes(), eager.bytes(), "seed {seed}");
+                assert!(saved(other) == saved(&eager), "seed {seed}");
+            }
+            if round % 100 == 99 {
+                slow = load(&mut &saved(&slow)[..]).unwrap();
+            }
+        }
+        assert!(lazy.keys.unswept() > 100);
+        lazy.keys.sweep(u64::MAX);
+        assert_eq!(lazy.keys.scan_steps(), eager.keys.scan_steps());
+    }
+}
+
+/// All versions of each key that were ever written.
+#[derive(Default)]
+struct Model(BTreeMap<Vec<u8>, Vec<KeyValue>>);
+
+impl Model {
+    fn write(&mut self, keys: &mut Keys, key: Vec<u8>, is_put: bool) {
+        let (versions, revision) = (self.0.entry(key.clone()).or_default(), keys.revision + 1);
+        let live = versions.last().filter(|last| last.version > 0);
+        let mut kv = KeyValue {
+            key: key.into(),
+            mod_revision: revision,
+            ..KeyValue::default()
+        };
+        if is_put {
+            kv.create_revision = live.map_or(revision, |live| live.create_revision);
+            kv.version = live.map_or(1, |live| live.version + 1);
+        } else if live.is_none() {
+            return;
+        }
+        keys.adopt(&kv);
+        versions.push(kv);
+    }
+
+    fn within(&self, keys: Interval<'_>) -> impl Iterator<Item = &Vec<KeyValue>> {
+        self.0.range::<[u8], _>(keys).map(|(_, versions)| versions)
+    }
+
+    fn at(&self, keys: Interval<'_>, revision: i64) -> Vec<KeyValue> {
+        let latest = self.within(keys).filter_map(|versions| {
+            (versions.iter()).rfind(|version| version.mod_revision <= revision)
+        });
+        latest.filter(|kv| kv.version > 0).cloned().collect()
+    }
+}
+
+fn key(number: i64) -> Vec<u8> {
+    format!("k{number:05}").into()
+}
+
+/// Reads all pages of a random list.
+fn check_list(keys: &Keys, model: &Model, random: &mut Random, interval: Interval<'_>) {
+    let first = keys.compacted.max(1);
+    let mut range = RangeRequest {
+        key: interval.0.to_vec().into(),
+        range_end: interval.1.to_vec().into(),
+        revision: first + random.below(keys.revision - first + 1),
+        limit: 1 + random.below(300),
+        ..RangeRequest::default()
+    };
+    let all = model.at(interval, range.revision);
+    let mut rest = &all[..];
+    loop {
+        let found = find(keys, &range, &mut Steps(usize::MAX)).unwrap();
+        assert_eq!(found.count as usize, rest.len());
+        let page = rest.split_off(..rest.len().min(range.limit as usize));
+        assert!(
+            found
+                .entries
+                .iter()
+                .map(Entry::kv)
+                .eq(page.unwrap().to_vec())
+        );
+        assert_eq!(found.more, !rest.is_empty());
+        let Some(last) = found.entries.last().filter(|_| found.more) else {
+            return;
+        };
+        range.key = [last.key(), &[0]].concat().into();
+    }
+}
+
+fn check_watch(keys: &Keys, model: &Model, random: &mut Random, interval: Interval<'_>) {
+    let first = keys.history_from.max(1);
+    let start = first + random.below(keys.revision - first + 1);
+    let watch = Arc::new(Watch(WatchCreate {
+        key: interval.0.to_vec().into(),
+        range_end: interval.1.to_vec().into(),
+        ..WatchCreate::default()
+    }));
+    let (mut behind, mut events) = (Behind::from(start), Vec::new());
+    while behind.next <= keys.revision {
+        let span = Span::new(Arc::clone(&watch), keys.clone(), behind);
+        let (changes, next) = span.read(&mut Steps(usize::MAX)).unwrap();
+        events.extend(changes.iter().map(|change| change.new.kv()));
+        behind = next;
+    }
+    let mut wanted: Vec<_> = model.within(interval).flatten().cloned().collect();
+    wanted.retain(|kv| kv.mod_revision >= start);
+    wanted.sort_by_key(|kv| kv.mod_revision);
+    assert!(events == wanted);
+}
+
+/// Enough keys for a tree of three levels, which grows and shrinks.
+#[test]
+fn lists_counts_and_watches_agree_with_a_plain_model() {
+    for seed in 0..2 {
+        let (mut keys, mut model) = (Keys::default(), Model::default());
+        let mut random = Random { seed, revision: 0 };
+        for round in 0..30 {
+            let view = (keys.clone(), keys.revision);
+            let (first, is_put) = (random.below(3000), round % 10 < 6);
+            for number in first..first + random.below(1500) {
+                model.write(&mut keys, key(number), is_put);
+            }
+            for _ in 0..300 {
+                let keys_max = [3, 4000][random.below(2) as usize];
+                let number = random.below(keys_max);
+                model.write(&mut keys, key(number), random.below(4) > 0);
+            }
+            if round % 4 == 3 {
+                keys.compact(keys.revision - random.below(100));
+            }
+            keys.sweep(random.below(3000) as u64);
+            for length in [0, 5, 4000] {
+                let first = random.below(3000) * i64::from(random.below(3) > 0);
+                let end = if length > 0 {
+                    key(first + length)
+                } else {
+                    Vec::new()
+                };
+                let (key, end) = (&key(first), &end);
+                check_list(&keys, &model, &mut random, Interval(key, end));
+                check_watch(&keys, &model, &mut random, Interval(key, end));
+            }
+            let all = model.at(Interval(&[0], &[0]), view.1);
+            assert!(view.0.all().map(Entry::kv).eq(all));
+        }
+        for number in 0..5000 {
+            model.write(&mut keys, key(number), number == 4999);
+        }
+        keys.compact(keys.revision);
+        keys.sweep(u64::MAX);
+        assert_eq!((keys.live(), keys.scan_steps()), (1, 2));
+    }
+}
+
+#[test]
+fn a_reply_has_the_same_bytes_in_chunks_of_any_size() {
+    let mut random = Random {
+        seed: 1,
+        revision: 0,
+    };
+    let entry = |random: &mut Random| {
+        let [key, value] = [(); 2].map(|()| {
+            let bytes_max = [10, 3000, 9000][random.below(3) as usize];
+            vec![b'x'; random.below(bytes_max) as usize].into()
+        });
+        let (version, lease) = (random.below(2), random.below(3) - 1);
+        let kv = KeyValue {
+            key,
+            value,
+            version,
+            lease,
+            mod_revision: 300,
+            create_revision: 2,
+        };
+        Entry::new((&kv).into(), 0)
+    };
+    for _ in 0..60 {
+        let changes = Vec::from_iter((0..random.below(6)).map(|_| Change {
+            new: entry(&mut random),
+            old: (random.below(2) == 0).then(|| entry(&mut random)),
+        }));
+        let events = changes.iter().map(|change| Event {
+            kind: i32::from(!change.new.is_live()),
+            kv: Some(change.new.kv()),
+            prev_kv: change.old.as_ref().map(Entry::kv),
+        });
+        let whole = WatchResponse {
+            events: events.collect(),
+            ..WatchResponse::default()
+        };
+        for format in [Format::Grpc, Format::Json] {
+            let field = Field::Many(11, "events");
+            let mut reply =
+                Reply::of(format, &Empty {}).with_items(field, changes.clone(), AsEvent);
+            let (length, mut bytes) = (reply.bytes(), Vec::new());
+            while !reply.is_sent() {
+                let wanted = 1 + random.below(5000) as usize;
+                let due = wanted.min(reply.bytes());
+                let chunk = reply.next_chunk(wanted);
+                assert_eq!(chunk.len(), due);
+                bytes.extend(chunk);
+            }
+            assert_eq!(bytes.len(), length);
+            let read = match format {
+                Format::Grpc => WatchResponse::decode(&bytes[..]).unwrap(),
+                Format::Json => Json::read(&serde_json::from_slice(&bytes).unwrap(), &[]).unwrap(),
+            };
+            assert!(read == whole);
+        }
+    }
+}
