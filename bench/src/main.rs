@@ -19,6 +19,7 @@ mod floor;
 mod key_calls;
 mod key_index;
 mod keys;
+mod kubernetes;
 mod latency;
 mod libraries;
 mod log;
@@ -111,6 +112,12 @@ enum Command {
     /// Run `bench/peers/get` first, and build with `--features peers`. `quorate-etcd` must lie
     /// beside this program.
     Etcd(etcd_api::Arguments),
+    /// Send the load of a Kubernetes cluster to `quorate-etcd`, to etcd, or to any endpoints
+    ///
+    /// The command loads the live objects, sends at fixed rates, and checks that the watches miss
+    /// nothing. It runs through three Compacts, a full list and a backup. With three members of its
+    /// own, it also kills the leader and replaces it. Build with `--features peers`.
+    Kubernetes(kubernetes::arguments::Arguments),
     /// One of the nodes that `libraries` starts
     #[command(hide = true)]
     LibraryNode(libraries::node::Arguments),
@@ -162,6 +169,7 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         command,
         Command::EchoServer
             | Command::FloorMember(_)
+            | Command::Kubernetes(_)
             | Command::LibraryNode(_)
             | Command::Report(_)
     ) {
@@ -180,6 +188,7 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         Command::Floor(arguments) => floor::run(&arguments),
         Command::KeyIndex(arguments) => key_index::run(&arguments),
         Command::Keys(arguments) => keys::run(&arguments),
+        Command::Kubernetes(arguments) => kubernetes::run(&arguments),
         Command::Libraries(arguments) => libraries::run(&arguments),
         Command::LibraryNode(arguments) => libraries::node::run(&arguments),
         Command::Etcd(arguments) => compare::peers::etcd_api(&arguments),

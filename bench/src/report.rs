@@ -9,10 +9,11 @@ mod failover;
 mod flame;
 mod functions;
 mod keys;
+mod kubernetes;
 mod libraries;
 mod origin;
 mod performance;
-mod plot;
+pub(crate) mod plot;
 mod security;
 mod snapshots;
 mod storage;
@@ -30,9 +31,10 @@ const PUBLISHED: &str = "perf-reports";
 const QUICK: &str = "target/perf-reports";
 
 /// The published pages.
-const PAGES: [&str; 8] = [
+const PAGES: [&str; 9] = [
     "performance",
     "etcd",
+    "kubernetes",
     "libraries",
     "failover",
     "keys",
@@ -41,7 +43,7 @@ const PAGES: [&str; 8] = [
     "storage",
 ];
 
-const TOPICS: [&str; 12] = [
+const TOPICS: [&str; 13] = [
     "all",
     "performance",
     "scale",
@@ -54,6 +56,7 @@ const TOPICS: [&str; 12] = [
     "keys",
     "libraries",
     "etcd",
+    "kubernetes",
 ];
 
 #[derive(clap::Args)]
@@ -74,8 +77,11 @@ pub(crate) struct Arguments {
     /// Measure only these parts of the performance report; the others keep their figures
     #[arg(long, value_delimiter = ',')]
     part: Vec<performance::Part>,
-    /// Measure nothing, and write the performance report again from its CSV files
-    #[arg(long, conflicts_with = "part")]
+    /// The same for the report `kubernetes`
+    #[arg(long, value_delimiter = ',', value_name = "PART")]
+    kubernetes_part: Vec<kubernetes::parts::Part>,
+    /// Measure nothing, and write the report `performance` or `kubernetes` again from its CSV files
+    #[arg(long, conflicts_with_all = ["part", "kubernetes_part"])]
     redraw: bool,
     /// Measure each part for a few seconds only, to see that everything works
     #[arg(long)]
@@ -132,6 +138,7 @@ fn write(report: Report<'_>) -> Result<(), Box<dyn Error>> {
         "security" => security::write(&report)?,
         "libraries" => libraries::write(&report)?,
         "etcd" => etcd::write(&report)?,
+        "kubernetes" => kubernetes::write(&report)?,
         "keys" => keys::write(&report)?,
         _ => failover::write(&report)?,
     };

@@ -2,7 +2,7 @@
 //!
 //! The systems run one after the other. `disks` has the volumes.
 
-mod disks;
+pub(crate) mod disks;
 
 use crate::commit::{Plan, bandwidth, load};
 use crate::compare::peers::apart;

@@ -6,8 +6,9 @@ use crate::key_calls::System;
 use std::error::Error;
 use std::path::Path;
 
-const NOT_BUILT: &str = "this program was built without the clients of other systems. Build it \
-                         with `cargo build --release -p quorate-bench --features peers`";
+pub(crate) const NOT_BUILT: &str = "\
+    this program was built without the clients of other systems. Build it \
+    with `cargo build --release -p quorate-bench --features peers`";
 
 pub(super) fn add_etcd(_: &mut Field, _: &Arguments) -> Result<(), Box<dyn Error>> {
     Err(NOT_BUILT.into())

@@ -7,7 +7,7 @@ pub(crate) mod apart;
 mod etcd;
 mod etcd_api;
 mod etcd_keys;
-mod grpc;
+pub(crate) mod grpc;
 mod kafka;
 mod kafka_raft;
 mod librdkafka;

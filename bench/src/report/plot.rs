@@ -24,14 +24,14 @@ const COLORS: [RGBColor; 8] = [
 ];
 
 /// What stands on a plot beside its lines.
-pub(super) struct Words<'a> {
-    pub(super) caption: &'a str,
-    pub(super) x: &'a str,
-    pub(super) y: &'a str,
+pub(crate) struct Words<'a> {
+    pub(crate) caption: &'a str,
+    pub(crate) x: &'a str,
+    pub(crate) y: &'a str,
 }
 
 /// A name and its points.
-pub(super) type Series = (String, Vec<(f64, f64)>);
+pub(crate) type Series = (String, Vec<(f64, f64)>);
 
 /// The values of a column, each once, in the order of the rows.
 pub(super) fn distinct<'a>(rows: impl Iterator<Item = &'a Value>, key: &str) -> Vec<Value> {
@@ -96,7 +96,7 @@ pub(super) fn bars(
 
 /// Lines on logarithmic axes, through their points in the order given. Points that are not above
 /// zero are left out.
-pub(super) fn lines(
+pub(crate) fn lines(
     path: &Path,
     words: &Words<'_>,
     series: &[Series],
@@ -169,6 +169,47 @@ pub(super) fn timeline(
     }
     root.present()?;
     Ok(())
+}
+
+/// Lines over time, from 0 on, with a mark where something happened.
+pub(crate) fn lines_over_time(
+    path: &Path,
+    words: &Words<'_>,
+    series: &[Series],
+    events: &[(f64, String)],
+) -> Result<(), Box<dyn Error>> {
+    let points = || series.iter().flat_map(|(_, points)| points).copied();
+    let end = points().map(|(x, _)| x).fold(1.0, f64::max);
+    let y = around(points().map(|(_, y)| y));
+    let root = paper(path, SIZE.0 + NAMES_WIDTH)?;
+    let (left, names) = root.split_horizontally(SIZE.0);
+    let mut chart = ChartBuilder::on(&left)
+        .caption(words.caption, ("sans-serif", 18))
+        .margin(12)
+        .x_label_area_size(42)
+        .y_label_area_size(64)
+        .build_cartesian_2d(0.0..end, y.clone().log_scale())?;
+    chart
+        .configure_mesh()
+        .disable_x_mesh()
+        .x_desc(words.x)
+        .y_desc(words.y)
+        .y_label_formatter(&|y| short(*y))
+        .draw()?;
+    for (rank, (at, what)) in (0..).zip(events) {
+        let line = vec![(*at, y.start), (*at, y.end)];
+        chart.draw_series([PathElement::new(line, BLACK.mix(0.4))])?;
+        let text = Text::new(what.clone(), (3, 2 + rank % 3 * 12), ("sans-serif", 11));
+        chart.draw_series([EmptyElement::at((*at, y.end)) + text])?;
+    }
+    for (rank, ((name, points), color)) in (0..).zip(series.iter().zip(COLORS.iter().cycle())) {
+        let points = points.iter().copied().filter(is_above_zero);
+        chart.draw_series(LineSeries::new(points, color))?;
+        let y = 60 + 20 * rank;
+        names.draw(&PathElement::new(vec![(0, y), (18, y)], color))?;
+        names.draw(&Text::new(name.clone(), (24, y - 6), ("sans-serif", 12)))?;
+    }
+    Ok(root.present()?)
 }
 
 fn paper(path: &Path, width: u32) -> Result<DrawingArea<SVGBackend<'_>, Shift>, Box<dyn Error>> {

@@ -16,7 +16,7 @@ const MODEL_BYTES: usize = 6 << 30;
 
 /// The model, unless `--volume` names real devices.
 #[derive(clap::Args)]
-pub(super) struct Choice {
+pub(crate) struct Choice {
     /// Three directories, each on a device of its own. Default: modelled volumes, which need root
     #[arg(long, value_delimiter = ',', value_name = "DIR,DIR,DIR")]
     #[arg(conflicts_with_all = ["request_us", "flush_us", "requests_per_s", "mb_per_s"])]
@@ -52,7 +52,7 @@ impl Choice {
 }
 
 /// A new directory on each volume.
-pub(super) struct Volumes {
+pub(crate) struct Volumes {
     /// Removed before their disks.
     dirs: Vec<TempDir>,
     _modelled: Vec<ModelDisk>,
@@ -67,7 +67,7 @@ pub(super) struct Traffic {
 
 impl Volumes {
     /// Modelled volumes are mounted below `parent`.
-    pub(super) fn new(choice: &Choice, parent: &Path) -> Result<Self, Box<dyn Error>> {
+    pub(crate) fn new(choice: &Choice, parent: &Path) -> Result<Self, Box<dyn Error>> {
         let (mut roots, mut modelled) = (choice.volume.clone(), Vec::new());
         if roots.is_empty() {
             ModelDisk::check_machine().map_err(|lack| {
@@ -91,7 +91,7 @@ impl Volumes {
         })
     }
 
-    pub(super) fn paths(&self) -> Vec<PathBuf> {
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
         self.dirs.iter().map(|dir| dir.path().into()).collect()
     }
 

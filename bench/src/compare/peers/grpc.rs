@@ -205,7 +205,7 @@ pub(super) async fn leader(endpoints: &[String]) -> Result<&str, Failure> {
     Err("etcd has no leader".into())
 }
 
-pub(super) async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>, Failure> {
+pub(crate) async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>, Failure> {
     let stream = TcpStream::connect(endpoint).await?;
     stream.set_nodelay(true)?;
     let (requests, connection) = h2::client::handshake(stream).await?;
@@ -217,7 +217,7 @@ pub(super) async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>, Failur
 }
 
 /// One request and its response.
-pub(super) async fn ask<R: Message + Default>(
+pub(crate) async fn ask<R: Message + Default>(
     connection: &SendRequest<Bytes>,
     path: &str,
     message: &impl Message,

@@ -1,0 +1,117 @@
+//! Checks that a watch delivers each acknowledged write once, and in order.
+
+use std::collections::HashSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
+
+/// A write, or its event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Change {
+    pub(super) revision: i64,
+    /// A hash of the key, and of whether it was deleted.
+    subject: u64,
+}
+
+impl Change {
+    pub(super) fn new(revision: i64, key: &[u8], is_delete: bool) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (key, is_delete).hash(&mut hasher);
+        let subject = hasher.finish();
+        Self { revision, subject }
+    }
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Fault {
+    #[error("has no event for the acknowledged write of revision {0}")]
+    Missed(i64),
+    #[error("has delivered an event of revision {0} twice")]
+    Repeated(i64),
+    #[error("has delivered revision {0} after revision {1}")]
+    Reordered(i64, i64),
+}
+
+/// The events of one watch with their times of arrival, across all its streams.
+#[derive(Default)]
+pub(super) struct Seen(pub(super) Vec<(Change, Duration)>);
+
+impl Seen {
+    pub(super) fn last_revision(&self) -> i64 {
+        self.0.last().map_or(0, |(change, _)| change.revision)
+    }
+
+    /// A revision may have several events: a lease deletes all its keys at once.
+    pub(super) fn check_order(&self) -> Result<(), Fault> {
+        let (mut last, mut subjects) = (0, HashSet::new());
+        for (index, (change, _)) in self.0.iter().enumerate() {
+            if change.revision < last {
+                let mut earlier = self.0[..index].iter();
+                return Err(match earlier.any(|(other, _)| other == change) {
+                    true => Fault::Repeated(change.revision),
+                    false => Fault::Reordered(change.revision, last),
+                });
+            }
+            if change.revision > last {
+                subjects.clear();
+            }
+            if !subjects.insert(change.subject) {
+                return Err(Fault::Repeated(change.revision));
+            }
+            last = change.revision;
+        }
+        Ok(())
+    }
+
+    /// When the event of a write arrived. The events must be in order.
+    pub(super) fn arrival(&self, write: Change) -> Result<Duration, Fault> {
+        let is_earlier = |(change, _): &(Change, Duration)| change.revision < write.revision;
+        match self.0.get(self.0.partition_point(is_earlier)) {
+            Some((change, at)) if *change == write => Ok(*at),
+            _ => Err(Fault::Missed(write.revision)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn put(revision: i64) -> Change {
+        Change::new(revision, b"key", false)
+    }
+
+    /// The writes 2, 3 and 5 were acknowledged.
+    fn check(events: &[Change]) -> Result<(), Fault> {
+        let seen = Seen(events.iter().map(|one| (*one, Duration::ZERO)).collect());
+        seen.check_order()?;
+        let mut writes = [2, 3, 5].into_iter().map(put);
+        writes.try_for_each(|write| seen.arrival(write).map(drop))
+    }
+
+    #[test]
+    fn missed_repeated_and_reordered_events_are_detected() {
+        let check = |revisions: &[i64]| check(&Vec::from_iter(revisions.iter().copied().map(put)));
+        assert_eq!(check(&[2, 3, 5]), Ok(()));
+        assert_eq!(check(&[2, 5]), Err(Fault::Missed(3)));
+        assert_eq!(check(&[2, 3]), Err(Fault::Missed(5)));
+        assert_eq!(check(&[2, 3, 3, 5]), Err(Fault::Repeated(3)));
+        assert_eq!(check(&[2, 3, 2, 3, 5]), Err(Fault::Repeated(2)));
+        assert_eq!(check(&[2, 5, 3]), Err(Fault::Reordered(3, 5)));
+    }
+
+    #[test]
+    fn an_event_of_another_key_or_type_does_not_count_for_a_write() {
+        for wrong in [
+            Change::new(3, b"other", false),
+            Change::new(3, b"key", true),
+        ] {
+            assert_eq!(check(&[put(2), wrong, put(5)]), Err(Fault::Missed(3)));
+        }
+    }
+
+    #[test]
+    fn keys_that_expire_in_one_revision_pass() {
+        let [one, two] = [b"a", b"b"].map(|key| Change::new(4, key, true));
+        assert_eq!(check(&[put(2), put(3), one, two, put(5)]), Ok(()));
+    }
+}

@@ -1,0 +1,149 @@
+//! The figures of a run, or of one step of the search for the largest cluster.
+
+use serde::{Deserialize, Serialize};
+
+/// A step holds if the p99 of its writes is lower.
+pub(crate) const GOAL_MS: f64 = 100.0;
+
+/// The generator keeps its schedule if the p99 of its delays is lower.
+pub(crate) const LATE_MS: f64 = 20.0;
+
+/// Times without `all` end at the leader's kill. A figure is absent if the run did not reach it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Figures {
+    pub(crate) system: String,
+    pub(crate) nodes: u32,
+    /// The keys and values that were loaded.
+    pub(crate) live_mb: Option<f64>,
+    pub(crate) load_s: Option<f64>,
+    /// Acknowledged writes, with those of the warm-up.
+    pub(crate) writes: u64,
+    pub(crate) writes_per_s: Option<f64>,
+    pub(crate) write_p50_ms: Option<f64>,
+    pub(crate) write_p99_ms: Option<f64>,
+    pub(crate) write_max_ms: Option<f64>,
+    pub(crate) write_p99_all_ms: Option<f64>,
+    pub(crate) write_max_all_ms: Option<f64>,
+    pub(crate) read_p99_ms: Option<f64>,
+    pub(crate) watch_p50_ms: Option<f64>,
+    pub(crate) watch_p99_ms: Option<f64>,
+    pub(crate) watch_max_ms: Option<f64>,
+    pub(crate) watch_p99_all_ms: Option<f64>,
+    pub(crate) watch_max_all_ms: Option<f64>,
+    pub(crate) pause_ms: Option<f64>,
+    pub(crate) pause_all_ms: Option<f64>,
+    /// Attempts that failed.
+    pub(crate) errors: u64,
+    /// Calls that never succeeded.
+    pub(crate) abandoned: u64,
+    /// Events that were matched with an acknowledged write, in all watches.
+    pub(crate) events: u64,
+    pub(crate) resumed_watches: u64,
+    pub(crate) compacts: u32,
+    pub(crate) listed_keys: Option<u64>,
+    pub(crate) list_s: Option<f64>,
+    pub(crate) backup_mb: Option<f64>,
+    pub(crate) backup_s: Option<f64>,
+    pub(crate) replace_s: Option<f64>,
+    /// The largest resident size of a member, and the same without the pages of files.
+    pub(crate) memory_mib: Option<f64>,
+    pub(crate) anonymous_mib: Option<f64>,
+    /// The bytes that a member's disk got for each byte of keys and values.
+    pub(crate) disk_ratio: Option<f64>,
+    /// How long after its planned time the generator started a call.
+    pub(crate) late_p99_ms: Option<f64>,
+    pub(crate) generator_cpu_percent: Option<f64>,
+    pub(crate) failure: Option<String>,
+}
+
+/// A figure with about three digits.
+pub(crate) fn shown(figure: Option<f64>) -> String {
+    match figure {
+        None => "-".to_owned(),
+        Some(figure) if figure < 100.0 => format!("{figure:.1}"),
+        Some(figure) => format!("{figure:.0}"),
+    }
+}
+
+impl Figures {
+    pub(crate) fn holds(&self) -> bool {
+        let is_fast = self.write_p99_ms.is_some_and(|p99| p99 < GOAL_MS);
+        is_fast && self.abandoned == 0 && self.failure.is_none()
+    }
+
+    pub(crate) fn is_generator_late(&self) -> bool {
+        self.late_p99_ms.is_some_and(|p99| p99 >= LATE_MS)
+    }
+
+    /// The name and the text of each figure.
+    pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
+        let all = |figures: &[Option<f64>]| match figures.iter().all(Option::is_none) {
+            true => shown(None),
+            false => Vec::from_iter(figures.iter().copied().map(shown)).join(" / "),
+        };
+        let counts = |one: u64, other: u64| match self.writes {
+            0 => shown(None),
+            _ => format!("{one} / {other}"),
+        };
+        vec![
+            (
+                "live objects: MB / s to load",
+                all(&[self.live_mb, self.load_s]),
+            ),
+            ("writes a second", shown(self.writes_per_s)),
+            (
+                "writes: p50 / p99 / max ms",
+                all(&[self.write_p50_ms, self.write_p99_ms, self.write_max_ms]),
+            ),
+            (
+                "writes, with faults: p99 / max ms",
+                all(&[self.write_p99_all_ms, self.write_max_all_ms]),
+            ),
+            ("reads: p99 ms", shown(self.read_p99_ms)),
+            (
+                "watch delay: p50 / p99 / max ms",
+                all(&[self.watch_p50_ms, self.watch_p99_ms, self.watch_max_ms]),
+            ),
+            (
+                "watch delay, with faults: p99 / max ms",
+                all(&[self.watch_p99_all_ms, self.watch_max_all_ms]),
+            ),
+            ("longest pause: ms", shown(self.pause_ms)),
+            ("longest pause, with faults: ms", shown(self.pause_all_ms)),
+            (
+                "failed attempts / abandoned calls",
+                counts(self.errors, self.abandoned),
+            ),
+            (
+                "checked events / resumed watches",
+                counts(self.events, self.resumed_watches),
+            ),
+            ("full list: s", shown(self.list_s)),
+            ("backup: s / MB", all(&[self.backup_s, self.backup_mb])),
+            ("replacing a member: s", shown(self.replace_s)),
+            (
+                "peak memory of a member / without files: MiB",
+                all(&[self.memory_mib, self.anonymous_mib]),
+            ),
+            ("disk bytes for each written byte", shown(self.disk_ratio)),
+            (
+                "generator: p99 ms late / % of a CPU",
+                all(&[self.late_p99_ms, self.generator_cpu_percent]),
+            ),
+        ]
+    }
+
+    pub(crate) fn text(&self) -> String {
+        let mut text = format!("{}, {} nodes:", self.system, self.nodes);
+        for (name, figure) in self.lines() {
+            if figure != shown(None) {
+                text += &format!("\n  {name:46}{figure}");
+            }
+        }
+        if self.is_generator_late() {
+            text += "\n  The generator did not keep its schedule, and the times include its \
+                     delay. Give it a CPU of its own, or lower --nodes.";
+        }
+        text
+    }
+}

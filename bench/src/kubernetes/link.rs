@@ -1,0 +1,170 @@
+//! A client's connection, which retries its calls and moves to the next endpoint when it breaks.
+
+use bytes::Bytes;
+use quorate_etcd::api::error::{
+    Error, INVALID_ARGUMENT, NOT_FOUND, OUT_OF_RANGE, Result, UNAVAILABLE, UNIMPLEMENTED,
+};
+use quorate_etcd::api::messages::{Empty, RangeRequest, RangeResponse, StatusResponse};
+use quorate_etcd::api::schema::Message;
+use quorate_etcd::tls::Files;
+use quorate_etcd::transfer::client::Client;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
+use tokio::time::{sleep, timeout};
+
+/// A member that is starting accepts connections, but does not respond.
+const GREETING_LIMIT: Duration = Duration::from_secs(3);
+
+/// Longer than the time after which both servers fail a call themselves.
+const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
+const CALL_LIMIT: Duration = Duration::from_secs(40);
+
+const PERMISSION_DENIED: u8 = 7;
+const UNAUTHENTICATED: u8 = 16;
+
+#[derive(Clone)]
+pub(super) struct Endpoints {
+    pub(super) urls: Vec<String>,
+    pub(super) tls: Files,
+}
+
+/// Connects to a member that responds.
+pub(super) async fn greet(url: &str, tls: &Files) -> Result<(Client, StatusResponse)> {
+    let greeting = timeout(GREETING_LIMIT, async {
+        let client = Client::connect(url, tls).await?;
+        let status = client.call("Maintenance/Status", &Empty {}).await?;
+        Result::Ok((client, status))
+    });
+    let silent = |_| Error::new(UNAVAILABLE, "no response");
+    let greeted = greeting.await.map_err(silent).and_then(|greeted| greeted);
+    greeted.map_err(|error| Error::new(error.code, format!("{url}: {error}")))
+}
+
+/// The member that responded, as its own status names it.
+pub(super) fn member_id(status: &StatusResponse) -> u64 {
+    status.header.as_ref().map_or(0, |header| header.member_id)
+}
+
+/// The end of the range of all keys with this prefix. No byte of UTF-8 is 255.
+pub(super) fn end_of(prefix: &str) -> Bytes {
+    let mut end = prefix.as_bytes().to_vec();
+    match end.last_mut() {
+        Some(last) => *last += 1,
+        None => end.push(0),
+    }
+    end.into()
+}
+
+pub(super) fn range_of(prefix: &str) -> RangeRequest {
+    RangeRequest {
+        key: prefix.to_owned().into(),
+        range_end: end_of(prefix),
+        ..RangeRequest::default()
+    }
+}
+
+impl Endpoints {
+    /// The index of the endpoint that leads.
+    pub(super) async fn leader(&self) -> Option<usize> {
+        for (index, url) in self.urls.iter().enumerate() {
+            if let Ok((_, status)) = greet(url, &self.tls).await
+                && status.leader != 0
+                && status.leader == member_id(&status)
+            {
+                return Some(index);
+            }
+        }
+        None
+    }
+}
+
+pub(super) struct Link {
+    endpoints: Endpoints,
+    next: Cell<usize>,
+    client: Mutex<Option<Rc<Client>>>,
+    pub(super) attempt_limit: Duration,
+    /// Failed attempts.
+    pub(super) errors: Cell<u64>,
+}
+
+impl Link {
+    pub(super) fn new(endpoints: &Endpoints, first: usize) -> Self {
+        Self {
+            endpoints: endpoints.clone(),
+            next: Cell::new(first),
+            client: Mutex::new(None),
+            attempt_limit: ATTEMPT_LIMIT,
+            errors: Cell::new(0),
+        }
+    }
+
+    pub(super) async fn client(&self) -> Result<Rc<Client>> {
+        let mut current = self.client.lock().await;
+        if let Some(client) = &*current {
+            return Ok(Rc::clone(client));
+        }
+        let Endpoints { urls, tls } = &self.endpoints;
+        let index = self.next.replace(self.next.get() + 1) % urls.len();
+        let (client, _) = greet(&urls[index], tls).await?;
+        Ok(Rc::clone(current.insert(Rc::new(client))))
+    }
+
+    /// Gives up the connection, unless the server itself has sent the error.
+    pub(super) async fn note(&self, client: &Rc<Client>, error: &Error) {
+        if !error.text.starts_with("etcdserver: ") {
+            let mut current = self.client.lock().await;
+            current.take_if(|current| Rc::ptr_eq(current, client));
+        }
+    }
+
+    async fn attempt<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
+        let client = self.client().await?;
+        let response = timeout(self.attempt_limit, client.call(method, request)).await;
+        let response = response.unwrap_or_else(|_| Err(Error::new(UNAVAILABLE, "no response")));
+        if let Err(error) = &response {
+            self.note(&client, error).await;
+        }
+        response
+    }
+
+    pub(super) async fn call<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
+        let (start, mut pause) = (Instant::now(), Duration::from_millis(5));
+        loop {
+            let error = match self.attempt(method, request).await {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+            self.errors.set(self.errors.get() + 1);
+            if is_final(&error) || start.elapsed() > CALL_LIMIT {
+                return Err(Error::new(error.code, format!("{method} failed: {error}")));
+            }
+            sleep(pause).await;
+            pause = (2 * pause).min(Duration::from_millis(250));
+        }
+    }
+
+    /// The number of keys with this prefix, and the store's revision.
+    pub(super) async fn count(&self, prefix: &str) -> Result<(i64, i64)> {
+        let request = RangeRequest {
+            count_only: true,
+            ..range_of(prefix)
+        };
+        let response: RangeResponse = self.call("KV/Range", &request).await?;
+        Ok((response.count, response.header.unwrap_or_default().revision))
+    }
+}
+
+/// Another attempt would fail too.
+fn is_final(error: &Error) -> bool {
+    let codes = [
+        INVALID_ARGUMENT,
+        NOT_FOUND,
+        OUT_OF_RANGE,
+        UNIMPLEMENTED,
+        PERMISSION_DENIED,
+        UNAUTHENTICATED,
+    ];
+    codes.contains(&error.code) || *error == Error::NO_SPACE
+}

@@ -1,0 +1,173 @@
+//! The raw times of a run, and the figures that follow from them.
+//!
+//! All times count from the start of the run.
+
+use super::check::{Change, Seen};
+use super::figures::Figures;
+use super::model::Kind;
+use crate::latency::Latencies;
+use std::time::Duration;
+
+/// The figures leave out calls that were planned earlier.
+pub(super) const WARM_UP: Duration = Duration::from_secs(1);
+
+/// From the planned time of a call to its response, or to its event.
+#[derive(Clone, Copy)]
+pub(super) struct Span {
+    pub(super) planned: Duration,
+    pub(super) done: Duration,
+}
+
+impl Span {
+    pub(super) fn length(self) -> Duration {
+        self.done.saturating_sub(self.planned)
+    }
+}
+
+pub(super) struct Watch {
+    pub(super) server: usize,
+    pub(super) kind: Kind,
+    pub(super) seen: Seen,
+}
+
+#[derive(Default)]
+pub(super) struct Record {
+    /// In the order of their responses.
+    pub(super) writes: Vec<Span>,
+    pub(super) reads: Vec<Span>,
+    /// From the planned time of a call until the generator started it.
+    pub(super) starts: Vec<Span>,
+    /// The acknowledged writes of each kind, with their planned times.
+    pub(super) changes: [Vec<(Change, Duration)>; 4],
+    pub(super) watches: Vec<Watch>,
+    /// Filled by [`Self::check_watches`].
+    pub(super) deliveries: Vec<Span>,
+    pub(super) written_bytes: u64,
+    pub(super) abandoned: u64,
+    pub(super) resumed_watches: u64,
+    pub(super) phases: Vec<(Duration, &'static str)>,
+    pub(super) killed_at: Option<Duration>,
+    /// The resident and the anonymous MiB of the largest member.
+    pub(super) memory: Vec<(Duration, [f64; 2])>,
+}
+
+/// The p50, the p99 and the maximum, in ms.
+pub(super) fn spread<'a>(spans: impl IntoIterator<Item = &'a Span>) -> [Option<f64>; 3] {
+    let (mut latencies, mut max) = (Latencies::new(), Duration::ZERO);
+    for span in spans {
+        latencies.record(span.length());
+        max = max.max(span.length());
+    }
+    let [p50, p99] = [0.5, 0.99].map(|fraction| latencies.quantile_us(fraction));
+    let max = max.as_micros() as f64;
+    [p50, p99, max].map(|us| (latencies.count() > 0).then_some(us.min(max).round() / 1e3))
+}
+
+/// The longest time in which a write was due and none was acknowledged, in ms.
+///
+/// After the `end` of the load, a single slow write would look like a pause.
+fn longest_pause(writes: &[Span], end: Duration) -> Option<f64> {
+    let (mut due, mut longest) = (Duration::MAX, None);
+    for pair in writes.windows(2).rev() {
+        due = due.min(pair[1].planned);
+        if pair[1].done >= WARM_UP {
+            let (from, to) = (due.max(pair[0].done), pair[1].done.min(end));
+            longest = longest.max(Some(to.saturating_sub(from)));
+        }
+    }
+    longest.map(|pause| pause.as_micros() as f64 / 1e3)
+}
+
+impl Record {
+    /// The highest acknowledged revision of each kind.
+    pub(super) fn acknowledged(&self) -> [i64; 4] {
+        self.changes.each_ref().map(|changes| {
+            let revisions = changes.iter().map(|(change, _)| change.revision);
+            revisions.max().unwrap_or(0)
+        })
+    }
+
+    /// Finds the event of each write in each watch, as far as that watch has come.
+    pub(super) fn check_watches(&mut self) -> Result<(), String> {
+        for watch in &self.watches {
+            let named = |fault| format!("{} {fault}", watch.name());
+            watch.seen.check_order().map_err(named)?;
+            for &(write, planned) in &self.changes[watch.kind as usize] {
+                if write.revision <= watch.seen.last_revision() {
+                    let done = watch.seen.arrival(write).map_err(named)?;
+                    self.deliveries.push(Span { planned, done });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The load has stopped at `end`.
+    pub(super) fn fill(&self, figures: &mut Figures, end: Duration) {
+        let kill = self.killed_at.unwrap_or(Duration::MAX);
+        let is_warm = |span: &&Span| span.planned >= WARM_UP;
+        let calm = |spans: &[Span]| spread(spans.iter().filter(is_warm).filter(|s| s.done < kill));
+        let peak = |column: usize| {
+            let sizes = self.memory.iter().map(|(_, sizes)| sizes[column].round());
+            sizes.reduce(f64::max)
+        };
+        [
+            figures.write_p50_ms,
+            figures.write_p99_ms,
+            figures.write_max_ms,
+        ] = calm(&self.writes);
+        [
+            figures.watch_p50_ms,
+            figures.watch_p99_ms,
+            figures.watch_max_ms,
+        ] = calm(&self.deliveries);
+        figures.read_p99_ms = calm(&self.reads)[1];
+        figures.late_p99_ms = spread(self.starts.iter().filter(is_warm))[1];
+        figures.pause_ms = longest_pause(&self.writes, end.min(kill));
+        if self.killed_at.is_some() {
+            let all = |spans: &[Span]| spread(spans.iter().filter(is_warm));
+            [_, figures.write_p99_all_ms, figures.write_max_all_ms] = all(&self.writes);
+            [_, figures.watch_p99_all_ms, figures.watch_max_all_ms] = all(&self.deliveries);
+            figures.pause_all_ms = longest_pause(&self.writes, end);
+        }
+        if end > WARM_UP {
+            let in_time = self
+                .writes
+                .iter()
+                .filter(|one| (WARM_UP..end).contains(&one.done));
+            let rate = in_time.count() as f64 / (end - WARM_UP).as_secs_f64();
+            figures.writes_per_s = Some(rate.round());
+        }
+        figures.writes = self.changes.iter().map(Vec::len).sum::<usize>() as u64;
+        figures.events = self.deliveries.len() as u64;
+        figures.abandoned = self.abandoned;
+        figures.resumed_watches = self.resumed_watches;
+        (figures.memory_mib, figures.anonymous_mib) = (peak(0), peak(1));
+    }
+}
+
+impl Watch {
+    pub(super) fn name(&self) -> String {
+        let (kind, server) = (self.kind.name(), self.server + 1);
+        format!("the watch of API server {server} on {kind}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_without_a_due_write_is_no_pause() {
+        let writes = [(1000, 1001), (5000, 5002), (5020, 5300), (5010, 5301)];
+        let writes = writes.map(|(planned, done)| Span {
+            planned: Duration::from_millis(planned),
+            done: Duration::from_millis(done),
+        });
+        assert_eq!(longest_pause(&writes, Duration::MAX), Some(290.0));
+        assert_eq!(
+            longest_pause(&writes, Duration::from_millis(5100)),
+            Some(90.0)
+        );
+    }
+}

@@ -1,0 +1,439 @@
+//! Leads a run through its phases, or a search through its steps.
+
+use super::arguments::Arguments;
+use super::figures::{Figures, GOAL_MS, shown};
+use super::link::{Endpoints, Link, greet};
+use super::members::Members;
+use super::model::{KEY_BYTES, Kind, Load};
+use super::objects::Objects;
+use super::record::{WARM_UP, spread};
+use super::traffic::Traffic;
+use super::{bulk, timeline, watches};
+use crate::key_calls::{Outcome, block_on};
+use crate::meter::cpu_s;
+use crate::told::tell;
+use quorate_etcd::api::error::OUT_OF_RANGE;
+use quorate_etcd::api::messages::{Done, Revision};
+use quorate_etcd::tls::Files;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use tokio::task::spawn_local;
+use tokio::time::{sleep, timeout};
+
+const TICK: Duration = Duration::from_millis(200);
+const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+
+/// The time for the last responses, and for the last events.
+const DRAIN_LIMIT: Duration = Duration::from_secs(15);
+
+/// More waiting calls would only exhaust the generator's memory.
+const WAITING_MAX: u64 = 100_000;
+
+/// A short step can meet a single stall, so each size gets a second chance.
+const TRIES: usize = 2;
+
+/// The largest quota that etcd suggests. Larger stores get more.
+const QUOTA_BYTES_MIN: f64 = (8_u64 << 30) as f64;
+
+struct Scenario<'a> {
+    arguments: &'a Arguments,
+    members: Option<Members>,
+    endpoints: Endpoints,
+    objects: Rc<Objects>,
+    deadline: Instant,
+    /// For progress lines and errors.
+    phase: Cell<&'static str>,
+}
+
+/// One row for a run, or one for each step of a search. A failed row is the last.
+pub(super) fn measure(arguments: &Arguments) -> Outcome<Vec<Figures>> {
+    if !arguments.nodes.is_sorted_by(|one, next| one < next) {
+        return Err("the numbers of --nodes must rise, because the store only grows".into());
+    }
+    if !arguments.given.prefix.ends_with('/') {
+        return Err("--prefix must end with a slash, as /registry/ does".into());
+    }
+    let deadline = Instant::now() + Duration::from_secs(arguments.limit_seconds.into());
+    let load = |nodes: &u32| Load {
+        model: arguments.model.clone(),
+        nodes: *nodes,
+    };
+    let loads = Vec::from_iter(arguments.nodes.iter().map(load));
+    let history = f64::from(arguments.phase_seconds) * (8 + TRIES * loads.len()) as f64;
+    let needed = loads[loads.len() - 1].quota_bytes(history);
+    let given = &arguments.given;
+    let quota = (2.0 * needed).max(QUOTA_BYTES_MIN) as u64;
+    let members = given
+        .endpoints
+        .is_empty()
+        .then(|| Members::start(&arguments.own, quota));
+    let members = members.transpose()?;
+    let path = |path: &Option<String>| path.clone().unwrap_or_default();
+    let endpoints = members.as_ref().map(Members::endpoints);
+    let scenario = Scenario {
+        arguments,
+        members,
+        endpoints: endpoints.unwrap_or_else(|| Endpoints {
+            urls: given.endpoints.clone(),
+            tls: Files {
+                cert: path(&given.cert),
+                key: path(&given.key),
+                authority: path(&given.cacert),
+                ..Files::default()
+            },
+        }),
+        objects: Rc::new(Objects::new(&given.prefix)),
+        deadline,
+        phase: Cell::new("start"),
+    };
+    block_on(scenario.measure(&loads, needed))
+}
+
+impl Scenario<'_> {
+    async fn measure(&self, loads: &[Load], needed_bytes: f64) -> Outcome<Vec<Figures>> {
+        if self.members.is_none() {
+            self.admit(needed_bytes).await?;
+        }
+        self.announce();
+        let rows = match loads {
+            [load] => self.step(load).await.map(|figures| vec![figures]),
+            _ => self.search(loads).await,
+        };
+        if self.members.is_none() {
+            let (link, prefix) = (Link::new(&self.endpoints, 0), &self.objects.prefix);
+            let advice = format!("Delete the keys with `etcdctl del --prefix {prefix}`");
+            let removed = self.objects.remove(&link).await;
+            removed.map_err(|error| format!("the cleanup has failed: {error}. {advice}"))?;
+        }
+        eprintln!("The course is in {0}.csv and {0}.svg.", self.arguments.out);
+        rows
+    }
+
+    /// Refuses a store whose keys the run could overwrite, or whose quota it would fill.
+    async fn admit(&self, needed_bytes: f64) -> Outcome<()> {
+        let (Endpoints { urls, tls }, prefix) = (&self.endpoints, &self.objects.prefix);
+        for url in urls {
+            let advice = "Check --endpoints and the TLS files";
+            let greeted = greet(url, tls).await;
+            let (_, status) = greeted.map_err(|error| format!("{error}. {advice}"))?;
+            // Before 3.6, etcd does not report its quota. Its default is 2 GiB.
+            let quota = Some(status.db_size_quota).filter(|quota| *quota > 0);
+            let free = (quota.unwrap_or(2 << 30) - status.db_size_in_use) as f64;
+            // etcd rounds large values up to whole pages.
+            let needed = 1.5 * needed_bytes;
+            if free < needed {
+                let [free, needed] = [free, needed].map(|bytes| bytes / 1e6);
+                return Err(format!(
+                    "the run needs about {needed:.0} MB, but the quota of {url} has {free:.0} MB \
+                     left. Lower --nodes or --event-seconds, or use --shrink"
+                )
+                .into());
+            }
+        }
+        match Link::new(&self.endpoints, 0).count(prefix).await? {
+            (0, _) => Ok(()),
+            (count, _) => Err(format!(
+                "the store has keys under {prefix} ({count} of them), and the run would overwrite \
+                 them. Use a store that no Kubernetes cluster needs, or another --prefix"
+            )
+            .into()),
+        }
+    }
+
+    fn is_search(&self) -> bool {
+        self.arguments.nodes.len() > 1
+    }
+
+    /// The members, if one of them can be killed.
+    fn quorum(&self) -> Option<&Members> {
+        self.members
+            .as_ref()
+            .filter(|_| self.arguments.own.members > 1)
+    }
+
+    fn announce(&self) {
+        let seconds = u32::from(self.arguments.phase_seconds);
+        let say = |words: &str| tell(self.arguments.json, words);
+        if self.is_search() {
+            return say(&format!(
+                "The load is a model. Each size runs for only {seconds} s, without Compact or faults."
+            ));
+        }
+        say(&format!(
+            "The load is a model with shortened intervals: Compact runs about every {} s, and in \
+             Kubernetes every 300 s.",
+            2 * seconds
+        ));
+        if self.members.is_none() {
+            say("The run compacts the history of ALL keys in this store. It deletes only its own.");
+        }
+        if self.quorum().is_none() {
+            say(
+                "The leader's kill and the new member are left out: they need three members that \
+                 this command has started.",
+            );
+        }
+    }
+
+    async fn search(&self, loads: &[Load]) -> Outcome<Vec<Figures>> {
+        let mut steps: Vec<Figures> = Vec::new();
+        for load in loads {
+            for _ in 0..TRIES {
+                let step = self.step(load).await?;
+                let is_decided = step.holds() || step.failure.is_some();
+                steps.push(step);
+                if is_decided {
+                    break;
+                }
+            }
+            if !steps.last().is_some_and(Figures::holds) {
+                break;
+            }
+        }
+        timeline::write_search(&self.arguments.out, &steps)?;
+        let largest = steps.iter().rfind(|step| step.holds());
+        let largest = largest.map_or("none".to_owned(), |step| format!("{} nodes", step.nodes));
+        let words = format!("The largest size with a p99 of writes under {GOAL_MS} ms: {largest}");
+        tell(self.arguments.json, words);
+        Ok(steps)
+    }
+
+    /// Grows the store to this load, and runs it. A failure of the store is part of the figures.
+    async fn step(&self, load: &Load) -> Outcome<Figures> {
+        let system = self
+            .members
+            .as_ref()
+            .map(|_| self.arguments.own.system.name());
+        let mut figures = Figures {
+            system: system.unwrap_or("the given endpoints").to_owned(),
+            nodes: load.nodes,
+            ..Figures::default()
+        };
+        match self.bounded(None, self.prepare(load, &mut figures)).await {
+            Err(failure) => figures.failure = Some(failure),
+            Ok(traffic) => {
+                let traffic = Rc::new(traffic);
+                figures.failure = self.run(&traffic, &mut figures).await.err();
+                if !self.is_search() {
+                    timeline::write_run(&self.arguments.out, &figures, &traffic.record.borrow())?;
+                }
+            }
+        }
+        tell(self.arguments.json, figures.text());
+        Ok(figures)
+    }
+
+    async fn prepare(&self, load: &Load, figures: &mut Figures) -> Outcome<Traffic> {
+        if let Some(members) = &self.members {
+            members.wait_until_ready().await;
+        }
+        self.phase.set("load");
+        let (start, live_mb) = (
+            Instant::now(),
+            (load.live_bytes(KEY_BYTES) / 1e5).round() / 10.0,
+        );
+        eprintln!("loading the objects of {} nodes: {live_mb} MB", load.nodes);
+        self.objects.grow(&self.endpoints, load).await?;
+        (figures.live_mb, figures.load_s) = (Some(live_mb), seconds_since(start));
+        if let Some(members) = &self.members {
+            // Without a device to look at, the run begins at once.
+            let _ = members.settle();
+        }
+        Ok(Traffic::new(&self.endpoints, &self.objects, load).await?)
+    }
+
+    /// Sends the load through all phases, and checks the watches.
+    async fn run(&self, traffic: &Rc<Traffic>, figures: &mut Figures) -> Result<(), String> {
+        // The threads of volumes and relays belong to this process too.
+        let cpu = || cpu_s("thread-self").unwrap_or(0.0);
+        let (cpu_before, _watches) = (cpu(), watches::start(traffic));
+        let mut sender = spawn_local(Rc::clone(traffic).send());
+        let phases = async {
+            match self.is_search() {
+                true => self.steady(traffic).await,
+                false => self.phases(traffic, figures).await?,
+            }
+            Ok(())
+        };
+        let ran = self.bounded(Some(traffic), phases).await;
+        let end = traffic.now();
+        traffic.is_stopped.set(true);
+        let percent = 100.0 * (cpu() - cpu_before) / end.as_secs_f64();
+        figures.generator_cpu_percent = Some(percent.round());
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        let limit = left.clamp(Duration::from_secs(1), DRAIN_LIMIT);
+        let _ = timeout(limit, &mut sender).await;
+        sender.abort();
+        let caught_up = watches::catch_up(traffic, limit).await;
+        let mut record = traffic.record.borrow_mut();
+        record.abandoned += traffic.waiting.get();
+        let checked = record.check_watches();
+        record.fill(figures, end);
+        figures.errors = traffic.errors();
+        checked.and(ran).and(caught_up)
+    }
+
+    /// One phase. It ends early once its p99 cannot meet the goal.
+    async fn steady(&self, traffic: &Traffic) {
+        let seconds = self.arguments.phase_seconds;
+        let (end, rate) = (WARM_UP + self.phase_length(), traffic.load.writes_per_s());
+        self.phase.set("steady");
+        traffic.wait_until(WARM_UP + TICK).await;
+        while traffic.now() < end
+            && traffic.slow.get() as f64 <= 0.01 * rate * f64::from(seconds)
+            && traffic.waiting.get() as f64 <= rate.max(100.0)
+        {
+            traffic.wait_until(end.min(traffic.now() + TICK)).await;
+        }
+    }
+
+    fn phase_length(&self) -> Duration {
+        Duration::from_secs(self.arguments.phase_seconds.into())
+    }
+
+    /// Does the work of a phase and waits for its end. Also returns the seconds of the work.
+    async fn phase<T>(
+        &self,
+        traffic: &Traffic,
+        name: &'static str,
+        work: impl Future<Output = Outcome<T>>,
+    ) -> Outcome<(T, Option<f64>)> {
+        let (start, at) = (Instant::now(), traffic.now());
+        self.phase.set(name);
+        traffic.record.borrow_mut().phases.push((at, name));
+        eprintln!("{:4} s: {name}", at.as_secs());
+        let done = (work.await?, seconds_since(start));
+        traffic.wait_until(at + self.phase_length()).await;
+        Ok(done)
+    }
+
+    async fn phases(&self, traffic: &Traffic, figures: &mut Figures) -> Outcome<()> {
+        let disk = || {
+            let written = traffic.record.borrow().written_bytes as f64;
+            Some((self.members.as_ref()?.disk_bytes()?, written))
+        };
+        self.phase.set("warm-up");
+        traffic.wait_until(WARM_UP).await;
+        let (disk_before, link) = (disk(), Link::new(&self.endpoints, 0));
+        let mut mark = self.revision(&link).await?;
+        self.phase(traffic, "steady", async { Ok(()) }).await?;
+        for round in 0..3 {
+            (mark, _) = self
+                .phase(traffic, "Compact", self.compact(traffic, &link, mark))
+                .await?;
+            figures.compacts += 1;
+            if round == 0 {
+                let prefixes = Kind::ALL.map(|kind| self.objects.prefix_of(kind));
+                let list = bulk::list(&self.endpoints, prefixes);
+                let (keys, seconds) = self.phase(traffic, "list", list).await?;
+                (figures.listed_keys, figures.list_s) = (Some(keys), seconds);
+            } else if round == 1 {
+                let backup = bulk::backup(&self.endpoints);
+                let (bytes, seconds) = self.phase(traffic, "backup", backup).await?;
+                (figures.backup_mb, figures.backup_s) = (Some(bytes as f64 / 1e6), seconds);
+            }
+        }
+        let ratio = |(after, before): ((f64, f64), (f64, f64))| {
+            (after.1 > before.1).then(|| (after.0 - before.0) / (after.1 - before.1))
+        };
+        figures.disk_ratio = disk().zip(disk_before).and_then(ratio);
+        let Some(members) = self.quorum() else {
+            return Ok(());
+        };
+        let lost = members.leader().await;
+        traffic.record.borrow_mut().killed_at = Some(traffic.now());
+        self.phase(traffic, "kill", async { members.kill(&lost) })
+            .await?;
+        members.erase(&lost).await?;
+        ((), figures.replace_s) = self
+            .phase(traffic, "new member", members.replace(&lost))
+            .await?;
+        Ok(())
+    }
+
+    async fn revision(&self, link: &Link) -> Outcome<i64> {
+        Ok(link
+            .count(&format!("{}health", self.objects.prefix))
+            .await?
+            .1)
+    }
+
+    /// Compacts up to the revision of the previous call, as Kubernetes does. Returns the next one.
+    async fn compact(&self, traffic: &Traffic, link: &Link, revision: i64) -> Outcome<i64> {
+        let next = self.revision(link).await?;
+        // A store may cancel a watch that is behind the compaction. That would hide missed events.
+        watches::catch_up(traffic, 2 * DRAIN_LIMIT).await?;
+        traffic.compacted.set(revision);
+        match link
+            .call::<Done>("KV/Compact", &Revision { revision })
+            .await
+        {
+            // An earlier attempt has done it.
+            Err(error) if error.code != OUT_OF_RANGE => Err(error.into()),
+            _ => Ok(next),
+        }
+    }
+
+    /// Ends the work at the time limit, or when a member or the machine fails.
+    async fn bounded<T>(
+        &self,
+        traffic: Option<&Traffic>,
+        work: impl Future<Output = Outcome<T>>,
+    ) -> Result<T, String> {
+        let result = tokio::select! {
+            result = work => result,
+            Err(error) = self.supervise(traffic) => Err(error),
+        };
+        result.map_err(|error| format!("in the phase \"{}\": {error}", self.phase.get()))
+    }
+
+    /// Samples the memory and shows progress. Returns only with an error.
+    async fn supervise(&self, traffic: Option<&Traffic>) -> Outcome<()> {
+        let (mut shown_at, mut shown_writes) = (Instant::now(), 0);
+        while Instant::now() < self.deadline {
+            let memory = self.members.as_ref().map(Members::inspect).transpose()?;
+            if let Some(traffic) = traffic {
+                let sample = memory.map(|sizes| (traffic.now(), sizes));
+                traffic.record.borrow_mut().memory.extend(sample);
+                if let Some(failure) = traffic.failure.take() {
+                    return Err(failure.into());
+                }
+                if traffic.waiting.get() > WAITING_MAX {
+                    let advice = "The store cannot take this load. Lower --nodes";
+                    return Err(format!("more than {WAITING_MAX} calls wait. {advice}").into());
+                }
+            }
+            if shown_at.elapsed() >= PROGRESS_EVERY {
+                shown_at = Instant::now();
+                self.show_progress(traffic, &mut shown_writes);
+            }
+            sleep(TICK).await;
+        }
+        let obstacle = self.members.as_ref().and_then(|all| all.obstacle.take());
+        let obstacle = obstacle.map_or(String::new(), |error| format!(" ({error})"));
+        let seconds = self.arguments.limit_seconds;
+        Err(format!("the run has reached its --limit-seconds of {seconds}{obstacle}").into())
+    }
+
+    fn show_progress(&self, traffic: Option<&Traffic>, shown_writes: &mut usize) {
+        let Some(traffic) = traffic else {
+            let pods = self.objects.pods.borrow().len();
+            return eprintln!("{}: {pods} pods are stored", self.phase.get());
+        };
+        let writes = &traffic.record.borrow().writes;
+        let new = &writes[std::mem::replace(shown_writes, writes.len())..];
+        eprintln!(
+            "{:4} s: {} writes with a p99 of {} ms, {} calls wait, {} errors so far",
+            traffic.now().as_secs(),
+            new.len(),
+            shown(spread(new)[1]),
+            traffic.waiting.get(),
+            traffic.errors()
+        );
+    }
+}
+
+fn seconds_since(start: Instant) -> Option<f64> {
+    Some(start.elapsed().as_millis() as f64 / 1e3)
+}

@@ -1,0 +1,324 @@
+//! The calls of the API servers, each at its planned time, whether earlier ones have ended or not.
+
+use super::check::Change;
+use super::figures::GOAL_MS;
+use super::link::{Endpoints, Link, range_of};
+use super::model::{Kind, Load, REMOVING_TXNS, Source};
+use super::objects::{LEASE_EVENTS, LEASE_REUSE_S, Objects, Pod};
+use super::record::{Record, Span, WARM_UP};
+use quorate_etcd::api::error::{Error, Result, UNKNOWN};
+use quorate_etcd::api::messages::{
+    Compare, DeleteRequest, Done, Op, PutRequest, RangeRequest, TxnRequest, TxnResponse, target,
+};
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
+use tokio::task::{JoinSet, yield_now};
+use tokio::time::sleep_until;
+
+/// The time between two Txns of the same pod.
+const POD_STEP: Duration = Duration::from_millis(100);
+
+/// No key has this revision, because it is that of an empty store.
+const STALE_REVISION: i64 = 1;
+
+/// The lease that takes new events.
+#[derive(Default)]
+struct EventLease {
+    id: i64,
+    room: u64,
+    until: Duration,
+}
+
+pub(super) struct Traffic {
+    pub(super) load: Load,
+    pub(super) objects: Rc<Objects>,
+    /// Each API server has a connection for each kind, and a last one for its idle watches.
+    pub(super) servers: Vec<[Link; 5]>,
+    pub(super) record: RefCell<Record>,
+    /// Watches need no event up to this revision.
+    pub(super) compacted: Cell<i64>,
+    /// The calls that are due and have no response yet.
+    pub(super) waiting: Cell<u64>,
+    /// The writes that missed the goal.
+    pub(super) slow: Cell<u64>,
+    pub(super) is_stopped: Cell<bool>,
+    /// The error of the first call that was abandoned.
+    pub(super) failure: RefCell<Option<String>>,
+    start: Instant,
+    event_lease: Mutex<EventLease>,
+}
+
+impl Traffic {
+    /// Connects the API servers. The clock of the run starts afterwards.
+    pub(super) async fn new(
+        endpoints: &Endpoints,
+        objects: &Rc<Objects>,
+        load: &Load,
+    ) -> Result<Self> {
+        let links = |server| std::array::from_fn(|index| Link::new(endpoints, server + index));
+        let servers: Vec<[Link; 5]> = (0..load.model.api_servers.into()).map(links).collect();
+        let mut revision = 0;
+        for link in servers.iter().flatten() {
+            (_, revision) = link.count(&format!("{}health", objects.prefix)).await?;
+            link.errors.set(0);
+        }
+        Ok(Self {
+            load: load.clone(),
+            objects: Rc::clone(objects),
+            servers,
+            record: RefCell::default(),
+            compacted: Cell::new(revision),
+            waiting: Cell::new(0),
+            slow: Cell::new(0),
+            is_stopped: Cell::new(false),
+            failure: RefCell::default(),
+            start: Instant::now(),
+            event_lease: Mutex::default(),
+        })
+    }
+
+    pub(super) fn now(&self) -> Duration {
+        self.start.elapsed()
+    }
+
+    pub(super) async fn wait_until(&self, time: Duration) {
+        if time > self.now() {
+            sleep_until((self.start + time).into()).await;
+        }
+    }
+
+    pub(super) fn errors(&self) -> u64 {
+        let links = self.servers.iter().flatten();
+        links.map(|link| link.errors.get()).sum()
+    }
+
+    /// Sends until it is stopped, and then waits for the responses.
+    pub(super) async fn send(self: Rc<Self>) {
+        let rates = Source::ALL.map(|source| self.load.rate(source));
+        let (mut sent, mut calls) = ([0_u64; Source::ALL.len()], JoinSet::new());
+        for turn in 0_u64.. {
+            // A source with the rate 0 is never due.
+            let due = |index: usize| (sent[index] as f64 + 0.5) / rates[index];
+            let next = (0..rates.len()).min_by(|one, other| due(*one).total_cmp(&due(*other)));
+            let index = next.expect("there are sources");
+            let planned = Duration::from_secs_f64(due(index));
+            self.wait_until(planned).await;
+            if self.is_stopped.get() {
+                break;
+            }
+            calls.spawn_local(Rc::clone(&self).act(Source::ALL[index], sent[index], planned));
+            sent[index] += 1;
+            while calls.try_join_next().is_some() {}
+            // A generator that is late must still read its responses.
+            if turn % 64 == 63 {
+                yield_now().await;
+            }
+        }
+        while calls.join_next().await.is_some() {}
+    }
+
+    async fn act(self: Rc<Self>, source: Source, turn: u64, planned: Duration) {
+        let done = self.now();
+        self.record.borrow_mut().starts.push(Span { planned, done });
+        let server = &self.servers[turn as usize % self.servers.len()];
+        let link = |kind: Kind| &server[kind as usize];
+        match source {
+            Source::Lease => {
+                self.renew(link(Kind::Lease), Kind::Lease, turn, planned)
+                    .await
+            }
+            Source::Status => {
+                self.renew(link(Kind::Node), Kind::Node, turn, planned)
+                    .await
+            }
+            Source::Replacement => self.replace_pod(link(Kind::Pod), planned).await,
+            Source::Event => {
+                self.track(self.add_event(link(Kind::Event), planned)).await;
+            }
+            Source::Conflict => {
+                self.track(self.conflict(link(Kind::Pod))).await;
+            }
+            Source::Get | Source::CachedList | Source::Count => {
+                let (kind, request) = self.range(source, turn);
+                let read = link(kind).call::<Done>("KV/Range", &request);
+                if self.track(read).await.is_some() {
+                    let done = self.now();
+                    self.record.borrow_mut().reads.push(Span { planned, done });
+                }
+            }
+        }
+    }
+
+    /// Counts a call while it waits, and if it fails.
+    async fn track<T>(&self, call: impl Future<Output = Result<T>>) -> Option<T> {
+        self.waiting.set(self.waiting.get() + 1);
+        let result = call.await;
+        self.waiting.set(self.waiting.get() - 1);
+        if let Err(error) = &result {
+            self.record.borrow_mut().abandoned += 1;
+            self.failure.borrow_mut().get_or_insert(error.to_string());
+        }
+        result.ok()
+    }
+
+    fn newest_pod(&self) -> u64 {
+        self.objects
+            .pods
+            .borrow()
+            .back()
+            .map_or(0, |pod| pod.number)
+    }
+
+    fn range(&self, source: Source, turn: u64) -> (Kind, RangeRequest) {
+        let mut request = RangeRequest::default();
+        let mut kind = Kind::Pod;
+        match source {
+            Source::Count => {
+                kind = Kind::ALL[turn as usize / self.servers.len() % Kind::ALL.len()];
+                request = range_of(&self.objects.prefix_of(kind));
+                request.count_only = true;
+            }
+            // The API server only wants the revision, so it reads a key that does not exist.
+            Source::CachedList => request.key = self.objects.prefix_of(kind).into(),
+            _ => request.key = self.objects.key(kind, self.newest_pod()),
+        }
+        (kind, request)
+    }
+
+    async fn renew(&self, link: &Link, kind: Kind, turn: u64, planned: Duration) {
+        let number = turn % u64::from(self.load.nodes);
+        let known = self.objects.revisions.borrow()[kind as usize][number as usize];
+        let put = self.objects.put(&self.load, kind, number, 0);
+        let write = self.write(link, kind, &put, false, known, planned);
+        if let Some(revision) = self.track(write).await {
+            self.objects.revisions.borrow_mut()[kind as usize][number as usize] = revision;
+        }
+    }
+
+    /// Removes the oldest pod, and starts a new one.
+    async fn replace_pod(&self, link: &Link, start: Duration) {
+        let oldest = self.objects.pods.borrow_mut().pop_front();
+        let mut pod = oldest.unwrap_or(Pod {
+            number: 0,
+            revision: 0,
+        });
+        let first = oldest.map_or(REMOVING_TXNS, |_| 0);
+        for step in first..self.load.replacing_txns() {
+            let planned = start + step * POD_STEP;
+            self.wait_until(planned).await;
+            if self.is_stopped.get() {
+                break;
+            }
+            if step == REMOVING_TXNS {
+                pod.number = self.objects.new_numbers(Kind::Pod, 1).start;
+            }
+            let put = self.objects.put(&self.load, Kind::Pod, pod.number, 0);
+            let is_delete = step + 1 == REMOVING_TXNS;
+            let write = self.write(link, Kind::Pod, &put, is_delete, pod.revision, planned);
+            match self.track(write).await {
+                Some(revision) => pod.revision = revision,
+                None => break,
+            }
+        }
+        if pod.revision != 0 {
+            self.objects.pods.borrow_mut().push_back(pod);
+        }
+    }
+
+    async fn add_event(&self, link: &Link, planned: Duration) -> Result<i64> {
+        let mut lease = self.event_lease.lock().await;
+        if lease.room == 0 || planned > lease.until {
+            let ttl = u64::from(self.load.model.event_seconds) + LEASE_REUSE_S;
+            *lease = EventLease {
+                id: self.objects.grant(link, ttl).await?,
+                room: LEASE_EVENTS,
+                until: planned + Duration::from_secs(LEASE_REUSE_S),
+            };
+        }
+        lease.room -= 1;
+        let number = self.objects.new_numbers(Kind::Event, 1).start;
+        let put = self.objects.put(&self.load, Kind::Event, number, lease.id);
+        drop(lease);
+        self.write(link, Kind::Event, &put, false, 0, planned).await
+    }
+
+    async fn conflict(&self, link: &Link) -> Result<()> {
+        let put = self
+            .objects
+            .put(&self.load, Kind::Pod, self.newest_pod(), 0);
+        let request = guarded(&put, false, STALE_REVISION);
+        let response: TxnResponse = link.call("KV/Txn", &request).await?;
+        Error::new(UNKNOWN, "a Txn with a stale revision has succeeded").unless(!response.succeeded)
+    }
+
+    /// Puts or deletes the key of `put`, and returns its revision afterwards.
+    async fn write(
+        &self,
+        link: &Link,
+        kind: Kind,
+        put: &PutRequest,
+        is_delete: bool,
+        mut known: i64,
+        planned: Duration,
+    ) -> Result<i64> {
+        let revision = loop {
+            let response: TxnResponse =
+                link.call("KV/Txn", &guarded(put, is_delete, known)).await?;
+            if response.succeeded {
+                break Some(response.header.unwrap_or_default().revision);
+            }
+            // An attempt without a response was committed, or another write has overtaken this one.
+            let range = response
+                .responses
+                .into_iter()
+                .find_map(|op| op.response_range);
+            known = match range {
+                Some(range) => range.kvs.first().map_or(0, |kv| kv.mod_revision),
+                None => STALE_REVISION,
+            };
+            if is_delete && known == 0 {
+                break None;
+            }
+        };
+        let (done, mut record) = (self.now(), self.record.borrow_mut());
+        let span = Span { planned, done };
+        record.writes.push(span);
+        if planned >= WARM_UP && span.length().as_secs_f64() * 1e3 >= GOAL_MS {
+            self.slow.set(self.slow.get() + 1);
+        }
+        if let Some(revision) = revision {
+            let change = Change::new(revision, &put.key, is_delete);
+            record.changes[kind as usize].push((change, planned));
+        }
+        record.written_bytes += (put.key.len() + usize::from(!is_delete) * put.value.len()) as u64;
+        Ok(revision.filter(|_| !is_delete).unwrap_or(0))
+    }
+}
+
+/// The Txn of an API server. Only a create does not read the key when its compare fails.
+fn guarded(put: &PutRequest, is_delete: bool, revision: i64) -> TxnRequest {
+    let key = || put.key.clone();
+    let delete = DeleteRequest {
+        key: key(),
+        ..DeleteRequest::default()
+    };
+    let read = RangeRequest {
+        key: key(),
+        ..RangeRequest::default()
+    };
+    TxnRequest {
+        compare: vec![Compare {
+            target: target::MOD,
+            key: key(),
+            mod_revision: Some(revision),
+            ..Compare::default()
+        }],
+        success: vec![match is_delete {
+            true => Op::Delete(&delete).into(),
+            false => Op::Put(put).into(),
+        }],
+        failure: Vec::from_iter((revision != 0).then(|| Op::Range(&read).into())),
+    }
+}

@@ -1,0 +1,139 @@
+//! The watches of the API servers. Each has its own stream, and resumes after its last event.
+
+use super::check::{Change, Seen};
+use super::link::end_of;
+use super::model::Kind;
+use super::record::Watch;
+use super::traffic::Traffic;
+use quorate_etcd::api::error::Result;
+use quorate_etcd::api::messages::{WatchCreate, WatchRequest, WatchResponse, event};
+use quorate_etcd::transfer::client::Client;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+const POLL: Duration = Duration::from_millis(10);
+
+/// The kinds that each API server watches.
+const CACHED: [Kind; 3] = [Kind::Lease, Kind::Node, Kind::Pod];
+
+struct Watcher {
+    traffic: Rc<Traffic>,
+    server: usize,
+    link: usize,
+    prefix: String,
+    /// Its place in the record. An idle watch has none.
+    index: Option<usize>,
+    /// The watch needs no event up to this revision.
+    passed: i64,
+}
+
+/// The watches end with the returned tasks.
+pub(super) fn start(traffic: &Rc<Traffic>) -> JoinSet<()> {
+    let (mut tasks, objects) = (JoinSet::new(), &traffic.objects);
+    for server in 0..traffic.servers.len() {
+        let mut follow = |link, prefix, index| {
+            let watcher = Watcher {
+                traffic: Rc::clone(traffic),
+                server,
+                link,
+                prefix,
+                index,
+                passed: 0,
+            };
+            tasks.spawn_local(watcher.follow());
+        };
+        // API servers do not cache events. One watches them here, so that each write is checked.
+        for kind in CACHED
+            .into_iter()
+            .chain((server == 0).then_some(Kind::Event))
+        {
+            let (watches, seen) = (&mut traffic.record.borrow_mut().watches, Seen::default());
+            follow(kind as usize, objects.prefix_of(kind), Some(watches.len()));
+            watches.push(Watch { server, kind, seen });
+        }
+        for number in CACHED.len()..traffic.load.model.watches.into() {
+            let prefix = format!("{}idle-{number}/", objects.prefix);
+            follow(Kind::ALL.len(), prefix, None);
+        }
+    }
+    tasks
+}
+
+/// Waits until each watch has reached the writes that are acknowledged by now.
+pub(super) async fn catch_up(
+    traffic: &Traffic,
+    limit: Duration,
+) -> std::result::Result<(), String> {
+    let (start, revisions) = (Instant::now(), traffic.record.borrow().acknowledged());
+    let lag = |watch: &Watch| {
+        let (due, last) = (revisions[watch.kind as usize], watch.seen.last_revision());
+        let (name, seconds) = (watch.name(), limit.as_secs());
+        (last < due).then(|| {
+            format!("{name} has not delivered revision {due} within {seconds} s. It is at {last}")
+        })
+    };
+    loop {
+        let lag = traffic.record.borrow().watches.iter().find_map(lag);
+        match lag {
+            None => return Ok(()),
+            Some(lag) if start.elapsed() > limit => return Err(lag),
+            Some(_) => sleep(POLL).await,
+        }
+    }
+}
+
+impl Watcher {
+    async fn follow(mut self) {
+        let traffic = Rc::clone(&self.traffic);
+        let link = &traffic.servers[self.server][self.link];
+        loop {
+            if let Ok(client) = link.client().await
+                && let Err(error) = self.read(&client).await
+                // Without events, the client's own timeout ends a healthy stream.
+                && !error.text.contains("no response")
+            {
+                link.note(&client, &error).await;
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    /// Reads one stream to its end.
+    async fn read(&mut self, client: &Client) -> Result<()> {
+        let traffic = &self.traffic;
+        let is_resumed = self.passed != 0 && self.index.is_some();
+        self.passed = self.passed.max(traffic.compacted.get());
+        let request = WatchRequest {
+            create_request: Some(WatchCreate {
+                key: self.prefix.clone().into(),
+                range_end: end_of(&self.prefix),
+                start_revision: self.passed + 1,
+                prev_kv: true,
+                progress_notify: true,
+                ..WatchCreate::default()
+            }),
+            ..WatchRequest::default()
+        };
+        let mut stream = client.open("Watch/Watch").await?;
+        stream.send(&request, false);
+        while let Some(response) = stream.next::<WatchResponse>().await? {
+            if response.canceled {
+                // The check names the events that a compaction has taken from this watch.
+                self.passed = self.passed.max(response.compact_revision - 1);
+                break;
+            }
+            let (now, mut record) = (traffic.now(), traffic.record.borrow_mut());
+            record.resumed_watches += u64::from(response.created && is_resumed);
+            let Some(index) = self.index else { continue };
+            for event in response.events {
+                let kv = event.kv.unwrap_or_default();
+                let change = Change::new(kv.mod_revision, &kv.key, event.kind == event::DELETE);
+                record.watches[index].seen.0.push((change, now));
+                self.passed = self.passed.max(change.revision);
+            }
+        }
+        Ok(())
+    }
+}

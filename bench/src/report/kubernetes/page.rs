@@ -1,0 +1,233 @@
+//! The text of the report on the load of Kubernetes.
+
+use super::parts::{Part, SYSTEMS};
+use crate::key_calls::Outcome;
+use crate::kubernetes::arguments::{ETCD_SETTINGS, System};
+use crate::kubernetes::figures::{Figures, LATE_MS, shown};
+use crate::kubernetes::model::{KEY_BYTES, Kind, Load, Model};
+use crate::report::origin::{Origin, command};
+use crate::report::plot::{self, Words};
+use crate::report::{Report, table};
+
+const TEMPLATE: &str = include_str!("page.txt");
+
+/// Each part with its rows. A part that was never measured has none.
+type Parts = [(Part, Vec<Figures>)];
+
+pub(super) fn write(report: &Report<'_>, parts: &Parts, origins: &[Origin]) -> Outcome<String> {
+    let settings = ETCD_SETTINGS.map(|(flag, reason)| table::line(&[&format!("`{flag}`"), reason]));
+    let flags = parts.iter().map(|(part, _)| {
+        let flags = part.flags(report.arguments.quick);
+        table::line(&[part.name(), format!("`{flags}`")])
+    });
+    let runs = |wanted: [Part; 2]| runs(report, parts, wanted);
+    let quick =
+        "**This is a quick report with tiny stores. It only shows that each part runs.**\n\n";
+    let sections = [
+        ("{quick}", report.either("", quick).to_owned()),
+        ("{largest}", largest(parts)),
+        ("{steps}", steps(report, parts)?),
+        ("{runs}", runs([Part::Disk, Part::Volumes])),
+        ("{large}", runs([Part::Store3Gb, Part::Store10Gb])),
+        ("{paper}", on_paper()),
+        ("{settings}", settings.concat()),
+        ("{flags}", flags.collect()),
+        ("{origins}", origin_lines(origins)),
+        (
+            "{command}",
+            command("--features peers -- report kubernetes"),
+        ),
+    ];
+    let fill = |page: String, (name, text): (&str, String)| page.replace(name, &text);
+    Ok(sections.into_iter().fold(TEMPLATE.to_owned(), fill))
+}
+
+fn rows(parts: &Parts, wanted: Part, system: System) -> Vec<&Figures> {
+    let rows = parts.iter().filter(|(part, _)| *part == wanted);
+    let rows = rows.flat_map(|(_, rows)| rows);
+    rows.filter(|row| row.system == system.name()).collect()
+}
+
+fn searches(parts: &Parts) -> impl Iterator<Item = (Part, System, Vec<&Figures>)> {
+    let searches = parts.iter().filter(|(part, _)| part.is_search());
+    searches.flat_map(|(part, _)| SYSTEMS.map(|system| (*part, system, rows(parts, *part, system))))
+}
+
+fn largest(parts: &Parts) -> String {
+    let mut text = table::header(&[
+        "disk",
+        "system",
+        "largest cluster: nodes",
+        "writes a second",
+        "writes: p99 ms",
+        "watch delay: p99 ms",
+        "memory: MiB",
+        "end of the search",
+    ]);
+    for (part, system, steps) in searches(parts) {
+        let best = steps.iter().rfind(|step| step.holds());
+        let of_best = |figure: fn(&Figures) -> Option<f64>| shown(best.and_then(|b| figure(b)));
+        text += &table::line(&[
+            part.title().to_owned(),
+            system.name().to_owned(),
+            best.map_or("none".to_owned(), |best| format!("**{}**", best.nodes)),
+            of_best(|best| best.writes_per_s),
+            of_best(|best| best.write_p99_ms),
+            of_best(|best| best.watch_p99_ms),
+            of_best(|best| best.memory_mib),
+            steps
+                .last()
+                .map_or("not measured".to_owned(), |last| ending(last)),
+        ]);
+    }
+    text
+}
+
+/// Why a search has stopped at this step.
+fn ending(last: &Figures) -> String {
+    let (nodes, p99) = (last.nodes, shown(last.write_p99_ms));
+    let reason = match &last.failure {
+        _ if last.holds() => return "no larger size was tried".to_owned(),
+        Some(failure) => format!("{nodes} nodes: {}", failure.replace('|', "/")),
+        None if last.abandoned > 0 => format!("{nodes} nodes: {} calls failed", last.abandoned),
+        None => format!("{nodes} nodes: p99 {p99} ms"),
+    };
+    match last.is_generator_late() {
+        true => format!(
+            "{reason}; **the generator was {} ms late**",
+            shown(last.late_p99_ms)
+        ),
+        false => reason,
+    }
+}
+
+/// Draws all searches into one plot.
+fn steps(report: &Report<'_>, parts: &Parts) -> Outcome<String> {
+    let lines = searches(parts).map(|(part, system, steps)| {
+        let points = steps
+            .iter()
+            .filter_map(|step| Some((step.nodes.into(), step.write_p99_ms?)));
+        (
+            format!("{}, {}", system.name(), part.title()),
+            points.collect(),
+        )
+    });
+    let words = Words {
+        caption: "Writes, by the size of the cluster",
+        x: "nodes",
+        y: "p99, ms",
+    };
+    plot::lines(
+        &report.beside("search", "svg"),
+        &words,
+        &Vec::from_iter(lines),
+    )?;
+    let measured = parts
+        .iter()
+        .filter(|(part, rows)| part.is_search() && !rows.is_empty());
+    let links = measured.map(|(part, _)| {
+        let file = report.name(&part.name(), "csv");
+        format!("\n- [All steps on the {}]({file})", part.title())
+    });
+    let picture = report.name("search", "svg");
+    let links: String = links.collect();
+    Ok(format!("![p99 of writes by nodes]({picture})\n{links}\n"))
+}
+
+/// A table with a column for each run of these parts, their failures, and their plots.
+fn runs(report: &Report<'_>, parts: &Parts, wanted: [Part; 2]) -> String {
+    let (mut columns, mut cells) = (vec!["figure".to_owned()], Vec::new());
+    let (mut notes, mut plots) = (String::new(), String::new());
+    for (part, system) in wanted
+        .into_iter()
+        .flat_map(|part| SYSTEMS.map(|one| (part, one)))
+    {
+        let name = format!("{}, {}", system.name(), part.title());
+        let Some(run) = rows(parts, part, system).pop() else {
+            notes += &format!("- {name} was not measured.\n");
+            continue;
+        };
+        if let Some(failure) = &run.failure {
+            notes += &format!("- **{name} did not finish:** {failure}. Its figures end there.\n");
+        }
+        if run.is_generator_late() {
+            notes += &format!(
+                "- {name}: the generator was late by {LATE_MS} ms or more in 1 % of the calls. The \
+                 times include that delay.\n"
+            );
+        }
+        let course = part.name_with(system);
+        if report.beside(&course, "svg").exists() {
+            let [svg, csv] = ["svg", "csv"].map(|extension| report.name(&course, extension));
+            plots += &format!("\n[{name}]({csv}):\n\n![{name}, over time]({svg})\n");
+        }
+        columns.push(name);
+        cells.push(run.lines());
+    }
+    let mut text = table::header(&columns);
+    for (index, (name, _)) in Figures::default().lines().into_iter().enumerate() {
+        let figures = cells.iter().map(|column| column[index].1.as_str());
+        text += &table::line(&Vec::from_iter([name].into_iter().chain(figures)));
+    }
+    if !notes.is_empty() {
+        text += &format!("\n{notes}");
+    }
+    text + &plots
+}
+
+/// The model's own numbers, for Kubernetes' supported limit and for twenty times that.
+fn on_paper() -> String {
+    let loads = [(5000, 3), (100_000, 10)].map(|(nodes, api_servers)| Load {
+        model: Model {
+            api_servers,
+            ..Model::default()
+        },
+        nodes,
+    });
+    let line = |name: &str, figure: fn(&Load) -> f64| {
+        let [small, large] = loads
+            .each_ref()
+            .map(figure)
+            .map(|figure| match figure < 10.0 {
+                true => format!("{figure:.1}").trim_end_matches(".0").to_owned(),
+                false => format!("{figure:.0}"),
+            });
+        table::line(&[name, &small, &large])
+    };
+    // Compact keeps 5 minutes and runs every 5 minutes, so the history reaches 10.
+    fn quota_gb(load: &Load) -> f64 {
+        load.quota_bytes(600.0) / 1e9
+    }
+    [
+        table::header(&["on paper", "5,000 nodes", "100,000 nodes"]),
+        line("API servers", |load| load.model.api_servers.into()),
+        line("live pods", |load| load.count(Kind::Pod) as f64),
+        line("Txns a second", Load::writes_per_s),
+        line("Ranges a second", Load::reads_per_s),
+        line("written: MB/s", |load| load.bytes_per_s(KEY_BYTES) / 1e6),
+        line("sent to watches: MB/s", |load| {
+            load.watched_bytes_per_s() / 1e6
+        }),
+        line("changes for each Compact", |load| {
+            300.0 * load.writes_per_s()
+        }),
+        line("quota of `quorate-etcd`, with the history: GB", quota_gb),
+        line("memory to provide for a member: GB", |load| {
+            2.0 * quota_gb(load) + 1.1
+        }),
+        line("disk to provide for a member: GB", |load| {
+            4.0 * quota_gb(load) + 0.3
+        }),
+    ]
+    .concat()
+}
+
+/// Parts that were measured together share a paragraph.
+fn origin_lines(origins: &[Origin]) -> String {
+    let groups = origins.chunk_by(|one, next| one.to_string() == next.to_string());
+    let line = |group: &[Origin]| {
+        let names = Vec::from_iter(group.iter().map(|origin| origin.part.as_str()));
+        format!("Parts {}: {}\n\n", names.join(", "), group[0])
+    };
+    groups.map(line).collect()
+}

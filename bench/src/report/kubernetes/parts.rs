@@ -1,0 +1,102 @@
+//! The parts of the report on the load of Kubernetes, with their sizes and their time.
+
+use crate::kubernetes::arguments::System;
+use clap::ValueEnum;
+
+pub(super) const SYSTEMS: [System; 2] = [System::QuorateEtcd, System::Etcd];
+
+/// The sizes that a search tries.
+const NODES: &str = "1000,2000,3500,5000,7500,10000,15000,20000,30000,40000,55000,75000,100000";
+
+/// In the order of their measurement.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(in crate::report) enum Part {
+    /// All phases, on the plain disk
+    Disk,
+    /// All phases, on modelled volumes
+    Volumes,
+    /// The largest cluster on the plain disk
+    SearchDisk,
+    /// The largest cluster on modelled volumes
+    SearchVolumes,
+    /// A store of 10 GB on one member
+    #[value(name = "10gb")]
+    Store10Gb,
+    /// A store of 3 GB on three members
+    #[value(name = "3gb")]
+    Store3Gb,
+}
+
+impl Part {
+    pub(super) fn name(self) -> String {
+        let value = self.to_possible_value().expect("no part is hidden");
+        value.get_name().to_owned()
+    }
+
+    /// The name of the files with the course of one run.
+    pub(super) fn name_with(self, system: System) -> String {
+        format!("{}-{}", self.name(), system.name())
+    }
+
+    pub(super) fn title(self) -> &'static str {
+        match self {
+            Self::Disk | Self::SearchDisk => "plain disk",
+            Self::Volumes | Self::SearchVolumes => "modelled volumes",
+            Self::Store10Gb => "10 GB on one member",
+            Self::Store3Gb => "3 GB on three members",
+        }
+    }
+
+    pub(super) fn is_search(self) -> bool {
+        matches!(self, Self::SearchDisk | Self::SearchVolumes)
+    }
+
+    /// The time that is reserved for both systems together.
+    pub(super) fn seconds(self) -> f64 {
+        match self {
+            Self::Disk | Self::Volumes => 90.0,
+            Self::SearchDisk | Self::SearchVolumes => 150.0,
+            Self::Store10Gb => 280.0,
+            Self::Store3Gb => 400.0,
+        }
+    }
+
+    /// The limit of one system, if the other parts leave that much.
+    pub(super) fn seconds_max(self) -> f64 {
+        match self {
+            Self::Disk | Self::Volumes => 90.0,
+            Self::SearchDisk | Self::SearchVolumes => 120.0,
+            Self::Store10Gb | Self::Store3Gb => 600.0,
+        }
+    }
+
+    /// The arguments of `quorate-bench kubernetes`.
+    pub(super) fn flags(self, is_quick: bool) -> String {
+        let nodes = match (self, is_quick) {
+            (Self::Disk | Self::Volumes, false) => "2000",
+            (Self::Disk | Self::Volumes, true) => "100",
+            (Self::SearchDisk | Self::SearchVolumes, false) => NODES,
+            (Self::SearchDisk | Self::SearchVolumes, true) => "100,200",
+            (Self::Store10Gb | Self::Store3Gb, false) => "1000",
+            (Self::Store10Gb | Self::Store3Gb, true) => "10",
+        };
+        let own = match self {
+            Self::Disk => "",
+            Self::Volumes => " --on-volumes",
+            Self::SearchDisk => " --shrink 8",
+            Self::SearchVolumes => " --shrink 8 --on-volumes",
+            Self::Store10Gb => " --pod-bytes 20000 --pods-per-node 500 --members 1",
+            Self::Store3Gb => " --pod-bytes 20000 --pods-per-node 150",
+        };
+        let seconds = if is_quick { 1 } else { 3 };
+        format!("--nodes {nodes} --phase-seconds {seconds} --event-seconds 60{own}")
+    }
+
+    /// etcd's guide asks for a longer election timeout where the disk can stall.
+    pub(super) fn flags_of(self, system: System) -> &'static str {
+        match (self, system) {
+            (Self::Store3Gb, System::Etcd) => " --member-flag=--election-timeout=1000",
+            _ => "",
+        }
+    }
+}
