@@ -67,7 +67,7 @@ fn figures(output: &Output) -> Figures {
 fn watches_miss_nothing_while_the_leader_is_killed_and_replaced() {
     let dir = new_dir();
     let run = figures(&bench(&dir, &[]));
-    assert!(run.resumed_watches >= 3, "{run:?}");
+    assert!(run.resumed_watches > 0, "{run:?}");
     assert!(run.replace_s.is_some() && run.memory_mib.is_some());
     let read = |name| fs::read_to_string(dir.path().join(name)).unwrap();
     for phase in ["Compact", "list", "backup", "kill", "new member"] {

@@ -122,7 +122,8 @@ impl Record {
             figures.watch_max_ms,
         ] = calm(&self.deliveries);
         figures.read_p99_ms = calm(&self.reads)[1];
-        figures.late_p99_ms = spread(self.starts.iter().filter(is_warm))[1];
+        // A generator that is far behind may never reach the calls after the warm-up.
+        figures.late_p99_ms = spread(self.starts.iter().filter(|span| span.done >= WARM_UP))[1];
         figures.pause_ms = longest_pause(&self.writes, end.min(kill));
         if self.killed_at.is_some() {
             let all = |spans: &[Span]| spread(spans.iter().filter(is_warm));

@@ -157,7 +157,7 @@ impl Scenario<'_> {
         let say = |words: &str| tell(self.arguments.json, words);
         if self.is_search() {
             return say(&format!(
-                "The load is a model. Each size runs for only {seconds} s, without Compact or faults."
+                "The load is a model. Each size runs for {seconds} s, without Compact or faults."
             ));
         }
         say(&format!(

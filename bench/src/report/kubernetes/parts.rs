@@ -6,7 +6,7 @@ use clap::ValueEnum;
 pub(super) const SYSTEMS: [System; 2] = [System::QuorateEtcd, System::Etcd];
 
 /// The sizes that a search tries.
-const NODES: &str = "1000,2000,3500,5000,7500,10000,15000,20000,30000,40000,55000,75000,100000";
+const NODES: &str = "1000,2500,5000,7500,10000,15000,20000,30000,45000,70000,100000";
 
 /// In the order of their measurement.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -65,7 +65,7 @@ impl Part {
     pub(super) fn seconds_max(self) -> f64 {
         match self {
             Self::Disk | Self::Volumes => 90.0,
-            Self::SearchDisk | Self::SearchVolumes => 120.0,
+            Self::SearchDisk | Self::SearchVolumes => 110.0,
             Self::Store10Gb | Self::Store3Gb => 600.0,
         }
     }
