@@ -300,12 +300,13 @@ impl Client {
         max_bytes: i32,
     ) -> Result<FetchResult, ClientError> {
         self.must_be(ListenerKind::Client, ApiKey::Fetch)?;
-        at_leader!(self, |session| session.fetch(
+        let fetched = at_leader!(self, |session| session.fetch(
             from,
             max_wait_ms,
             max_bytes,
             None
-        ))
+        ));
+        fetched.map(|(fetched, _)| fetched)
     }
 
     /// The first or the next offset of the log.

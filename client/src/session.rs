@@ -17,7 +17,7 @@ use quorate_wire::end_quorum_epoch::{
     EndQuorumEpochPartition, EndQuorumEpochRequest, EndQuorumEpochResponse, EndQuorumEpochTopic,
     PreferredCandidate,
 };
-use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, KeyFilter};
 use quorate_wire::get_key::GetKeyRequest;
 use quorate_wire::list_offsets::{
     EARLIEST_TIMESTAMP, FIRST_SEGMENT_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
@@ -136,18 +136,22 @@ impl Session {
         })
     }
 
+    /// A list or a watch names the first tombstone that it needs, and its filter, in `keys`. The
+    /// result has the offset that the node's filter has reached, or -1.
     pub(crate) async fn fetch(
         &mut self,
         from: Offset,
         max_wait_ms: i32,
         max_bytes: i32,
-        tombstones_from: Option<Offset>,
-    ) -> Result<FetchResult, ClientError> {
-        self.must_serve_keys(|| tombstones_from.is_some())?;
+        keys: Option<(Offset, KeyFilter)>,
+    ) -> Result<(FetchResult, Offset), ClientError> {
+        self.must_serve_keys(|| keys.is_some())?;
+        let (tombstones_from, key_filter) = keys.unwrap_or((Offset(-1), KeyFilter::default()));
         let partition = FetchPartition {
             fetch_offset: from,
             partition_max_bytes: max_bytes,
-            tombstones_from: tombstones_from.unwrap_or(Offset(-1)),
+            tombstones_from,
+            key_filter,
             ..Default::default()
         };
         let topic = FetchTopic {
@@ -167,18 +171,19 @@ impl Session {
         self.fetch_result(response)
     }
 
-    fn fetch_result(&self, response: FetchResponse) -> Result<FetchResult, ClientError> {
+    fn fetch_result(&self, response: FetchResponse) -> Result<(FetchResult, Offset), ClientError> {
         let api = ApiKey::Fetch;
         self.check(api, response.error_code, None)?;
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
         let partition = partition.ok_or_else(|| self.incomplete(api))?;
         self.check(api, partition.error_code, None)?;
-        Ok(FetchResult {
+        let fetched = FetchResult {
             records: partition.records.into_iter().next().unwrap_or_default(),
             high_watermark: partition.high_watermark,
             log_start: partition.log_start_offset,
-        })
+        };
+        Ok((fetched, partition.next_offset))
     }
 
     pub(crate) async fn list_offsets(&mut self, spec: OffsetSpec) -> Result<Offset, ClientError> {

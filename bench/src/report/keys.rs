@@ -42,7 +42,7 @@ page cache before each start, get and list.
   succeeds. It includes the client's pause before its last retry, at most 0.5 s.
 - **Get** reads 200 keys from the older half of the log, after a start. The node reads the whole
   batch of each key.
-- **List** returns 100 keys. The client reads the whole log for it.\n";
+- **List** returns 100 keys. The node reads and filters the log for it.\n";
 
 const RATIOS: [(&str, &str); 6] = [
     (CONDITIONAL_PUT, TXN),

@@ -1,5 +1,6 @@
-//! Lists and watches keys by their prefix. Both read the log as a consumer does, so the leader
-//! keeps no state for them, and commits go first.
+//! Lists and watches keys by their prefix. Both read the log with Fetches that name the prefix, so
+//! the leader keeps no state for them, and commits go first. The client filters too, because a node
+//! may send other records, and one of an older release sends all.
 
 use super::Client;
 use super::pipeline::Request;
@@ -9,6 +10,7 @@ use crate::records::read_records;
 use crate::tries::Tries;
 use bytes::Bytes;
 use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::fetch::{KeyFilter, PREFIX_BYTES_MAX};
 use quorate_wire::get_key::GetKeyResponse;
 use std::collections::BTreeMap;
 
@@ -23,6 +25,9 @@ const LISTS_MAX: usize = 10;
 pub struct Watch {
     client: Client,
     prefix: Vec<u8>,
+    filter: KeyFilter,
+    /// How long the leader may hold the next Fetch.
+    wait_ms: i32,
     position: Offset,
     /// Tombstones before this offset are not needed, also if `position` is lower.
     tombstones_from: Offset,
@@ -53,10 +58,18 @@ impl Watch {
     }
 
     async fn fetch(&mut self) -> Result<Vec<Change>, KeyError> {
-        let (from, needed) = (self.position, Some(self.position.max(self.tombstones_from)));
-        let fetched = at_leader!(&mut self.client, |session| session
-            .fetch(from, WAIT_MS, BYTES_MAX, needed));
-        let fetched = fetched.map_err(|error| match error.error_code() {
+        let (from, needed) = (self.position, self.position.max(self.tombstones_from));
+        // A cancelled Fetch loses the progress of its filter. The next ones are short at first, so
+        // that the position advances even if the caller cancels each call.
+        let wait_ms = std::mem::replace(&mut self.wait_ms, 1);
+        let fetched = at_leader!(&mut self.client, |session| session.fetch(
+            from,
+            wait_ms,
+            BYTES_MAX,
+            Some((needed, self.filter.clone()))
+        ));
+        self.wait_ms = (2 * wait_ms).min(WAIT_MS);
+        let (fetched, filtered_end) = fetched.map_err(|error| match error.error_code() {
             Some(ErrorCode::OFFSET_OUT_OF_RANGE) => KeyError::ListAgain(from),
             _ => error.into(),
         })?;
@@ -65,7 +78,7 @@ impl Watch {
             return Err(KeyError::ListAgain(from));
         }
         let mut changes = Vec::new();
-        self.position = read_records(&fetched, from, |record| {
+        let read_end = read_records(&fetched, from, |record| {
             let key = record.key.filter(|key| key.starts_with(&self.prefix));
             changes.extend(key.map(|key| Change {
                 key: Bytes::copy_from_slice(key),
@@ -73,6 +86,7 @@ impl Watch {
                 offset: record.offset,
             }));
         })?;
+        self.position = read_end.max(filtered_end);
         Ok(changes)
     }
 }
@@ -92,7 +106,7 @@ impl Client {
     }
 
     /// The keys with `prefix`. The result has all writes that were acknowledged before the call.
-    /// It reads the whole log, and keeps only those keys in memory.
+    /// The leader filters the log, so the call receives only records with that prefix.
     ///
     /// # Errors
     /// As [`Self::get`].
@@ -110,7 +124,9 @@ impl Client {
         let mut log = self.offsets().await?;
         let mut watch = self.watch_from(prefix, log.earliest, log.tombstones_from);
         let mut entries = BTreeMap::new();
+        watch.filter.skips_replaced = true;
         loop {
+            watch.filter.wanted_end = log.latest;
             while watch.position < log.latest {
                 for Change { key, value, offset } in watch.fetch().await? {
                     match value {
@@ -125,8 +141,10 @@ impl Client {
             if log.leader_epoch != epoch {
                 return Err(KeyError::ListAgain(end));
             }
-            // A newer snapshot lacks the records that those after `end` replace.
-            if log.snapshot_end <= end {
+            // The first round has skipped, and a newer snapshot lacks, values that records after
+            // `end` replace. Later rounds skip nothing, so that steady writes cannot prolong them.
+            let has_skipped = std::mem::take(&mut watch.filter.skips_replaced);
+            if log.snapshot_end <= end && (!has_skipped || log.latest <= end) {
                 return Ok(Listing {
                     entries: entries.into_values().collect(),
                     end,
@@ -136,9 +154,15 @@ impl Client {
     }
 
     fn watch_from(&self, prefix: &[u8], position: Offset, tombstones_from: Offset) -> Watch {
+        let sent = &prefix[..prefix.len().min(PREFIX_BYTES_MAX)];
         Watch {
             client: self.clone(),
             prefix: prefix.to_vec(),
+            filter: KeyFilter {
+                prefix: Some(Bytes::copy_from_slice(sent)),
+                ..KeyFilter::default()
+            },
+            wait_ms: WAIT_MS,
             position,
             tombstones_from,
             earliest: None,

@@ -247,7 +247,8 @@ impl ClientService {
 
     /// The next check for the thread that does them, while it has not too many.
     pub fn next_check(&mut self) -> Option<BatchCheck> {
-        self.waiting.appends.next_check()
+        let waiting = &mut self.waiting;
+        (waiting.appends.next_check()).or_else(|| waiting.readers.next_filter())
     }
 
     /// A check is done: its request is served, and those in line behind it.
@@ -264,6 +265,7 @@ impl ClientService {
                 .appends
                 .on_checked(cx, checked.id, request, &verdicts),
             CheckResult::Keys(header, keys) => cx.replica.on_keys_hashed(checked.id, &header, keys),
+            CheckResult::Filter(filtered) => waiting.readers.on_filtered(cx, checked.id, filtered),
         }
     }
 

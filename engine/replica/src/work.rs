@@ -3,6 +3,7 @@
 pub(crate) mod batch_check;
 pub(crate) mod batch_keys;
 pub(crate) mod forward;
+pub(crate) mod prefix_filter;
 pub(crate) mod read_id;
 pub(crate) mod response;
 pub(crate) mod snapshot_tasks;
@@ -46,7 +47,7 @@ pub enum Work {
     /// Repair a segment with the records of the voters at these endpoints, then call
     /// `Replica::on_repaired`.
     Repair(SegmentRepair, Vec<Endpoint>),
-    /// Check compressed batches or hash their keys, then call `Member::on_checked`.
+    /// Check batches, hash their keys or filter them, then call `Member::on_checked`.
     Check(BatchCheck),
     /// Pass a request on to the leader, then call `Member::on_forwarded`.
     Forward(Forward),

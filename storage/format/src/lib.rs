@@ -90,7 +90,7 @@ pub use record_check::CheckedRecords;
 #[doc(hidden)]
 pub use refusal::LoggedRefusal;
 #[doc(hidden)]
-pub use retained::{KeyedRecord, Retainer, keyed_records};
+pub use retained::{KeyedRecord, Retainer, keyed_records, select_records};
 #[doc(hidden)]
 pub use snapshot::{
     SnapshotFooter, SnapshotHeader, SnapshotPlace, place_sum, snapshot_footer, snapshot_header,

@@ -109,6 +109,41 @@ impl Retainer {
     }
 }
 
+/// Appends a batch with the `wanted` records of `batch` to `out`, if there are any. `plain` has the
+/// decompressed records. Nothing is compressed again: if the wanted records take as many bytes as
+/// the whole batch, or if a record is malformed, the whole batch is appended.
+#[doc(hidden)]
+pub fn select_records(
+    header: &BatchHeader,
+    batch: &[u8],
+    mut plain: &[u8],
+    wanted: impl Fn(KeyedRecord<'_>) -> bool,
+    out: &mut Vec<u8>,
+) {
+    let (start, mut count) = (out.len(), 0);
+    for index in 0..header.count {
+        let found = match take_record(header, &mut plain, index) {
+            Ok(found) if !wanted(found.record) => continue,
+            found => found.ok(),
+        };
+        if count == 0 {
+            out.extend_from_slice(&batch[..BATCH_HEADER_BYTES]);
+        }
+        let room = header.size - (out.len() - start);
+        let Some(found) = found.filter(|found| found.bytes.len() < room) else {
+            out.truncate(start);
+            return out.extend_from_slice(batch);
+        };
+        out.extend_from_slice(found.bytes);
+        count += 1;
+    }
+    if count > 0 {
+        // The lowest three bits of the attributes name the codec.
+        out[start + 22] &= !0b111;
+        complete_header(&mut out[start..], count);
+    }
+}
+
 /// Walks over `plain`, the decompressed records of a batch. It allocates nothing.
 #[doc(hidden)]
 pub fn keyed_records<'a>(
@@ -218,12 +253,17 @@ fn rebased(mut records: &[u8], shift: i32) -> Option<Vec<u8>> {
 /// `batch` with `count` records in place of its own.
 fn with_records(batch: &[u8], count: i32, records: &[u8]) -> Vec<u8> {
     let mut out = [&batch[..BATCH_HEADER_BYTES], records].concat();
-    let length = i32::try_from(out.len() - 12).expect("fewer records than before");
-    out[8..12].copy_from_slice(&length.to_be_bytes());
-    out[57..61].copy_from_slice(&count.to_be_bytes());
-    let crc = crc32c(&out[21..]);
-    out[17..21].copy_from_slice(&crc.to_be_bytes());
+    complete_header(&mut out, count);
     out
+}
+
+/// Writes the length, the count and the CRC of a batch whose records have changed.
+fn complete_header(batch: &mut [u8], count: i32) {
+    let length = i32::try_from(batch.len() - 12).expect("fewer records than before");
+    batch[8..12].copy_from_slice(&length.to_be_bytes());
+    batch[57..61].copy_from_slice(&count.to_be_bytes());
+    let crc = crc32c(&batch[21..]);
+    batch[17..21].copy_from_slice(&crc.to_be_bytes());
 }
 
 #[cfg(test)]
@@ -253,6 +293,25 @@ mod tests {
         let crc = crc32c(&batch[21..]);
         batch[17..21].copy_from_slice(&crc.to_be_bytes());
         batch
+    }
+
+    #[test]
+    fn selected_records_never_take_more_bytes_than_their_batch() {
+        let select = |batch: &[u8], wanted: &[i64]| {
+            let (header, mut out) = (BatchHeader::parse(batch).unwrap(), vec![9]);
+            let mut decompressor = Decompressor::new();
+            let plain = decompressor.plain(&header, batch, u64::MAX).unwrap();
+            let is_wanted = |record: KeyedRecord<'_>| wanted.contains(&record.offset.0);
+            select_records(&header, batch, plain, is_wanted, &mut out);
+            out.split_off(1)
+        };
+        let (plain, packed) = (batch(), compressed(Codec::Zstd, 4));
+        let found = |batch: Vec<u8>| offsets(&mut Retainer::default(), &batch);
+        assert!(select(&packed, &[]).is_empty());
+        assert_eq!(select(&packed, &[41, 44]), packed);
+        assert_eq!(select(&packed, &[44]), select(&plain, &[44]));
+        assert_eq!(found(select(&plain, &[41, 44])), [(41, true), (44, false)]);
+        assert_eq!(select(&plain, &[40, 41, 42, 43, 44, 45]), plain);
     }
 
     fn offsets(retainer: &mut Retainer, batch: &[u8]) -> Vec<(i64, bool)> {

@@ -8,6 +8,7 @@
 //! | catch-up | reads records and snapshots for other replicas |
 //! | scans | does the large reads of consumers, while a CPU is idle |
 //! | checks | decompresses and checks batches of clients |
+//! | filters | picks the records of lists and watches out of the log |
 //! | snapshots | makes snapshots |
 //! | late-snapshots | makes those that must catch up with the log, at the usual priority |
 //! | searches | searches by time |
@@ -341,7 +342,11 @@ impl Background {
     }
 
     pub(crate) fn check(&self, check: BatchCheck) {
-        self.run(Thread::Checks, |worker| {
+        let thread = match check.is_for_reader() {
+            true => Thread::Filters,
+            false => Thread::Checks,
+        };
+        self.run(thread, |worker| {
             Done::Checked(check.run(&mut worker.decompressor))
         });
     }

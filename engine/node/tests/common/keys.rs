@@ -1,8 +1,9 @@
 //! Quorums with conditions, and our own client for them.
 
-use super::{Finished, TestResult, format, run, s};
-use quorate_client::{Client, ClientOptions, KeyError, ListenerKind, Offset};
+use super::{Finished, TestResult, format, run, s, sign};
+use quorate_client::{Bytes, Client, ClientOptions, KeyError, ListenerKind, Offset};
 use quorate_testbed::{CLUSTER_ID, Voters};
+use std::io::Write as _;
 use std::path::Path;
 
 /// Runs `quorate quorum policy` with these settings.
@@ -45,6 +46,19 @@ pub fn failure_of(result: Result<Offset, KeyError>) -> (u32, Option<Offset>) {
         Err(KeyError::ConditionFailed(failed)) => (failed.record, failed.actual),
         other => panic!("no condition has failed: {other:?}"),
     }
+}
+
+/// The same batch, compressed with gzip.
+pub fn gzipped(batch: &[u8]) -> TestResult<Bytes> {
+    let mut encoder =
+        flate2::write::GzEncoder::new(batch[..61].to_vec(), flate2::Compression::fast());
+    encoder.write_all(&batch[61..])?;
+    let mut batch = encoder.finish()?;
+    let length = u32::try_from(batch.len() - 12)?;
+    batch[8..12].copy_from_slice(&length.to_be_bytes());
+    batch[22] = 1;
+    sign(&mut batch);
+    Ok(batch.into())
 }
 
 /// Empties the only voter, and starts it with `backup` under its old cluster id.

@@ -1,11 +1,10 @@
 //! Each condition, its refusals and its limits, on one real node.
 
-use crate::common::keys::{client_of, failure_of, offset_of, set_policy, with_conditions};
-use crate::common::{TestResult, assert_refused, commit_offset, read_all, run, s, sign, voter};
+use crate::common::keys::{client_of, failure_of, gzipped, offset_of, set_policy, with_conditions};
+use crate::common::{TestResult, assert_refused, commit_offset, read_all, run, s, voter};
 use quorate_client::{
     BatchBuilder, Bytes, Condition, ErrorCode, KeyError, NewRecord, Offset, Write,
 };
-use std::io::Write as _;
 
 fn put_if(key: &str, condition: Condition) -> Write {
     Write::put(key, "value").only_if(condition)
@@ -20,18 +19,6 @@ fn with_header(key: Option<&[u8]>, value: &[u8], (name, text): (&str, &str)) -> 
         headers: &[(name, Some(text.as_bytes()))],
     });
     builder.build().into()
-}
-
-fn gzipped(batch: &[u8]) -> TestResult<Bytes> {
-    let mut encoder =
-        flate2::write::GzEncoder::new(batch[..61].to_vec(), flate2::Compression::fast());
-    encoder.write_all(&batch[61..])?;
-    let mut batch = encoder.finish()?;
-    let length = u32::try_from(batch.len() - 12)?;
-    batch[8..12].copy_from_slice(&length.to_be_bytes());
-    batch[22] = 1;
-    sign(&mut batch);
-    Ok(batch.into())
 }
 
 #[track_caller]

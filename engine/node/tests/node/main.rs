@@ -22,6 +22,7 @@ mod harness;
 mod identity;
 mod kafka_requests;
 mod key_commands;
+mod key_filters;
 mod logging;
 mod lost_records;
 mod own_files;

@@ -1,6 +1,6 @@
 //! This release beside the older ones, which `build-releases` builds from the repository.
 
-use crate::common::keys::set_policy;
+use crate::common::keys::{set_policy, with_conditions};
 use crate::common::{
     Load, QUORATE, TestResult, assert_refused, quorate, read_all, run, s, scratch_dir, voters,
     wait_for, wait_for_log,
@@ -85,6 +85,26 @@ fn second_release_is_upgraded_under_load_and_gets_a_history() -> TestResult {
 #[test]
 fn third_release_is_upgraded_under_load() -> TestResult {
     rolling_upgrade_under_load(THIRD)
+}
+
+#[test]
+fn list_has_the_same_result_if_the_client_or_the_node_is_of_the_third_release() -> TestResult {
+    let mut voter = with_conditions(voters(1).start()?);
+    for key in ["app/a", "other", "app/b", "app/a", "other"] {
+        put(&voter, key, Some(b"value"))?;
+    }
+    let list = |voter: &Voters, program: &Path| {
+        let mut command = Command::new(program);
+        command.args(["list", "app/", "--bootstrap-server", &voter.bootstrap()]);
+        run(command, "", s(60)).expect_success()
+    };
+    let (new, old) = (Path::new(QUORATE), release(THIRD));
+    let listed = list(&voter, new);
+    assert_eq!(listed.lines().count(), 2);
+    assert_eq!(list(&voter, &old), listed);
+    switch(&mut voter, 1, &old)?;
+    assert_eq!(list(&voter, new), listed);
+    Ok(())
 }
 
 #[test]

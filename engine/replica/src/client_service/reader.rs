@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorate_format::BatchHeader;
 use quorate_format::Conditions;
 use quorate_raft::{Instant, Offset};
-use quorate_wire::fetch::{FetchPartitionResponse, FetchRequest, FetchResponse};
+use quorate_wire::fetch::{FetchPartitionResponse, FetchRequest, FetchResponse, KeyFilter};
 
 /// A Fetch with too little to read yet, or whose records are being read from the disk.
 pub(super) struct Reader {
@@ -15,7 +15,7 @@ pub(super) struct Reader {
     pub response: FetchResponse,
     /// The positions of the topic and the partition in the response.
     pub at: (usize, usize),
-    /// The offset in the request.
+    /// The offset in the request, or the one that its filter has reached.
     pub asked: Offset,
     /// The start of the response. Only hidden control batches are between `asked` and here.
     pub start: Offset,
@@ -27,6 +27,8 @@ pub(super) struct Reader {
     pub bytes_max: usize,
     /// The consumer needs all tombstones from here on; negative if it does not say.
     pub tombstones_from: Offset,
+    /// Only a filter with a prefix is here.
+    pub filter: Option<Box<KeyFilter>>,
     pub hides_control: bool,
     /// Another node repairs its log, and needs the batches as they stand in the segments.
     pub is_repair: bool,
@@ -67,10 +69,25 @@ impl Reader {
     pub(super) fn plain_read(&self) -> Option<(Offset, usize)> {
         let is_plain = self.requester.lane != Lane::Controllers
             && !self.hides_control
+            && self.filter.is_none()
             && self.lacking <= 1
             && self.next == self.asked
             && self.tombstones_from < Offset(0);
         is_plain.then_some((self.asked, self.bytes_max))
+    }
+
+    /// The filter has passed all records before `end`. The reader goes on like a new Fetch from
+    /// there.
+    pub(super) fn advance(&mut self, end: Offset) {
+        (self.asked, self.start, self.next) = (end, end, end);
+        self.partition_mut().next_offset = end;
+        if self.tombstones_from >= Offset(0) {
+            self.tombstones_from = self.tombstones_from.max(end);
+        }
+    }
+
+    pub(super) fn has_advanced(&self) -> bool {
+        self.response.responses[self.at.0].partitions[self.at.1].next_offset >= Offset(0)
     }
 
     /// Stops waiting for `fetch.min.bytes`. Returns whether counted records must be read again.

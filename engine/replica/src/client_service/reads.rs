@@ -1,7 +1,10 @@
 //! Consumers' reads: committed records and nothing else, whatever replica id a reader claims.
 //!
 //! A Fetch with nothing to read is parked until there is something, or its time is over; one whose
-//! records are on the disk waits for the read.
+//! records are on the disk waits for the read. `reads/filters.rs` has the further steps of a Fetch
+//! with a key filter.
+
+mod filters;
 
 use super::broker::Broker;
 use super::context::{Context, Requester, Waits, positive_ms};
@@ -12,6 +15,7 @@ use crate::now::Now;
 use crate::replica::{CommittedRead, ReadId, Replica};
 use crate::work::response::{Answer, Lane};
 use bytes::Bytes;
+use filters::Filters;
 use quorate_net::connection_set::{AnswerRoom, Origin, SHARE_BYTES};
 use quorate_raft::{Epoch, ErrorCode, Instant, Offset};
 use quorate_wire::fetch::{
@@ -43,6 +47,7 @@ pub(super) struct Readers {
     busy: VecDeque<Reader>,
     busy_retry: Instant,
     ahead: ReadAhead,
+    filters: Filters,
     /// Responses for one partition that have left. New ones use their memory.
     spare: Vec<Vec<FetchTopicResponse>>,
     /// The memory for the next list of parked readers.
@@ -60,6 +65,7 @@ impl Default for Readers {
             busy: VecDeque::new(),
             busy_retry: Instant(0),
             ahead: ReadAhead::default(),
+            filters: Filters::default(),
             spare: Vec::new(),
             woken: Vec::new(),
             room: AnswerRoom {
@@ -72,17 +78,20 @@ impl Default for Readers {
 
 impl Waits for Readers {
     fn needs_each_turn(&self) -> bool {
-        self.room.last == 0
+        self.room.last == 0 || self.has_filter_work()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.parked.retain(|reader| !is_gone(reader.requester));
         self.busy.retain(|reader| !is_gone(reader.requester));
         self.reading.retain(|_, reader| !is_gone(reader.requester));
+        self.filters.forget(is_gone);
     }
+
     fn deadline(&self) -> Option<Instant> {
         let busy = (!self.busy.is_empty()).then_some(self.busy_retry);
-        Instant::earliest([self.parked_until, self.ahead.deadline(), busy])
+        let filters = self.has_filter_work().then_some(Instant(0));
+        Instant::earliest([self.parked_until, self.ahead.deadline(), busy, filters])
     }
 
     fn on_leadership_lost(
@@ -100,7 +109,7 @@ impl Waits for Readers {
 
 impl Readers {
     pub(super) fn len(&self) -> usize {
-        self.parked.len() + self.reading.len() + self.busy.len()
+        self.parked.len() + self.reading.len() + self.busy.len() + self.filters.len()
     }
 
     pub(super) fn recycle(&mut self, replica: &mut Replica, response: &mut FetchResponse) {
@@ -167,7 +176,7 @@ impl Readers {
         };
         let bytes_max = asked.partition_max_bytes.min(request.max_bytes);
         let bytes_max = usize::try_from(bytes_max).unwrap_or(0).min(FETCH_BYTES_MAX);
-        let reader = Reader {
+        let mut reader = Reader {
             requester,
             response,
             at: (topic, partition),
@@ -179,10 +188,12 @@ impl Readers {
                 .min(bytes_max),
             bytes_max,
             tombstones_from: asked.tombstones_from,
+            filter: None,
             hides_control: shows_control_records(requester, request),
             is_repair: asked.is_repair && requester.lane == Lane::Controllers,
             deadline: cx.now.instant.plus_ms(wait_ms),
         };
+        filters::attach(&mut reader, &asked.key_filter);
         self.read(cx, reader);
     }
 
@@ -209,11 +220,19 @@ impl Readers {
             if reader.misses_tombstones(cx.replica) {
                 break ErrorCode::OFFSET_OUT_OF_RANGE;
             }
-            let is_kept = reader.next >= cx.replica.earliest_offset();
-            let ahead = self.ahead.take(cx.now.instant, &reader).filter(|_| is_kept);
-            let end = reader.end(cx.replica);
-            let read = || cx.replica.read_below(reader.next, reader.bytes_max, end);
-            match ahead.unwrap_or_else(read) {
+            let read = if reader.filter.is_none() {
+                self.read_next(cx, &reader)
+            } else if filters::skip_and_is_done(cx, &mut reader) {
+                break ErrorCode::NONE;
+            } else if let Some(read) = self.read_slice(cx, &reader) {
+                read
+            } else {
+                return self.filters.wait_for_turn(reader);
+            };
+            match read {
+                CommittedRead::Records(slice) if reader.filter.is_some() => {
+                    return self.filter(cx, reader, slice);
+                }
                 CommittedRead::Records(records) => {
                     if let Some(records) = reader.take(cx.replica, records) {
                         return self.respond_with(cx, reader, records);
@@ -232,6 +251,14 @@ impl Readers {
         };
         cx.responses
             .push(failed_read(cx.broker, cx.replica, reader, error));
+    }
+
+    #[inline(always)]
+    fn read_next(&mut self, cx: &mut Context, reader: &Reader) -> CommittedRead {
+        let is_kept = reader.next >= cx.replica.earliest_offset();
+        let ahead = self.ahead.take(cx.now.instant, reader).filter(|_| is_kept);
+        let end = reader.end(cx.replica);
+        ahead.unwrap_or_else(|| cx.replica.read_below(reader.next, reader.bytes_max, end))
     }
 
     #[inline(always)]
@@ -302,6 +329,7 @@ impl Readers {
             Ok(records) if cx.broker.serves_reads(cx.replica) => {
                 self.ahead.follow(cx.now.instant, &reader, &records);
                 match reader.take(cx.replica, vec![records]) {
+                    Some(slice) if reader.filter.is_some() => self.filter(cx, reader, slice),
                     Some(records) => self.respond_with(cx, reader, records),
                     None => self.read(cx, reader),
                 }
@@ -313,6 +341,7 @@ impl Readers {
             }
             _ => self.read(cx, reader),
         }
+        self.give_turns(cx);
         self.retry_busy(cx);
     }
 
@@ -391,6 +420,7 @@ impl Readers {
         if !self.busy.is_empty() && cx.now.instant >= self.busy_retry {
             self.retry_busy(cx);
         }
+        self.give_turns(cx);
         self.ahead.on_tick(cx.now.instant, cx.replica);
     }
 }
@@ -412,7 +442,7 @@ fn fetch_fault(
     if fault.is_some() {
         return fault;
     }
-    if again {
+    if again || filters::is_invalid(partition) {
         return Some(ErrorCode::INVALID_REQUEST);
     }
     // A snapshot has other bytes.
@@ -422,8 +452,11 @@ fn fetch_fault(
     epoch_fault(replica, partition.current_leader_epoch)
 }
 fn failed_read(broker: &Broker, replica: &Replica, mut reader: Reader, error: ErrorCode) -> Answer {
-    reader.partition_mut().error_code =
-        known_error(ApiKey::Fetch, reader.requester.origin.version, error);
+    // The client first learns how far its filter has come. Its next Fetch gets the error.
+    if !reader.has_advanced() {
+        reader.partition_mut().error_code =
+            known_error(ApiKey::Fetch, reader.requester.origin.version, error);
+    }
     fill_offsets(broker, replica, &mut reader);
     name_leader_in_fetch(
         broker,

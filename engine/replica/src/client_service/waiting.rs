@@ -49,7 +49,7 @@ macro_rules! waiting {
 waiting! {
     /// Produce waits for its check, for a leader, or for its commit.
     appends: Appends,
-    /// Fetch waits for records or for the disk.
+    /// Fetch waits for records, for the disk or for its filter.
     readers: Readers,
     /// GetKey waits for the index, for a commit or for the disk.
     key_reads: KeyReads,

@@ -2,6 +2,7 @@
 
 mod dropped_responses;
 mod final_errors;
+mod key_filters;
 
 use super::*;
 use crate::client_service::{BatchRules, ProducerIds, ServiceOptions};
@@ -178,6 +179,11 @@ impl Driven {
 
     /// All that is appended reaches the disk.
     fn flush(&mut self) {
+        self.report_flush();
+        self.turn();
+    }
+
+    fn report_flush(&mut self) {
         let position = |offset: Offset| offset.0.unsigned_abs();
         let located = GroupLocation {
             segment_base: Offset(0),
@@ -194,7 +200,6 @@ impl Driven {
             located,
         });
         self.member.on_log_event(self.now, &flushed);
-        self.turn();
     }
 
     /// A client appends a record.

@@ -103,6 +103,11 @@ impl Replica {
         }
     }
 
+    /// Whether a consumer gets the record at `offset` without a read of the disk.
+    pub(crate) fn serves_from_memory(&self, offset: Offset) -> bool {
+        offset >= self.segments_served_from() && self.tail.read(offset, 0, offset).is_some()
+    }
+
     /// The batch that has the committed record at `offset`, unless a later record replaces that.
     pub(crate) fn read_batch_at(&mut self, offset: Offset) -> CommittedRead {
         match self.tail.read(offset, 1, self.raft.log_end_offset()) {

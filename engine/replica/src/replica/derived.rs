@@ -7,6 +7,7 @@
 mod control_runs;
 mod key_index;
 mod keys;
+mod needed_ranges;
 mod policies;
 mod replay;
 mod voter_details;

@@ -59,6 +59,17 @@ impl Replica {
         Some(KeyState { offset, end })
     }
 
+    /// The offset at which a list goes on from `from`. Each record before it has no key, or is a
+    /// value that a committed record replaces.
+    pub(crate) fn skip_replaced(&self, from: Offset) -> Offset {
+        match (&self.derived.keys.index, self.raft.high_watermark()) {
+            (Some(index), Some(committed)) if from >= self.earliest_offset() => {
+                index.skip_replaced(from, committed)
+            }
+            _ => from,
+        }
+    }
+
     /// `None` if the log serves no conditions on keys.
     #[doc(hidden)]
     #[must_use]

@@ -1,10 +1,12 @@
-//! The check of the batches of one Produce request, for a thread that may take its time.
+//! Work on batches for a thread that may take its time, mainly the check of one Produce request.
 
 use super::batch_keys::{BatchKeys, ENTRIES_MAX, KeyHasher};
+use super::prefix_filter::{Filtered, filter};
 use bytes::Bytes;
 use quorate_format::{
     BatchError, BatchHeader, CheckedRecords, Codec, Decompressor, for_kraft, with_max_timestamp,
 };
+use quorate_raft::Offset;
 use quorate_wire::produce::ProduceRequest;
 
 /// A request may make a thread decompress so many times what one batch may hold: neighbours of one
@@ -35,7 +37,7 @@ pub(crate) struct KeyRules {
     pub(crate) hasher: KeyHasher,
 }
 
-/// Work on compressed batches, handed out.
+/// Work on compressed or many batches, handed out.
 #[derive(Debug)]
 pub struct BatchCheck {
     pub(crate) id: CheckId,
@@ -48,9 +50,22 @@ pub(crate) enum CheckTask {
     Request(ProduceRequest, BatchRules, KeyRules),
     /// Hash the keys of a batch of the log.
     Keys(BatchHeader, Bytes, KeyHasher),
+    /// Pick the records of a reader out of a slice of the log.
+    Filter {
+        slice: Vec<Bytes>,
+        from: Offset,
+        prefix: Bytes,
+    },
 }
 
 impl BatchCheck {
+    /// Whether only a reader waits for it. Such work must not hold up the checks of appends.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_for_reader(&self) -> bool {
+        matches!(self.task, CheckTask::Filter { .. })
+    }
+
     /// Checks it. Takes up to some hundred milliseconds.
     #[must_use]
     pub fn run(self, decompressor: &mut Decompressor) -> BatchChecked {
@@ -72,6 +87,11 @@ impl BatchCheck {
                 let read = plain.and_then(|plain| keys.read(hasher, &header, plain, None));
                 CheckResult::Keys(header, read.map(|()| keys))
             }
+            CheckTask::Filter {
+                slice,
+                from,
+                prefix,
+            } => CheckResult::Filter(filter(&slice, from, &prefix, decompressor)),
         };
         decompressor.shrink();
         BatchChecked {
@@ -92,6 +112,7 @@ pub struct BatchChecked {
 pub(crate) enum CheckResult {
     Request(ProduceRequest, Verdicts),
     Keys(BatchHeader, Result<BatchKeys, BatchError>),
+    Filter(Filtered),
 }
 
 /// What is known of the compressed batches of a request.

@@ -9,6 +9,10 @@ use crate::{BrokerEndpoint, LeaderIdAndEpoch, NodeStamp, Uuid};
 use bytes::Bytes;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 
+/// The longest prefix of a [`KeyFilter`]. A longer one gets INVALID_REQUEST.
+#[doc(hidden)]
+pub const PREFIX_BYTES_MAX: usize = 32 << 10;
+
 impl FetchRequest {
     /// The replica that fetches, wherever the version has it; -1 for a consumer.
     #[must_use]
@@ -137,6 +141,21 @@ message! {
         /// The consumer needs all tombstones from this offset on, or OFFSET_OUT_OF_RANGE; -1: it
         /// does not say. Quorate's own as well.
         tombstones_from: Offset [12 +] [tag 10062] [default Offset(-1)];
+        /// The consumer needs only some keys. Quorate's own as well.
+        #[doc(hidden)]
+        key_filter: KeyFilter [12 +] [tag 10063] [ignorable];
+    }
+
+    /// Lets a node leave records out, and say in `next_offset` how far it has read. A node may
+    /// send other records too, and one that does not know filters sends all.
+    #[doc(hidden)]
+    pub struct KeyFilter {
+        /// The consumer needs the records whose keys begin with this. Null: there is no filter.
+        prefix: Option<Bytes> [12 +] [nullable 12];
+        /// The node responds when it has read up to this offset, even without a record.
+        wanted_end: Offset [12 +] [default Offset(i64::MAX)];
+        /// Before `wanted_end`, the consumer needs no value that a committed record replaces.
+        skips_replaced: bool [12 +];
     }
 
     /// A topic to take out of the session.
@@ -199,8 +218,8 @@ message! {
         leader_end: Offset [12 +] [tag 10000] [default Offset(-1)] [ignorable];
         /// With `leader_end`: how long ago the observer had everything, in ms; -1: never.
         caught_up_ms_ago: i64 [12 +] [tag 10001] [default -1] [ignorable];
-        /// Where the session of a pipelined Fetch goes on, exclusive end of what is sent; -1: there
-        /// is none.
+        /// Where the session of a pipelined Fetch goes on, exclusive end of what is sent, or where
+        /// a Fetch with a key filter goes on; -1: it does not say.
         next_offset: Offset [12 +] [tag 10002] [default Offset(-1)] [ignorable] [varies 1];
         /// To Quorate's replicas: the leader keeps no record before it; -1: it does not say.
         earliest: Offset [12 +] [tag 10060] [default Offset(-1)] [ignorable];

@@ -26,7 +26,7 @@ pub(super) const RESULTS_MAX: usize = 4 * STEPS_MAX;
 const SPARE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The name of each thread, and whether it gives way to the loops.
-const THREADS: [(&str, bool); 12] = [
+const THREADS: [(&str, bool); 13] = [
     ("votes", false),
     ("files", false),
     ("reads", true),
@@ -38,6 +38,7 @@ const THREADS: [(&str, bool); 12] = [
     ("repairs", true),
     ("downloads", false),
     ("checks", true),
+    ("filters", true),
     ("names", false),
 ];
 
@@ -55,6 +56,7 @@ pub(crate) enum Thread {
     Repairs,
     Downloads,
     Checks,
+    Filters,
     Names,
     /// The thread for files, after a pause without other work.
     Spare,
@@ -87,7 +89,7 @@ impl Counted {
     fn gauge(&self) -> &AtomicI64 {
         match self.0 {
             Thread::Votes | Thread::Files | Thread::Spare => &self.1.files,
-            Thread::Reads | Thread::CatchUp | Thread::Scrub => &self.1.reads,
+            Thread::Reads | Thread::CatchUp | Thread::Scrub | Thread::Filters => &self.1.reads,
             Thread::Snapshots
             | Thread::LateSnapshots
             | Thread::Searches

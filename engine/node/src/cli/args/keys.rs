@@ -61,7 +61,7 @@ Example:
     },
     /// Print the keys that begin with a prefix, with their offsets and values
     #[command(after_help = "\
-The command reads the whole log. With --json, \"end\" is the offset for `quorate watch --from`.
+The leader filters the log. With --json, \"end\" is the offset for `quorate watch --from`.
 
 Example:
   quorate list workers/")]

@@ -3,6 +3,7 @@
 //! A tombstone removes its entry, so the time of a compaction changes no result. The newest changes
 //! can be undone: after a truncation, and for a batch whose condition fails.
 
+use super::needed_ranges::NeededRanges;
 use crate::work::batch_keys::{KeyChange, KeyHash};
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
@@ -37,6 +38,8 @@ pub(crate) struct KeyIndex {
     /// The changes from `undo_from` on, ascending.
     undo: VecDeque<Undo>,
     undo_from: Offset,
+    /// It has the changes that have left `undo`, so it never needs to undo one.
+    needed: NeededRanges,
 }
 
 impl KeyIndex {
@@ -49,6 +52,7 @@ impl KeyIndex {
             tombstones_end: start,
             undo: VecDeque::new(),
             undo_from: start,
+            needed: NeededRanges::new(),
         }
     }
 
@@ -73,6 +77,17 @@ impl KeyIndex {
     pub(crate) fn get(&self, key: KeyHash) -> Option<Offset> {
         let found = self.shards[shard_of(key)].find(key.1, |(known, _)| *known == key);
         found.map(|(_, offset)| *offset)
+    }
+
+    /// Skips records from `from` on that a list does not need after the records before `committed`.
+    pub(crate) fn skip_replaced(&self, from: Offset, committed: Offset) -> Offset {
+        // After a large batch, `needed` may have changes that are not committed.
+        if self.undo_from > committed {
+            return from;
+        }
+        let counted_end = self.undo.front().map_or(self.end, |undo| undo.offset);
+        let next = self.needed.first_from(from).unwrap_or(counted_end);
+        next.min(counted_end).max(from)
     }
 
     /// Takes the next records of the batch at `base`.
@@ -114,6 +129,7 @@ impl KeyIndex {
     pub(crate) fn forget_undo(&mut self, committed: Offset) {
         while let Some(undo) = self.undo.pop_front_if(|undo| undo.offset < committed) {
             self.undo_from = Offset(undo.offset.0 + 1);
+            self.needed.add(undo.offset, undo.before);
         }
     }
 
@@ -195,6 +211,19 @@ mod tests {
         }
         assert_eq!(index.count(), 0);
         assert!(!index.truncate(Offset(5)), "that is too far back");
+    }
+
+    #[test]
+    fn only_committed_records_let_a_list_skip_a_value() {
+        let mut index = KeyIndex::new(Offset(0));
+        (0..4).for_each(|_| write(&mut index, (1, 1), true));
+        assert_eq!(index.skip_replaced(Offset(0), Offset(0)), Offset(0));
+        index.forget_undo(Offset(2));
+        assert_eq!(index.skip_replaced(Offset(0), Offset(2)), Offset(1));
+        assert_eq!(index.skip_replaced(Offset(2), Offset(4)), Offset(2));
+        (0..UNDO_MAX).for_each(|_| write(&mut index, (1, 1), true));
+        assert_eq!(index.skip_replaced(Offset(0), Offset(2)), Offset(0));
+        assert_eq!(index.skip_replaced(Offset(0), Offset(4)), Offset(3));
     }
 
     #[test]

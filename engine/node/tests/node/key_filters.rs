@@ -1,0 +1,227 @@
+//! The node filters for lists and watches: their results, and the bytes that they receive.
+
+use crate::common::keys::{client_of, client_with, gzipped, set_policy, with_conditions};
+use crate::common::{Deadline, TestResult, run, s, voter};
+use quorate_client::{BatchBuilder, Bytes, Client, ClientOptions, NewRecord, Offset, Write};
+use quorate_raft::NodeId;
+use quorate_testbed::{Network, Voters, Witness};
+use quorate_wire::{ApiRequest, ApiResponse, DecodeError};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
+
+/// Most of the log is only on the disk.
+const SMALL: &str = "log.tail.bytes=1048576
+log.unflushed.max.bytes=1048576
+internal.metadata.log.segment.bytes=1048576
+metadata.log.max.record.bytes.between.snapshots=1048576";
+
+/// Counts the bytes of records in responses to Fetches, and 100 more for each response.
+#[derive(Default)]
+struct Received(AtomicUsize);
+
+impl Witness for Received {
+    fn on_request(&self, _: NodeId, _: NodeId, _: &ApiRequest) {}
+
+    fn on_answer(&self, _: NodeId, _: NodeId, _: &ApiRequest, answer: &ApiResponse) {
+        if let ApiResponse::Fetch(_) = answer {
+            self.0.fetch_add(100 + answer.record_bytes(), SeqCst);
+        }
+    }
+
+    fn on_nonsense(&self, _: NodeId, _: NodeId, error: DecodeError) {
+        panic!("{error}");
+    }
+}
+
+impl Received {
+    #[track_caller]
+    fn assert_below(&self, bytes_max: usize) {
+        let bytes = self.0.swap(0, SeqCst);
+        assert!((1..bytes_max).contains(&bytes), "{bytes} bytes");
+    }
+}
+
+fn overheard_voter() -> TestResult<(Voters, Arc<Received>)> {
+    let (mut voter, received) = (voter().setting(SMALL).format()?, Arc::<Received>::default());
+    let port = voter.free_port(1);
+    Network::overheard_by(received.clone()).relay(port, 1, voter.port(1))?;
+    voter.set(
+        1,
+        &format!("advertised.listeners=CLIENT://127.0.0.1:{port}"),
+    )?;
+    voter.start_all()?;
+    Ok((with_conditions(voter), received))
+}
+
+/// A witness hears only connections whose client id is that of a node.
+async fn overheard_client(voter: &Voters) -> TestResult<Client> {
+    let options = ClientOptions {
+        client_id: "raft-client-9".to_owned(),
+        ..ClientOptions::default()
+    };
+    client_with(voter, options).await
+}
+
+/// The offset, the key and the value of a record.
+type Written = (Offset, Bytes, Option<Bytes>);
+
+/// Appends 100 batches of 100 kB. Every other one is compressed. Each has one change of `app/`.
+async fn write_mixed(client: &Client) -> TestResult<Vec<Written>> {
+    let mut changes = Vec::new();
+    for round in 0..100_u8 {
+        let key = format!("app/{}", round % 10);
+        let value = (round % 7 > 0)
+            .then_some(&[round][..])
+            .map(Bytes::copy_from_slice);
+        let mut builder = BatchBuilder::produced();
+        for index in 0..100 {
+            let (other, filler) = (format!("apple/{round}/{index}"), [index; 1000]);
+            builder.push(match index == round {
+                true => NewRecord {
+                    key: Some(key.as_bytes()),
+                    value: value.as_deref(),
+                    ..NewRecord::value(1, &[])
+                },
+                false => NewRecord {
+                    key: Some(other.as_bytes()),
+                    ..NewRecord::value(1, &filler)
+                },
+            });
+        }
+        let batch = match round % 2 {
+            0 => builder.build().into(),
+            _ => gzipped(&builder.build())?,
+        };
+        let base = client.append(batch).await?;
+        changes.push((Offset(base.0 + i64::from(round)), key.into(), value));
+    }
+    Ok(changes)
+}
+
+async fn assert_listed(client: &Client, changes: &[Written]) -> TestResult {
+    let newest: BTreeMap<_, _> = changes.iter().map(|one| (&one.1, one.clone())).collect();
+    let live = newest.into_values().filter(|one| one.2.is_some());
+    let entries = client.list("app/").await?.entries.into_iter();
+    let listed: Vec<_> = entries
+        .map(|one| (one.offset, one.key, Some(one.value)))
+        .collect();
+    assert_eq!(listed, live.collect::<Vec<_>>());
+    Ok(())
+}
+
+#[tokio::test]
+async fn list_and_watch_receive_only_their_prefix_from_segments_and_snapshots() -> TestResult {
+    let (voter, received) = overheard_voter()?;
+    let client = overheard_client(&voter).await?;
+    let changes = write_mixed(&client).await?;
+    assert_listed(&client, &changes).await?;
+    received.assert_below(20_000);
+    // The second watch begins in the middle of a batch, just after a change.
+    for (from, expected) in [(0, &changes[..]), (changes[31].0.0 + 1, &changes[32..])] {
+        let (mut watch, mut seen) = (client.watch("app/", Some(Offset(from))).await?, Vec::new());
+        while seen.len() < expected.len() {
+            let next = watch.next().await?.into_iter();
+            seen.extend(next.map(|one| (one.offset, one.key, one.value)));
+        }
+        assert_eq!(seen, expected);
+        received.assert_below(20_000);
+    }
+
+    run(voter.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
+    let (first, deadline) = (
+        voter.log_dir(1).join(format!("{:020}.log", 0)),
+        Deadline::after(s(90)),
+    );
+    while first.exists() {
+        deadline.check("a snapshot replaces the first segment");
+        client.put("filler", [0; 100_000]).await?;
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    assert_listed(&client, &changes).await?;
+    received.assert_below(20_000);
+    assert_eq!(client.list("apple/").await?.entries.len(), 9_900);
+    Ok(())
+}
+
+#[tokio::test]
+async fn list_skips_replaced_values_but_no_tombstone() -> TestResult {
+    let (voter, received) = overheard_voter()?;
+    let client = overheard_client(&voter).await?;
+    let first = [Write::put("kept", ""), Write::put("gone", "")];
+    client.write(&first).await?;
+    for round in 0..200 {
+        client.put("busy", [round; 100_000]).await?;
+        if round == 100 {
+            client.delete("gone").await?;
+        }
+    }
+    let listing = client.list("").await?;
+    let (busy, kept) = (client.get("busy").await?, client.get("kept").await?);
+    assert_eq!(
+        listing.entries,
+        Vec::from_iter(busy.entry.into_iter().chain(kept.entry))
+    );
+    // One slice of 1 MiB for each of the three keys, out of 20 MB.
+    received.assert_below(3 << 20);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn list_beside_a_writer_has_the_keys_of_one_moment() -> TestResult {
+    let voter = with_conditions(voter().setting(SMALL).start()?);
+    let client = client_of(&voter).await?;
+    // The list takes many slices to pass these, while the pair moves on.
+    write_mixed(&client).await?;
+    let pair = |round: u32| ["pair/a", "pair/b"].map(|key| Write::put(key, round.to_be_bytes()));
+    client.write(&pair(0)).await?;
+    let writer = client.clone();
+    let writer = tokio::spawn(async move {
+        for round in 1.. {
+            writer.write(&pair(round)).await.expect("a leader");
+        }
+    });
+    for _ in 0..20 {
+        let listing = client.list("pair/").await?;
+        let offsets: Vec<_> = listing.entries.iter().map(|one| one.offset.0).collect();
+        assert_eq!(offsets, [listing.end.0 - 2, listing.end.0 - 1]);
+    }
+    writer.abort();
+    Ok(())
+}
+
+#[tokio::test]
+async fn quiet_watch_advances_even_if_each_call_is_cancelled() -> TestResult {
+    let voter = with_conditions(voter().start()?);
+    let client = client_of(&voter).await?;
+    let mut watch = client.watch("quiet/", None).await?;
+    let (last, deadline) = (client.put("other", "").await?, Deadline::after(s(60)));
+    while watch.position() <= last {
+        deadline.check("the position advances");
+        let next = tokio::time::timeout(Duration::from_millis(200), watch.next());
+        assert!(next.await.is_err());
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn prefix_above_32_kib_finds_the_long_keys_of_other_clients() -> TestResult {
+    let voter = with_conditions(voter().start()?);
+    let (client, prefix) = (client_of(&voter).await?, [7; 40_000]);
+    let mut builder = BatchBuilder::produced();
+    for key in [&prefix[1..], &prefix] {
+        builder.push(NewRecord {
+            key: Some(key),
+            ..NewRecord::value(1, b"")
+        });
+    }
+    let base = client.append(builder.build().into()).await?;
+    let entries = client.list(prefix).await?.entries;
+    assert_eq!(
+        Vec::from_iter(entries.iter().map(|one| one.offset.0)),
+        [base.0 + 1]
+    );
+    Ok(())
+}

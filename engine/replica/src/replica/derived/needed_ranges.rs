@@ -1,0 +1,92 @@
+//! The ranges of offsets that a list must read: those with a live value or a tombstone.
+//!
+//! A tombstone stays needed, because a list may have read the deleted value beside a live one.
+//! The memory is fixed, so the ranges grow wider as the needed records spread.
+
+use quorate_raft::Offset;
+
+const RANGES_MAX: usize = 4096;
+
+pub(super) struct NeededRanges {
+    /// A range has the offsets that are equal without so many low bits.
+    shift: u32,
+    /// The number of each range and the count of its needed records, ascending.
+    ranges: Vec<(i64, u64)>,
+}
+
+impl NeededRanges {
+    pub(super) fn new() -> Self {
+        Self {
+            shift: 0,
+            ranges: Vec::with_capacity(RANGES_MAX),
+        }
+    }
+
+    /// Counts the next record with a key, in place of the value that it has `replaced`.
+    pub(super) fn add(&mut self, offset: Offset, replaced: Option<Offset>) {
+        if let Some(replaced) = replaced {
+            let at = self.position(replaced);
+            self.ranges[at].1 -= 1;
+        }
+        if self.ranges.len() == RANGES_MAX {
+            self.make_room();
+        }
+        let number = offset.0 >> self.shift;
+        match self.ranges.last_mut() {
+            Some((last, count)) if *last == number => *count += 1,
+            _ => self.ranges.push((number, 1)),
+        }
+    }
+
+    /// The first offset from `from` on that is in a needed range.
+    pub(super) fn first_from(&self, from: Offset) -> Option<Offset> {
+        let later = &self.ranges[self.position(from)..];
+        let (number, _) = later.iter().find(|(_, count)| *count > 0)?;
+        Some(Offset(number << self.shift).max(from))
+    }
+
+    /// The place of the range of `offset`, or else of the next range.
+    fn position(&self, offset: Offset) -> usize {
+        let own = offset.0 >> self.shift;
+        self.ranges.partition_point(|(number, _)| *number < own)
+    }
+
+    fn make_room(&mut self) {
+        self.ranges.retain(|(_, count)| *count > 0);
+        while self.ranges.len() > RANGES_MAX / 2 {
+            self.shift += 1;
+            self.ranges.iter_mut().for_each(|(number, _)| *number >>= 1);
+            self.ranges.dedup_by(|later, earlier| {
+                let is_same = later.0 == earlier.0;
+                if is_same {
+                    earlier.1 += later.1;
+                }
+                is_same
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_live_value_is_skipped_and_replaced_ones_are_in_fixed_memory() {
+        // 20,000 keys stay. After the gap of a restore, 100 others are written 2,000 times each.
+        let (mut needed, gap) = (NeededRanges::new(), 1_i64 << 40);
+        (0..20_000).for_each(|at| needed.add(Offset(at), None));
+        for at in 0..200_000 {
+            let replaced = (at >= 100).then_some(Offset(gap + at - 100));
+            needed.add(Offset(gap + at), replaced);
+        }
+        assert_eq!(needed.ranges.capacity(), RANGES_MAX);
+        let first = needed.first_from(Offset(0));
+        let read: Vec<_> = std::iter::successors(first, |at| needed.first_from(Offset(at.0 + 1)))
+            .map(|at| at.0)
+            .collect();
+        let mut live = (0..20_000).chain(gap + 199_900..gap + 200_000);
+        assert!(live.all(|at| read.binary_search(&at).is_ok()));
+        assert!(read.len() < 20_200, "{}", read.len());
+    }
+}
