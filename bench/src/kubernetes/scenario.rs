@@ -167,6 +167,11 @@ impl Scenario<'_> {
         ));
         if self.members.is_none() {
             say("The run compacts the history of ALL keys in this store. It deletes only its own.");
+            say(&format!(
+                "If you interrupt it, its leases expire, and `etcdctl del --prefix {}` removes \
+                 its keys.",
+                self.objects.prefix
+            ));
         }
         if self.quorum().is_none() {
             say(

@@ -3,7 +3,7 @@
 
 mod common;
 
-use common::frames::{DATA, END_STREAM, Frames, HEADERS, data, frame};
+use common::frames::{DATA, END_STREAM, Frames, HEADERS, WINDOW_UPDATE, data, frame};
 use common::members::Members;
 use common::script::{Session, message};
 use common::{block_on, pause, until};
@@ -11,6 +11,9 @@ use prost::Message as _;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::api::schema::Message;
 use quorate_etcd::transfer::client::Stream;
+use std::io::Write;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 fn peak_mib(members: &Members) -> usize {
     let status =
@@ -148,6 +151,97 @@ fn no_kind_of_unread_stream_blocks_another_call_of_its_connection() {
 }
 
 #[test]
+fn unread_leaders_and_keys_of_a_lease_are_not_copied() {
+    let members = Members::new(1, "").started();
+    let (mut writer, mut frames) = (
+        members.session(0),
+        Frames::connect(members.port(0)).unwrap(),
+    );
+    writer.run("grant {ID: 1, TTL: 600}");
+    let put = PutRequest {
+        key: [&b"e/"[..], &[b'k'; 500_000]].concat().into(),
+        value: vec![0; 500_000].into(),
+        lease: 1,
+        ..PutRequest::default()
+    };
+    writer.download::<Done>("KV/Put", &put).unwrap();
+    let before = peak_mib(&members);
+    for stream in (1..).step_by(4).take(500) {
+        frames.open(stream, "v3electionpb.Election/Observe");
+        frames.send(&data(stream, END_STREAM, &message::<Claim>("{name: e}")));
+        frames.open(stream + 2, "Lease/LeaseTimeToLive");
+        frames.send(&data(
+            stream + 2,
+            END_STREAM,
+            &LeaseId { id: 1, keys: true },
+        ));
+        let mut bytes = 0;
+        while bytes < 2 * 65_535 {
+            if let (DATA, _, payload) = frames.next().unwrap() {
+                bytes += payload.len();
+            }
+        }
+    }
+    let growth = peak_mib(&members) - before;
+    assert!(growth < 100, "from {before} MiB by {growth}");
+}
+
+#[test]
+fn a_page_does_not_wait_for_larger_lists() {
+    let members = Members::new(1, "").started();
+    let (writer, mut frames) = (
+        members.session(0),
+        Frames::connect(members.port(0)).unwrap(),
+    );
+    for part in 0..200 {
+        let put = |number| {
+            let key = format!("k{part}.{number}").into();
+            Op::Put(&PutRequest {
+                key,
+                ..PutRequest::default()
+            })
+            .into()
+        };
+        let success = (0..125).map(put).collect();
+        let txn = TxnRequest {
+            success,
+            ..TxnRequest::default()
+        };
+        writer.download::<Done>("KV/Txn", &txn).unwrap();
+    }
+    // Their lists have 400 KB each. They are read on, so they do not give way.
+    let (all, streams) = (
+        message::<RangeRequest>("{key: a, end: z}"),
+        (1..400).step_by(2),
+    );
+    for stream in streams.clone() {
+        frames.open(stream, "KV/Range");
+        frames.send(&data(stream, END_STREAM, &all));
+    }
+    frames.open(401, "KV/Range");
+    let page = message::<RangeRequest>("{key: a, end: z, limit: 1000}");
+    frames.send(&data(401, END_STREAM, &page));
+    let (mut socket, is_done) = (frames.0.try_clone().unwrap(), AtomicBool::new(false));
+    let is_served = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let grant = |stream| frame(WINDOW_UPDATE, 0, stream, &1_u32.to_be_bytes());
+            let grants = Vec::from_iter(streams.flat_map(grant));
+            while !is_done.load(Ordering::Relaxed) {
+                socket.write_all(&grants).unwrap();
+                pause(100);
+            }
+        });
+        let start = Instant::now();
+        let is_served = std::iter::from_fn(|| frames.next().ok())
+            .take_while(|_| start.elapsed().as_secs() < 120)
+            .any(|(kind, stream, _)| (kind, stream) == (DATA, 401));
+        is_done.store(true, Ordering::Relaxed);
+        is_served
+    });
+    assert!(is_served && hits(&members, "lists") > 0);
+}
+
+#[test]
 fn unread_events_end_their_streams_when_compact_has_passed_too_many() {
     let members = Members::new(1, "").started();
     let (mut writer, mut frames) = (
@@ -202,7 +296,16 @@ fn a_member_holds_one_store_while_it_loads_a_snapshot() {
     let before = peak_mib(&members);
     members.heal();
     writer.run("puts a");
-    away.run("until get {key: a} => {count: 1}");
+    until("the new keys", || {
+        // Until then it shows the old ones, or makes the call wait.
+        let size = &away.call("status {}").unwrap()["dbSize"];
+        assert!(size.as_str().unwrap().len() >= 9, "{size}");
+        let all = away.call("get {key: a, end: z, count_only: true, serializable: true}");
+        all.ok().filter(|all| {
+            assert!(all["count"] == "3000" || all["count"] == "3001", "{all}");
+            all["count"] == "3001"
+        })
+    });
     assert!(members.log("m0").contains("loaded the snapshot"));
     let growth = peak_mib(&members) - before;
     assert!(growth < 300 * 3 / 10, "from {before} MiB by {growth}");

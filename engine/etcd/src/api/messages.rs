@@ -120,6 +120,8 @@ messages! {
     LoginResponse { 2 token: string }
     HealthRequest { 1 service: string }
     HealthResponse { 1 status: int32 }
+    HealthListResponse { 1 statuses: many(ServiceHealth) }
+    ServiceHealth { 1 service: string, 2 health: one(HealthResponse) }
 
     /// The request of Lock, Campaign, Leader and Observe.
     Claim { 1 name: bytes, 2 lease: int64, 3 value: bytes }

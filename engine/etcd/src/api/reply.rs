@@ -134,6 +134,20 @@ impl Reply {
         Self::raw(format, tail)
     }
 
+    /// The content of a field of bytes.
+    pub fn of_bytes(format: Format, bytes: Bytes) -> Self {
+        let (mut reply, length) = (Self::raw(format, Vec::new()), bytes.len());
+        match format {
+            Format::Grpc => reply.add_pieces([Piece::Raw(bytes)], length),
+            Format::Json => {
+                reply.tail.push(b'"');
+                reply.add_pieces([Piece::Base64(bytes)], length.div_ceil(3) * 4);
+                reply.tail.push(b'"');
+            }
+        }
+        reply
+    }
+
     /// The bytes that are left to send.
     pub fn bytes(&self) -> usize {
         self.piece_bytes + self.tail.len()
@@ -184,18 +198,8 @@ impl Reply {
     /// Adds a field with these bytes.
     pub fn with_bytes(self, field: Field, bytes: Option<Bytes>) -> Self {
         let Some(bytes) = bytes else { return self };
-        let length = bytes.len();
-        self.with_field(field, |reply| match reply.format {
-            Format::Grpc => {
-                begin_field(field, length, &mut reply.tail);
-                reply.add_pieces([Piece::Raw(bytes)], length);
-            }
-            Format::Json => {
-                reply.tail.push(b'"');
-                reply.add_pieces([Piece::Base64(bytes)], length.div_ceil(3) * 4);
-                reply.tail.push(b'"');
-            }
-        })
+        let inner = Self::of_bytes(self.format, bytes);
+        self.with_replies(field, vec![inner])
     }
 
     /// Adds a field with other replies.

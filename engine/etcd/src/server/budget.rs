@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Pool {
@@ -53,14 +53,17 @@ const LIMITS: [(usize, usize, Limit); POOLS] = [
 pub const STREAMS_MAX: u32 = 1 << 17;
 /// Smaller amounts of bytes are not counted, where the number of calls bounds them.
 pub const FREE_BYTES: usize = 4096;
-/// A call waits no longer for its connection's share of a pool.
+/// A connection is closed if its socket takes nothing for so long.
 pub const STALL: Duration = Duration::from_secs(30);
 /// The largest holders are closed if a whole pool stands still so long.
 const STANDSTILL: Duration = Duration::from_secs(3);
 
+/// A list that waits looks for room so often.
+const LIST_RETRY: Duration = Duration::from_millis(10);
+
 struct Share {
     free: Semaphore,
-    /// The calls that wait for it.
+    /// The lists that wait for it.
     waiting: AtomicUsize,
     /// How often a wait has ended.
     grants: AtomicU64,
@@ -76,17 +79,25 @@ impl Share {
     }
 
     async fn wait_for(&self, amount: usize) -> tokio::sync::SemaphorePermit<'_> {
-        struct Waiting<'a>(&'a AtomicUsize);
-        impl Drop for Waiting<'_> {
-            fn drop(&mut self) {
-                self.0.fetch_sub(1, Ordering::Relaxed);
-            }
-        }
-        self.waiting.fetch_add(1, Ordering::Relaxed);
-        let _waiting = Waiting(&self.waiting);
         let granted = self.free.acquire_many(amount as u32).await;
         self.grants.fetch_add(1, Ordering::Relaxed);
         granted.expect("no pool closes")
+    }
+}
+
+/// Counts a list that waits, until this is dropped.
+struct Waiting<'a>(&'a Share);
+
+impl<'a> Waiting<'a> {
+    fn at(share: &'a Share) -> Self {
+        share.waiting.fetch_add(1, Ordering::Relaxed);
+        Self(share)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.waiting.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -190,9 +201,9 @@ impl Account {
         limit.hit(Some(self.client));
     }
 
-    /// More than half of the connection's limit counts as that half, so that it leaves room.
+    /// More than a quarter of the connection's limit counts as that quarter, so that it leaves room.
     fn counted(pool: Pool, amount: usize) -> usize {
-        amount.min(LIMITS[pool as usize].0 / 2)
+        amount.min(LIMITS[pool as usize].0 / 4)
     }
 
     /// Fails if the pool is full.
@@ -214,21 +225,57 @@ impl Account {
         Ok(Charge(Some((Arc::clone(self), pool, amount))))
     }
 
-    /// Waits for bytes.
-    pub async fn take(self: &Arc<Self>, pool: Pool, bytes: usize) -> Result<Charge> {
-        match self.try_take(pool, bytes) {
+    /// A list may take half of what is free. So it never waits for larger lists, only for those of
+    /// about its size. Fails with the share that is too full.
+    fn try_take_list(self: &Arc<Self>, bytes: usize) -> std::result::Result<Charge, &Share> {
+        if bytes <= FREE_BYTES {
+            return Ok(Charge::default());
+        }
+        let (shares, needed) = (
+            self.shares(Pool::Lists),
+            2 * Self::counted(Pool::Lists, bytes),
+        );
+        match shares
+            .into_iter()
+            .find(|one| one.free.available_permits() < needed)
+        {
+            Some(full) => Err(full),
+            None => self.try_take(Pool::Lists, bytes).map_err(|_| shares[1]),
+        }
+    }
+
+    pub fn take_list_at_once(self: &Arc<Self>, bytes: usize) -> Option<Charge> {
+        self.try_take_list(bytes).ok()
+    }
+
+    /// Waits for the bytes of a list. Calls that have stopped reading give way meanwhile.
+    pub async fn take_list(self: &Arc<Self>, bytes: usize) -> Charge {
+        let mut waiting = None;
+        loop {
+            match self.try_take_list(bytes) {
+                Ok(charge) => return charge,
+                Err(full) => {
+                    if waiting.replace(Waiting::at(full)).is_none() {
+                        self.hit(Limit::Lists);
+                    }
+                }
+            }
+            sleep(LIST_RETRY).await;
+        }
+    }
+
+    /// Waits for the bytes of a chunk.
+    pub async fn take_chunk(self: &Arc<Self>, bytes: usize) -> Result<Charge> {
+        match self.try_take(Pool::Chunks, bytes) {
             Ok(charge) => Ok(charge),
-            Err(_) => Box::pin(self.wait_for(pool, Self::counted(pool, bytes))).await,
+            Err(_) => Box::pin(self.wait_for(Pool::Chunks, bytes)).await,
         }
     }
 
     async fn wait_for(self: &Arc<Self>, pool: Pool, bytes: usize) -> Result<Charge> {
         let [own, shared] = self.shares(pool);
         let Ok(own) = timeout(STALL, own.wait_for(bytes)).await else {
-            // Its socket takes nothing, so no call of this connection can go on.
-            if pool == Pool::Chunks {
-                self.evicted.notify_one();
-            }
+            self.evicted.notify_one();
             return Err(Error::TIMEOUT);
         };
         let (mut waiting, grants) = (pin!(shared.wait_for(bytes)), &shared.grants);

@@ -1,6 +1,6 @@
 //! What a function knows of its call, in gRPC or JSON.
 
-use super::budget::{Account, Charge, FREE_BYTES, Pool};
+use super::budget::{Account, Charge};
 use super::member::{Member, unavailable};
 use crate::api::error::{Error, INTERNAL, Result};
 use crate::api::framing::Format;
@@ -37,10 +37,7 @@ impl Call {
     ) -> Result<(T, Charge)> {
         // Few calls come here, so the others do not carry its state.
         Box::pin(async {
-            let charge = match bytes {
-                ..=FREE_BYTES => Charge::default(),
-                _ => self.account.take(Pool::Lists, bytes).await?,
-            };
+            let charge = self.account.take_list(bytes).await;
             let thread = Arc::clone(&self.member.scans).acquire_owned().await;
             let task = tokio::task::spawn_blocking(move || {
                 let _thread = thread;
@@ -49,6 +46,22 @@ impl Call {
             task.await.map_err(|error| Error::new(INTERNAL, error))?
         })
         .await
+    }
+
+    /// The same for work that also returns the bytes of its result, which are not known before. If
+    /// they have no room, it runs again when they have.
+    pub async fn scan_and_count<T: Send + 'static>(
+        &self,
+        work: impl Fn() -> (T, usize) + Send + Sync + 'static,
+    ) -> Result<(T, Charge)> {
+        let first = Arc::new(work);
+        let again = Arc::clone(&first);
+        let ((result, bytes), _) = self.scan(0, move || Ok(first())).await?;
+        if let Some(charge) = self.account.take_list_at_once(bytes) {
+            return Ok((result, charge));
+        }
+        drop(result);
+        self.scan(bytes, move || Ok(again().0)).await
     }
 
     /// Runs work that waits for others, until this member can no longer serve it.

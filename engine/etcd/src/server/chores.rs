@@ -4,7 +4,7 @@ use super::member::{Condition, Member, in_time, member_id, random_id};
 use super::renewals;
 use crate::api::error::Result;
 use crate::api::messages::{MemberInfo, Revision};
-use crate::state::machine::Question;
+use crate::state::machine::{Machine, Question};
 use crate::state::store::{Announcement, Command};
 use prost::Message;
 use quorate_engine::Fault;
@@ -121,11 +121,12 @@ async fn follow_leader(member: Arc<Member>) {
     }
 }
 
-/// Frees what Compact has given up. Calls and commands run between the slices.
+/// Frees what Compact has given up. Calls and commands run between the slices. These run on the
+/// state's thread: the allocator returns pages to the system only from the thread that took them.
 async fn sweep(member: Arc<Member>) {
     loop {
-        while member.machine.sweep() {
-            tokio::task::yield_now().await;
+        if member.machine.lock().store.keys.unswept() > 0 {
+            while let Ok(true) = member.node.read_stale(Machine::sweep).await {}
         }
         sleep(TICK).await;
     }

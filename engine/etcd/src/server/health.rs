@@ -4,7 +4,9 @@ use super::call::{Answer, Call};
 use super::member::Condition;
 use super::sink::Sink;
 use crate::api::error::{Error, NOT_FOUND, Result};
-use crate::api::messages::{HealthRequest, HealthResponse};
+use crate::api::messages::{
+    Empty, HealthListResponse, HealthRequest, HealthResponse, ServiceHealth,
+};
 
 const SERVING: i32 = 1;
 const NOT_SERVING: i32 = 2;
@@ -22,6 +24,17 @@ pub async fn check(call: &Call, request: HealthRequest) -> Result<Answer> {
     let status = status(&request, call.member.condition());
     Error::new(NOT_FOUND, "unknown service").unless(status != SERVICE_UNKNOWN)?;
     Ok(call.answer(&HealthResponse { status }))
+}
+
+pub async fn list(call: &Call, _: Empty) -> Result<Answer> {
+    let status = status(&HealthRequest::default(), call.member.condition());
+    let own = ServiceHealth {
+        service: String::new(),
+        health: Some(HealthResponse { status }),
+    };
+    Ok(call.answer(&HealthListResponse {
+        statuses: vec![own],
+    }))
 }
 
 /// Sends the status, and each change of it. It outlasts the faults that end other streams.

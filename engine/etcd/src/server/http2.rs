@@ -26,7 +26,7 @@ fn builder() -> Builder {
         .max_concurrent_streams(STREAMS_MAX)
         // Clients cancel many calls after a pause of this member.
         .max_pending_accept_reset_streams(8192)
-        .max_header_list_size(16 << 10)
+        .max_header_list_size(256 << 10)
         .max_send_buffer_size(CHUNK_BYTES)
         .initial_window_size(256 << 10)
         // It is wider than the budget for requests, which bounds the memory. See `Source::buffer`.

@@ -9,6 +9,7 @@ use crate::api::error::Result;
 use crate::api::messages::{Done, Empty, GrantRequest, LeaseId, LeaseResponse};
 use crate::api::reply::{AsMessage, Field, Reply};
 use crate::state::machine::Question;
+use crate::state::shown::AsKey;
 use crate::state::store::TTL_MIN;
 
 pub async fn grant(call: &Call, GrantRequest { ttl, id }: GrantRequest) -> Result<Answer> {
@@ -66,19 +67,21 @@ pub async fn time_to_live(call: &Call, LeaseId { id, keys }: LeaseId) -> Result<
         ..Question::default()
     };
     let (header, response) = renewals::ask(&call.member, &question).await?;
-    let mut response = LeaseResponse { header, ..response };
+    let response = LeaseResponse { header, ..response };
     if !keys {
         return Ok(call.answer(&response));
     }
     call.member.catch_up().await?;
     let (view, format) = (call.member.state().await?.store.keys.clone(), call.format);
-    let (reply, mut charge) = call
-        .scan(view.bytes as usize, move || {
-            response.keys = view.of_lease(id).map(|entry| entry.kv().key).collect();
-            Ok(Reply::of(format, &response))
-        })
-        .await?;
-    charge.shrink_to(reply.bytes());
+    let with_keys = move || {
+        let entries: Vec<_> = view.of_lease(id).cloned().collect();
+        let (head, bytes) = (Reply::of(format, &response), size_of_val(&entries[..]));
+        (
+            head.with_items(Field::Many(5, "keys"), entries, AsKey),
+            bytes,
+        )
+    };
+    let (reply, charge) = call.scan_and_count(with_keys).await?;
     Ok(Answer(reply, charge))
 }
 

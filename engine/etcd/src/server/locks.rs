@@ -2,17 +2,20 @@
 //!
 //! Each claim is the key `NAME/LEASE`. The oldest one holds the lock, or leads.
 
+use super::budget::Charge;
 use super::call::{Answer, Call};
 use super::sink::Sink;
 use super::watch::Watcher;
 use super::{kv, leases, member};
 use crate::api::error::{Error, Result, UNKNOWN};
 use crate::api::messages::{
-    CampaignResponse, Claim, Compare, DeleteRequest, Done, GrantRequest, LeaderKey, LeaderResponse,
-    LockResponse, Op, Proclamation, PutRequest, RangeRequest, TxnRequest, UnlockRequest,
-    WatchCreate, order, result, sort, target,
+    CampaignResponse, Claim, Compare, DeleteRequest, Done, GrantRequest, LeaderKey, LockResponse,
+    Op, Proclamation, PutRequest, RangeRequest, TxnRequest, UnlockRequest, WatchCreate, order,
+    result, sort, target,
 };
+use crate::api::reply::{Field, Reply};
 use crate::state::entry::Entry;
+use crate::state::shown::Shown;
 use crate::state::txn::Effect;
 use crate::state::watches::Progress;
 use bytes::Bytes;
@@ -67,11 +70,8 @@ pub async fn resign(call: &Call, request: Proclamation) -> Result<Answer> {
 
 pub async fn leader(call: &Call, claim: Claim) -> Result<Answer> {
     let (revision, first) = first_of(call, &claims(&claim.name, order::ASCEND)).await?;
-    Ok(call.answer(&show(
-        call,
-        revision,
-        &first.ok_or(Error::new(UNKNOWN, "election: no leader"))?,
-    )))
+    let first = first.ok_or(Error::new(UNKNOWN, "election: no leader"))?;
+    Ok(Answer(show(call, revision, &first), Charge::default()))
 }
 
 pub async fn observe(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
@@ -96,19 +96,19 @@ async fn show_leaders(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
             now
         };
         if let Some(first) = first.filter(|first| shown.as_ref() != Some(first)) {
-            sink.send(call.reply(&show(call, revision, shown.insert(first))))
-                .await?;
+            sink.send(show(call, revision, shown.insert(first))).await?;
         }
         oldest.revision = next_change(call, &[(&oldest.key, &oldest.range_end)], revision).await?;
         oldest.serializable = true;
     }
 }
 
-fn show(call: &Call, revision: i64, first: &Entry) -> LeaderResponse {
-    LeaderResponse {
+/// A `LeaderResponse` that shares the memory of its value.
+fn show(call: &Call, revision: i64, first: &Entry) -> Reply {
+    let head = call.reply(&Done {
         header: call.member.header(revision),
-        kv: Some(first.kv()),
-    }
+    });
+    head.with_items(Field::One(2, "kv"), vec![first.clone()], Shown::All)
 }
 
 fn given(leader: Option<LeaderKey>) -> Result<LeaderKey> {

@@ -65,7 +65,11 @@ pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
     let alarms = alarms
         .iter()
         .map(|one| format!("memberID:{} alarm:NOSPACE", one.member_id));
-    let bytes = member.machine.lock().store.bytes().max(1);
+    let (bytes, is_loading) = {
+        let state = member.machine.lock();
+        (state.store.bytes().max(1), state.is_loading())
+    };
+    let loading = is_loading.then(|| "this member is loading a snapshot".to_owned());
     Ok(call.answer(&StatusResponse {
         version: VERSION.to_owned(),
         storage_version: VERSION.to_owned(),
@@ -76,7 +80,7 @@ pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
         raft_index: status.committed,
         raft_applied_index: status.applied,
         raft_term: header.as_ref().map_or(0, |header| header.raft_term),
-        errors: errors(&status).chain(alarms).collect(),
+        errors: errors(&status).chain(loading).chain(alarms).collect(),
         is_learner: !status.is_voter,
         downgrade_info: Some(Empty {}),
         header,

@@ -124,7 +124,7 @@ impl Member {
     pub async fn loaded(&self) -> MutexGuard<'_, State> {
         loop {
             if let state = self.machine.lock()
-                && !state.is_loading
+                && !state.is_loading()
             {
                 return state;
             }

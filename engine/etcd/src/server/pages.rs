@@ -109,7 +109,7 @@ fn metrics(member: &Member) -> String {
         ("server_quota_backend_bytes", member.limits.quota),
         ("mvcc_db_total_size_in_bytes", store.bytes()),
         ("mvcc_db_total_size_in_use_in_bytes", store.bytes()),
-        ("debugging_mvcc_keys_total", store.keys.live() as i64),
+        ("debugging_mvcc_keys_total", state.live_keys() as i64),
         ("debugging_mvcc_current_revision", store.keys.revision),
         ("debugging_mvcc_compact_revision", store.keys.compacted),
         ("debugging_mvcc_watch_stream_total", streams),

@@ -155,6 +155,7 @@ fn route(name: &str) -> Option<Result<Route>> {
             download!(locks::observe, Streams, is_patient: true)
         }
         "Health/Check" => unary!(health::check),
+        "Health/List" => unary!(health::list),
         "Health/Watch" => download!(health::watch, Renewals, is_patient: true),
         "Auth/AuthStatus" | "auth/status" => unary!(maintenance::nothing),
         "Auth/Authenticate" | "auth/authenticate" => return Some(Err(Error::NO_AUTH)),
@@ -186,7 +187,8 @@ fn asked_by(connection: &Connection, request: &Request<Inlet>) -> Asked {
                 format!("quorate-etcd has no call {path:.80}"),
             )
         };
-        let found = method_of(path).and_then(route);
+        let found = method_of(path).filter(|_| request.uri().query().is_none());
+        let found = found.and_then(route);
         (
             Format::Grpc,
             found.unwrap_or_else(|| Err(unknown())),
@@ -232,6 +234,7 @@ pub fn serve(
         let sink = Sink::new(outlet, Arc::clone(&connection.account), format);
         match asked {
             Asked::Call(_, Err(error)) => sink.finish(Some(&error)),
+            Asked::Call(_, Ok((_, Some(Duration::ZERO)))) => sink.finish(Some(&Error::DEADLINE)),
             Asked::Call(call, Ok((route, timeout))) => {
                 let bytes_max = call.member.limits.request_bytes + OVERHEAD_BYTES;
                 let (framer, account) = (Framer::new(format, bytes_max), Arc::clone(&call.account));

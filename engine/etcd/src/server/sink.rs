@@ -1,6 +1,6 @@
 //! The replies of one call, in gRPC or JSON. They are encoded only as fast as the client reads.
 
-use super::budget::{Account, Charge, FREE_BYTES, Pool, STALL};
+use super::budget::{Account, Charge, FREE_BYTES, STALL};
 use super::call::Answer;
 use super::outlet::{Chunk, Head, Message, Outlet};
 use crate::api::error::{Error, Result};
@@ -186,7 +186,7 @@ impl Sink {
                 let wanted = reply.bytes().min(CHUNK_BYTES);
                 let room = poll_fn(|cx| self.outlet.lock().poll_room(wanted, cx));
                 let room = self.wait(room, lists).await?.ok_or(Error::STOPPED)?;
-                let charge = (self.account.take(Pool::Chunks, room + CHUNK_OVERHEAD)).await?;
+                let charge = (self.account.take_chunk(room + CHUNK_OVERHEAD)).await?;
                 self.is_inside_message.store(true, Ordering::Relaxed);
                 (self.outlet.lock()).put_chunk(Chunk::new(reply.next_chunk(room), charge));
             }

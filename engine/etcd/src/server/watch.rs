@@ -68,15 +68,17 @@ impl Watcher {
             return Ok((due, Charge::default()));
         };
         let watch = Arc::clone(&span.watch);
-        let ((changes, behind), mut charge) = match span.read(&mut Steps(QUICK_STEPS)) {
+        let ((changes, behind), charge) = match span.read(&mut Steps(QUICK_STEPS)) {
             Some(read) => (read, Charge::default()),
             None => {
-                let bytes = span.events_max() * size_of::<Change>();
-                let read = move || Ok(span.read(&mut Steps(usize::MAX)).expect("no limit"));
-                call.scan(bytes, read).await?
+                let read = move || {
+                    let read = span.read(&mut Steps(usize::MAX)).expect("no limit");
+                    let bytes = size_of_val(&read.0[..]);
+                    (read, bytes)
+                };
+                call.scan_and_count(read).await?
             }
         };
-        charge.shrink_to(size_of_val(&changes[..]));
         (self.machine.lock().watches).advance(self.number, watch.0.watch_id, behind);
         due.queued.push((watch, changes));
         tokio::task::yield_now().await;

@@ -93,8 +93,7 @@ impl Span {
         }
     }
 
-    /// [`Self::read`] returns no more events.
-    pub fn events_max(&self) -> usize {
+    fn changes_left(&self) -> usize {
         let left = self.keys.positions_from(self.behind.next);
         (left.end - left.start) as usize
     }
@@ -103,7 +102,7 @@ impl Span {
     pub fn read(&self, steps: &mut Steps) -> Option<Read> {
         let Behind { next, mut is_busy } = self.behind;
         if !is_busy && next > self.keys.compacted {
-            let worthwhile = (self.events_max() / CHANGES_PER_STEP).min(SEARCH_STEPS_MAX);
+            let worthwhile = (self.changes_left() / CHANGES_PER_STEP).min(SEARCH_STEPS_MAX);
             let allowed = worthwhile.min(steps.0);
             let mut left = Steps(allowed);
             let found = self.keys.changes_of(self.watch.interval(), next, &mut left);

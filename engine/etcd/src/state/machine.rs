@@ -33,9 +33,20 @@ pub struct State {
     pub watches: Watches,
     /// Only a leader has them.
     pub deadlines: Option<Deadlines>,
-    /// The keys have made room for those of a snapshot, and only their revisions are left. Nothing
-    /// may read them.
-    pub is_loading: bool,
+    /// So many keys have made room for those of a snapshot. Only their revisions and their size are
+    /// left, and nothing may read them.
+    freed_keys: Option<usize>,
+}
+
+impl State {
+    pub fn is_loading(&self) -> bool {
+        self.freed_keys.is_some()
+    }
+
+    /// The number of keys at the store's revision.
+    pub fn live_keys(&self) -> usize {
+        self.freed_keys.unwrap_or(self.store.keys.live())
+    }
 }
 
 /// The engine and the server share the state. The server holds its lock only for short steps.
@@ -50,7 +61,7 @@ impl Machine {
     pub fn replace(&self, store: Store) {
         let mut state = self.lock();
         let old = std::mem::replace(&mut state.store, store);
-        state.is_loading = false;
+        state.freed_keys = None;
         state.watches.on_replaced(old.keys.revision);
         state.deadlines = state
             .deadlines
@@ -64,9 +75,11 @@ impl Machine {
     fn make_room(&self) {
         let mut state = self.lock();
         let keys = &mut state.store.keys;
-        let empty = Keys::at(keys.revision, keys.compacted, keys.history_from);
-        let _freed_without_the_lock = std::mem::replace(keys, empty);
-        state.is_loading = true;
+        let mut empty = Keys::at(keys.revision, keys.compacted, keys.history_from);
+        empty.bytes = keys.bytes;
+        let old = std::mem::replace(keys, empty);
+        state.freed_keys = Some(old.live());
+        // Freeing them needs no lock.
         drop(state);
     }
 

@@ -55,6 +55,23 @@ impl Show<Entry> for Shown {
     }
 }
 
+/// Shows only the key, as an item of a list of bytes.
+pub struct AsKey;
+
+impl Show<Entry> for AsKey {
+    fn encoded_len(&self, entry: &Entry) -> usize {
+        entry.key().len()
+    }
+
+    fn encode(&self, entry: &Entry, out: &mut Vec<u8>) {
+        out.extend_from_slice(entry.key());
+    }
+
+    fn reply(&self, format: Format, entry: &Entry) -> Reply {
+        Reply::of_bytes(format, entry.kv().key)
+    }
+}
+
 /// Shows a change as an [`Event`].
 pub struct AsEvent;
 

@@ -53,6 +53,7 @@ fn a_call_needs_the_package_of_its_service() {
         "v3lockpb.KV/Put",
         "a/etcdserverpb.KV/Put",
         "kv/put",
+        "KV/Put?x",
     ] {
         assert_eq!(session.download::<Done>(method, &put).unwrap_err().code, 12);
     }
@@ -71,13 +72,26 @@ fn a_call_ends_at_its_timeout() {
     hasty.run("send {create_request: {key: a}}");
     let error = std::iter::repeat_with(|| hasty.response()).find_map(Result::err);
     assert_eq!(error, Some(Error::DEADLINE));
-    for (value, code) in [("99999999H", None), ("5", Some(13)), ("-1S", Some(13))] {
+    for (value, code) in [
+        ("99999999H", None),
+        ("0S", Some(4)),
+        ("5", Some(13)),
+        ("-1S", Some(13)),
+    ] {
         (hasty.client.metadata).insert("grpc-timeout", value.parse().unwrap());
         assert_eq!(
             hasty.call("get {key: a}").err().map(|error| error.code),
             code
         );
     }
+}
+
+#[test]
+fn a_call_may_have_large_metadata() {
+    let members = Members::new(1, "").started();
+    let mut session = members.session(0);
+    (session.client.metadata).insert("trace", "x".repeat(100_000).parse().unwrap());
+    session.run("puts a");
 }
 
 #[test]
@@ -89,6 +103,8 @@ fn the_health_can_be_watched_until_the_member_stops() {
     };
     let check = session.download::<Done>("grpc.health.v1.Health/Check", &request("other"));
     assert_eq!(check.unwrap_err().code, 5);
+    let all = session.download::<HealthListResponse>("grpc.health.v1.Health/List", &Empty {});
+    assert_eq!(all.unwrap()[0].statuses.len(), 1);
     let [mut own, mut other] = ["", "other"].map(|service| {
         let mut stream = block_on(session.client.open("grpc.health.v1.Health/Watch")).unwrap();
         stream.send(&request(service), true);

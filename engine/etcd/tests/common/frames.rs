@@ -10,7 +10,7 @@ pub const HEADERS: u8 = 1;
 pub const SETTINGS: u8 = 4;
 const RESET: u8 = 3;
 const GO_AWAY: u8 = 7;
-const WINDOW_UPDATE: u8 = 8;
+pub const WINDOW_UPDATE: u8 = 8;
 pub const END_STREAM: u8 = 1;
 pub const END_HEADERS: u8 = 4;
 
@@ -26,13 +26,18 @@ pub fn text(text: &str) -> Vec<u8> {
     [&[text.len() as u8], text.as_bytes()].concat()
 }
 
-/// The headers of a call. `authority` is a whole field.
+/// The headers of a call. `method` is as for `Client::open`, and `authority` is a whole field.
 pub fn headers(method: &str, authority: &[u8]) -> Vec<u8> {
     let (post_and_http, path, content_type) = ([0x83, 0x86], [0x04], [0x0f, 0x10]);
+    let package = if method.contains('.') {
+        ""
+    } else {
+        "etcdserverpb."
+    };
     [
         &post_and_http[..],
         &path,
-        &text(&format!("/etcdserverpb.{method}")),
+        &text(&format!("/{package}{method}")),
         authority,
         &content_type,
         &text("application/grpc"),

@@ -43,7 +43,7 @@ pub fn etcd(data: &[u8]) {
             command.quota = 1 << 20;
             assert_eq!(
                 format
-                    .decode(Reply::of(format, &command).next_chunk().into())
+                    .decode(Reply::of(format, &command).next_chunk(usize::MAX).into())
                     .as_ref(),
                 Ok(&command)
             );
@@ -52,7 +52,8 @@ pub fn etcd(data: &[u8]) {
                 Ok(mut outcome) => _ = outcome.complete(&mut None),
                 Err(_) => assert!(store == before),
             }
-            watches.on_changes(&store.keys, before.keys.revision);
+            let written = store.keys.positions_from(before.keys.revision + 1);
+            watches.on_changes(&store.keys, written);
             watches.take_due(stream, &store.keys, Progress::Periodic);
         }
         let mut saved = Vec::new();
@@ -80,7 +81,7 @@ pub fn etcd_seeds() -> Vec<Vec<u8>> {
             Reply::of(Format::Grpc, &command)
                 .framed(true)
                 .expect("it is small")
-                .next_chunk(),
+                .next_chunk(usize::MAX),
         );
     }
     save(&store, &mut saved).expect("memory takes it");
