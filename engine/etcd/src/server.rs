@@ -1,6 +1,6 @@
 //! Serves clients. `listener` takes a connection, and `http1` or `http2` its requests. `routes`
-//! finds the function of each, which reads from a `source` and writes to a `sink`. All of them reach
-//! the quorum through `member`.
+//! finds the function of each, which reads from a `source` and writes to a `sink`. All of them
+//! reach the quorum through `member`.
 
 mod authority;
 mod budget;

@@ -14,4 +14,5 @@ pub mod shown;
 pub mod store;
 mod tree;
 pub mod txn;
+pub mod watch_index;
 pub mod watches;

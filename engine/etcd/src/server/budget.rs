@@ -201,7 +201,7 @@ impl Account {
         limit.hit(Some(self.client));
     }
 
-    /// More than a quarter of the connection's limit counts as that quarter, so that it leaves room.
+    /// More than a quarter of the connection's limit counts as that quarter, to leave room.
     fn counted(pool: Pool, amount: usize) -> usize {
         amount.min(LIMITS[pool as usize].0 / 4)
     }

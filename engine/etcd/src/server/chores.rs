@@ -17,7 +17,7 @@ use tokio::time::sleep;
 const TICK: Duration = Duration::from_millis(100);
 /// Calls that need a leader fail after this time without one.
 const CUT_OFF_AFTER: Duration = Duration::from_secs(3);
-/// A leader takes at least so long to notice that it has lost its majority, with the default timeouts.
+/// With the default timeouts, a leader takes at least so long to miss its majority.
 const MAJORITY_MISSED_AFTER: Duration = Duration::from_millis(1500);
 /// An election takes less.
 const STUCK_AFTER: Duration = Duration::from_secs(2);

@@ -24,7 +24,7 @@ pub const CHUNK_BYTES: usize = 64 << 10;
 /// The memory of a chunk beside its bytes.
 const CHUNK_OVERHEAD: usize = 256;
 /// A call that has read nothing for so long gives way, if another one waits for its memory.
-const PATIENCE: Duration = Duration::from_secs(1);
+const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A page, or the refusal of a call in JSON.
 pub struct Page {

@@ -142,8 +142,8 @@ impl Source {
     }
 
     /// Takes all that arrives while the function does something else, and ends only with an error.
-    /// So the bytes in `h2` stay few, and the window of the connection can be wide: a stream that is
-    /// not read uses up only its own.
+    /// So the bytes in `h2` stay few, and the window of the connection can be wide: a stream that
+    /// is not read uses up only its own.
     pub async fn buffer(&self) -> Error {
         poll_fn(|cx| self.0.lock().poll_buffer(cx)).await
     }

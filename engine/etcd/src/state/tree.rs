@@ -229,7 +229,7 @@ impl Subtree {
     }
 }
 
-/// Moves the items of the subtree at `upper` into the one before it, if they fit with room to spare.
+/// Moves the items of the subtree at `upper` into the one before it, if they fit easily.
 fn join_if_small(subtrees: &mut Vec<Subtree>, upper: usize) {
     let pair = subtrees.get(upper.saturating_sub(1)..=upper);
     if !matches!(pair, Some([one, other]) if one.node.len() + other.node.len() <= WIDTH * 3 / 4) {

@@ -6,10 +6,10 @@
 use super::catch_up::{Behind, Span, Watch};
 use super::history::Change;
 use super::keys::Keys;
+use super::watch_index::{Index, Name};
 use crate::api::messages::{WatchCreate, filter};
 use crate::hits::Limit;
 use bytes::Bytes;
-use foldhash::HashMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::ops::{Bound, Range};
@@ -22,47 +22,19 @@ const QUEUED_MAX: (i64, i64) = (4 << 20, 256 << 20);
 const WATCHES_MAX: (usize, usize) = (64 << 20, 256 << 20);
 /// A watch that is behind by no more changes reads them under the lock, and then keeps up.
 const LAST_CHANGES: u64 = 256;
-const PREFIX_BYTES_MAX: usize = 256;
-
-fn prefix_of(watch: &Watch) -> &[u8] {
-    &watch.0.key[..watch.interval().prefix().len().min(PREFIX_BYTES_MAX)]
-}
 
 fn bytes_of(watch: &Watch) -> usize {
     watch.0.key.len() + watch.0.range_end.len() + 640
 }
 
-/// The number of a stream, and the id of a watch in it.
-type Name = (u64, i64);
-
-/// The watches that keep up, by the prefix of their keys. A change visits few others.
-#[derive(Default)]
-struct Index(BTreeMap<usize, HashMap<Box<[u8]>, BTreeSet<Name>>>);
-
-impl Index {
-    fn set(&mut self, stream: u64, watch: &Watch, is_listed: bool) {
-        let (prefix, name) = (prefix_of(watch), (stream, watch.0.watch_id));
-        let of_length = self.0.entry(prefix.len()).or_default();
-        let names = of_length.entry(prefix.into()).or_default();
-        match is_listed {
-            true => names.insert(name),
-            false => names.remove(&name),
-        };
-        if names.is_empty() {
-            of_length.remove(prefix);
-        }
-        if of_length.is_empty() {
-            self.0.remove(&prefix.len());
-        }
-    }
-
-    fn near(&self, key: &[u8]) -> impl Iterator<Item = Name> {
-        self.0
-            .range(..=key.len())
-            .filter_map(|(length, names)| names.get(&key[..*length]))
-            .flatten()
-            .copied()
-    }
+/// The index has the watches that keep up.
+fn list(index: &mut Index, stream: u64, Watch(watch): &Watch, is_listed: bool) {
+    index.set(
+        &watch.key,
+        &watch.range_end,
+        (stream, watch.watch_id),
+        is_listed,
+    );
 }
 
 #[derive(Default)]
@@ -135,7 +107,7 @@ impl Watches {
         stream
             .watches
             .values()
-            .for_each(|watch| self.index.set(number, watch, false));
+            .for_each(|watch| list(&mut self.index, number, watch, false));
         self.watch_bytes -= stream.watch_bytes;
         self.queued_bytes -= stream.queued_bytes;
     }
@@ -177,7 +149,7 @@ impl Watches {
             stream.behind.insert(id, Behind::from(start));
             stream.wake.notify_one();
         } else {
-            self.index.set(number, &watch, true);
+            list(&mut self.index, number, &watch, true);
         }
         stream.watch_bytes += bytes_of(&watch);
         self.watch_bytes += bytes_of(&watch);
@@ -193,7 +165,7 @@ impl Watches {
     fn remove(&mut self, number: u64, id: i64) -> Option<()> {
         let stream = self.streams.get_mut(&number).expect(OPEN);
         let watch = stream.watches.remove(&id)?;
-        self.index.set(number, &watch, false);
+        list(&mut self.index, number, &watch, false);
         stream.queues.remove(&id);
         stream.active.remove(&id);
         stream.behind.remove(&id);
@@ -204,7 +176,7 @@ impl Watches {
 
     /// Queues the changes at these positions of the history.
     pub fn on_changes(&mut self, keys: &Keys, positions: Range<u64>) {
-        if self.index.0.is_empty() {
+        if self.index.is_empty() {
             return;
         }
         for change in keys.history().changes(positions) {
@@ -232,18 +204,20 @@ impl Watches {
 
     /// A snapshot has replaced the keys of the revision `known`.
     pub fn on_replaced(&mut self, known: i64) {
-        let all = take(&mut self.index)
-            .0
-            .into_values()
-            .flat_map(HashMap::into_values)
-            .flatten();
-        all.for_each(|name| self.leave_behind(name, known + 1));
+        let keeping_up = self.streams.iter().flat_map(|(number, stream)| {
+            let ids = stream.watches.keys();
+            let ids = ids.filter(|id| !stream.behind.contains_key(id));
+            ids.map(|id| (*number, *id))
+        });
+        for name in Vec::from_iter(keeping_up) {
+            self.leave_behind(name, known + 1);
+        }
     }
 
     fn leave_behind(&mut self, (number, id): Name, from: i64) {
         let stream = self.streams.get_mut(&number).expect(OPEN);
         let watch = &stream.watches[&id];
-        self.index.set(number, watch, false);
+        list(&mut self.index, number, watch, false);
         // A response holds whole revisions.
         stream
             .queues
@@ -290,7 +264,7 @@ impl Watches {
         let changes = watch.select(keys.history().changes(left), keys);
         due.queued.push((Arc::clone(watch), changes));
         stream.behind.remove(&id);
-        self.index.set(number, watch, true);
+        list(&mut self.index, number, watch, true);
         due
     }
 

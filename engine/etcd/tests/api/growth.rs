@@ -1,13 +1,17 @@
 //! How the cost of the store grows, in steps.
 
+use crate::common::random::Random;
 use crate::common::script::message;
+use bytes::Bytes;
 use quorate_etcd::api::error::Error;
+use quorate_etcd::api::interval::Interval;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::state::catch_up::{Behind, Span, Watch};
 use quorate_etcd::state::keys::{Keys, Steps};
 use quorate_etcd::state::machine::Machine;
 use quorate_etcd::state::range::{Found, find};
 use quorate_etcd::state::store::{Command, Store};
+use quorate_etcd::state::watch_index::Index;
 use std::sync::Arc;
 
 fn put(keys: &mut Keys, key: &str) {
@@ -135,4 +139,33 @@ fn a_watch_resumes_at_the_cost_of_its_own_events() {
         let (events, behind) = span.read(&mut Steps(300)).expect(request);
         assert_eq!((events.len(), behind.next), (1, keys.revision + 1));
     }
+}
+
+#[test]
+fn a_write_visits_only_the_watches_of_its_key() {
+    let mut random = Random {
+        seed: 1,
+        revision: 0,
+    };
+    let mut key = |length_min| {
+        let bytes =
+            (0..length_min + random.below(4)).map(|_| [0, 1, 2, 255][random.below(4) as usize]);
+        bytes.collect::<Vec<u8>>().into()
+    };
+    let mut watches: Vec<(Bytes, Bytes)> = (0..3000).map(|_| (key(1), key(0))).collect();
+    watches.retain(|(key, end)| Interval(key, end).has(key));
+    let (mut index, ids) = (Index::default(), 0..watches.len());
+    for (is_listed, step) in [(true, 1), (false, 2), (false, 1)] {
+        for id in ids.clone().step_by(step) {
+            index.set(&watches[id].0, &watches[id].1, (0, id as i64), is_listed);
+        }
+        for key in (0..100).map(|_| key(1)) {
+            let mut found = Vec::from_iter(index.near(&key).map(|(_, id)| id as usize));
+            found.sort_unstable();
+            let listed = ids.clone().filter(|id| is_listed || id % step != 0);
+            let wanted = listed.filter(|id| Interval(&watches[*id].0, &watches[*id].1).has(&key));
+            assert!(wanted.eq(found), "{key:?}");
+        }
+    }
+    assert!(index.is_empty());
 }

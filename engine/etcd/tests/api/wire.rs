@@ -172,3 +172,16 @@ fn a_large_revision_is_one_chunk_of_a_json_watch() {
     session.run("del {key: a, end: z} \n puts a");
     assert_eq!((events(), events()), (30, 1));
 }
+
+#[test]
+fn the_manual_names_only_metrics_that_exist_and_each_limit() {
+    let manual = include_str!("../../../../docs/etcd.md");
+    let metrics = Members::new(1, "").started().curl(0, "/metrics", "");
+    let named = manual
+        .split('`')
+        .filter(|code| code.starts_with("quorate_etcd_"));
+    assert!(named.inspect(|name| assert_has(&metrics, name)).count() >= 2);
+    let labels = metrics.split("{limit=\"").skip(1);
+    let labels = labels.map(|rest| format!("`{}`", rest.split('"').next().unwrap()));
+    assert!(labels.inspect(|label| assert_has(manual, label)).count() > 10);
+}

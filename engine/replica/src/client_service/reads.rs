@@ -90,7 +90,7 @@ impl Waits for Readers {
 
     fn deadline(&self) -> Option<Instant> {
         let busy = (!self.busy.is_empty()).then_some(self.busy_retry);
-        let filters = self.has_filter_work().then_some(Instant(0));
+        let filters = (self.has_filter_work().then_some(Instant(0))).or(self.filters.deadline());
         Instant::earliest([self.parked_until, self.ahead.deadline(), busy, filters])
     }
 
@@ -227,7 +227,7 @@ impl Readers {
             } else if let Some(read) = self.read_slice(cx, &reader) {
                 read
             } else {
-                return self.filters.wait_for_turn(reader);
+                return self.filters.wait_for_turn(cx.now.instant, reader);
             };
             match read {
                 CommittedRead::Records(slice) if reader.filter.is_some() => {

@@ -4,12 +4,13 @@
 //! over. Another thread filters each slice, unless that is only a short end of the log. Few slices
 //! are under way at once. The other readers wait in line, and hold no records.
 
-use super::{Context, Reader, Readers, Requester};
+use super::{Context, Reader, Readers, Requester, ended_wait};
 use crate::replica::CommittedRead;
 use crate::work::batch_check::{BatchCheck, CheckId, CheckTask};
 use crate::work::prefix_filter::{AT_ONCE_BYTES_MAX, Filtered, filter, is_quick};
 use bytes::Bytes;
 use quorate_format::Decompressor;
+use quorate_raft::Instant;
 use quorate_wire::fetch::{FetchPartition, KeyFilter, PREFIX_BYTES_MAX};
 use std::collections::VecDeque;
 
@@ -19,9 +20,13 @@ const SLICE_BYTES: usize = 1 << 20;
 /// Slices that are being read from the disk or filtered, at most.
 const SLICES_MAX: usize = 4;
 
+/// A reader that gets no turn for so long gets a response. Its client would give up otherwise.
+const LINE_WAIT_MS: u64 = 1_000;
+
 #[derive(Default)]
 pub(super) struct Filters {
-    line: VecDeque<Reader>,
+    /// Each with the end of its wait.
+    line: VecDeque<(Instant, Reader)>,
     /// A slice counts until its result is back, even if its reader is gone.
     filtering: Vec<(CheckId, Option<Reader>)>,
     ready: VecDeque<BatchCheck>,
@@ -34,14 +39,18 @@ impl Filters {
     }
 
     pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.line.retain(|reader| !is_gone(reader.requester));
+        self.line.retain(|(_, reader)| !is_gone(reader.requester));
         for (_, reader) in &mut self.filtering {
             reader.take_if(|reader| is_gone(reader.requester));
         }
     }
 
-    pub(super) fn wait_for_turn(&mut self, reader: Reader) {
-        self.line.push_back(reader);
+    pub(super) fn wait_for_turn(&mut self, now: Instant, reader: Reader) {
+        self.line.push_back((now.plus_ms(LINE_WAIT_MS), reader));
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.line.front().map(|(until, _)| *until)
     }
 }
 
@@ -140,7 +149,7 @@ impl Readers {
             self.filters.filtering.push((id, Some(reader)));
         } else {
             cx.replica.recycle(slice);
-            self.filters.wait_for_turn(reader);
+            self.filters.wait_for_turn(cx.now.instant, reader);
         }
     }
 
@@ -186,13 +195,17 @@ impl Readers {
         None
     }
 
-    /// Serves the readers in line, as far as there is room for their slices.
+    /// Serves the readers in line, as far as there is room for their slices, and ends long waits.
     pub(super) fn give_turns(&mut self, cx: &mut Context) {
         while !self.filters.line.is_empty()
             && self.has_room_for_slice()
-            && let Some(reader) = self.filters.line.pop_front()
+            && let Some((_, reader)) = self.filters.line.pop_front()
         {
             self.read(cx, reader);
+        }
+        let now = cx.now.instant;
+        while let Some((_, reader)) = self.filters.line.pop_front_if(|(until, _)| *until <= now) {
+            cx.responses.push(ended_wait(cx.broker, cx.replica, reader));
         }
     }
 }

@@ -131,6 +131,15 @@ fn readers_take_turns_at_four_slices_and_a_watch_at_the_end_needs_no_turn() {
 }
 
 #[test]
+fn reader_without_a_turn_gets_a_response_after_a_second() {
+    let mut leader = Filtering::new();
+    (1..=5).for_each(|connection| leader.fetch(connection, 1, b"app/"));
+    leader.driven.now.instant = leader.driven.now.instant.plus_ms(1_000);
+    leader.turn();
+    assert_eq!(leader.told(), [(5, vec![], -1)]);
+}
+
+#[test]
 fn quiet_prefix_gets_one_response_with_its_new_position() {
     let mut leader = Filtering::new();
     leader.fetch(1, 11, b"app/");

@@ -1,0 +1,102 @@
+//! Finds the watches of a key, without a visit to those of other keys.
+//!
+//! Each interval is listed under the bytes with which all its keys begin. One that is neither a
+//! single key nor a whole prefix also has a *middle*. Among the intervals with the same middle,
+//! only the starts matter for a key before it, and only the ends for any other key.
+
+use crate::api::interval::Interval;
+use bytes::Bytes;
+use foldhash::HashMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Intervals that share more bytes are not told apart.
+const PREFIX_BYTES_MAX: usize = 256;
+
+/// The number of a stream, and the id of a watch in it.
+pub type Name = (u64, i64);
+
+/// The intervals with one middle.
+#[derive(Default)]
+struct Around {
+    starts: BTreeSet<(Bytes, Name)>,
+    ends: BTreeSet<(Bytes, Name)>,
+}
+
+/// The intervals with one prefix.
+#[derive(Default)]
+struct Bucket {
+    whole: BTreeSet<Name>,
+    single: BTreeSet<Name>,
+    /// By their middle, which is the prefix and one byte. Intervals without an end have none.
+    parts: BTreeMap<Option<Bytes>, Around>,
+}
+
+/// The buckets by the length of their prefix.
+#[derive(Default)]
+pub struct Index(BTreeMap<usize, HashMap<Box<[u8]>, Bucket>>);
+
+fn set<T: Ord>(items: &mut BTreeSet<T>, item: T, is_listed: bool) {
+    match is_listed {
+        true => items.insert(item),
+        false => items.remove(&item),
+    };
+}
+
+impl Bucket {
+    fn set_part(&mut self, key: &Bytes, end: &Bytes, name: Name, is_listed: bool) {
+        let shared = key.iter().zip(end).take_while(|(a, b)| a == b).count();
+        let middle = (**end != [0]).then(|| Bytes::copy_from_slice(&end[..=shared]));
+        let around = self.parts.entry(middle.clone()).or_default();
+        set(&mut around.starts, (key.clone(), name), is_listed);
+        set(&mut around.ends, (end.clone(), name), is_listed);
+        if around.starts.is_empty() {
+            self.parts.remove(&middle);
+        }
+    }
+
+    fn names(&self, key: &[u8], is_prefix_itself: bool) -> impl Iterator<Item = Name> {
+        let parts = self.parts.iter().flat_map(move |(middle, around)| {
+            let is_before = middle.as_ref().is_none_or(|middle| *key < **middle);
+            let starts = around.starts.iter();
+            let begun = starts.take_while(move |(start, _)| is_before && **start <= *key);
+            let ends = around.ends.iter().rev();
+            begun.chain(ends.take_while(move |(end, _)| !is_before && *key < **end))
+        });
+        let single = self.single.iter().take_while(move |_| is_prefix_itself);
+        (self.whole.iter().chain(single).copied()).chain(parts.map(|(_, name)| *name))
+    }
+}
+
+impl Index {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Adds or removes a watch, whose interval is not empty.
+    pub fn set(&mut self, key: &Bytes, end: &Bytes, name: Name, is_listed: bool) {
+        let shared = Interval(key, end).prefix();
+        let prefix = &shared[..shared.len().min(PREFIX_BYTES_MAX)];
+        let of_length = self.0.entry(prefix.len()).or_default();
+        let bucket = of_length.entry(prefix.into()).or_default();
+        if prefix != shared || prefix == key && key.len() == end.len() {
+            set(&mut bucket.whole, name, is_listed);
+        } else if end.is_empty() {
+            set(&mut bucket.single, name, is_listed);
+        } else {
+            bucket.set_part(key, end, name, is_listed);
+        }
+        if bucket.whole.is_empty() && bucket.single.is_empty() && bucket.parts.is_empty() {
+            of_length.remove(prefix);
+        }
+        if of_length.is_empty() {
+            self.0.remove(&prefix.len());
+        }
+    }
+
+    /// The watches whose intervals have `key`, and those that share its first 256 bytes.
+    pub fn near(&self, key: &[u8]) -> impl Iterator<Item = Name> {
+        let lengths = self.0.range(..=key.len());
+        let buckets = lengths.filter_map(|(&length, all)| Some((length, all.get(&key[..length])?)));
+        buckets.flat_map(|(length, bucket)| bucket.names(key, length == key.len()))
+    }
+}
