@@ -273,15 +273,15 @@ fn a_member_holds_one_store_while_it_loads_a_snapshot() {
         (members.session(0)).run(&format!("move {{targetID: {target}}}"));
     }
     let (mut writer, mut away) = (members.session(1), members.session(0));
-    writer.fill(3000, 100_000);
-    away.run("until get {key: k02999, keys_only: true} => {count: 1}");
+    writer.fill(2000, 100_000);
+    away.run("until get {key: k01999, keys_only: true} => {count: 1}");
     members.cut_off(0);
     let log_end: u64 = (writer.call("status {}").unwrap()["raftIndex"].as_str())
         .and_then(|index| index.parse().ok())
         .unwrap();
     let leader = members.roles()[0];
     let dir = members.path(&format!("m{leader}.etcd/__cluster_metadata-0"));
-    until("a log that has dropped what the member lacks", || {
+    let has_dropped_what_the_member_lacks = (0..300).find_map(|_| {
         writer.fill(100, 100_000);
         let revision = &writer.call("status {}").unwrap()["header"]["revision"];
         writer.run(&format!("compact {{revision: {revision}}}"));
@@ -293,6 +293,7 @@ fn a_member_holds_one_store_while_it_loads_a_snapshot() {
         });
         starts.min().filter(|start| *start > log_end + 100)
     });
+    assert!(has_dropped_what_the_member_lacks.is_some());
     let before = peak_mib(&members);
     members.heal();
     writer.run("puts a");
@@ -302,13 +303,13 @@ fn a_member_holds_one_store_while_it_loads_a_snapshot() {
         assert!(size.as_str().unwrap().len() >= 9, "{size}");
         let all = away.call("get {key: a, end: z, count_only: true, serializable: true}");
         all.ok().filter(|all| {
-            assert!(all["count"] == "3000" || all["count"] == "3001", "{all}");
-            all["count"] == "3001"
+            assert!(all["count"] == "2000" || all["count"] == "2001", "{all}");
+            all["count"] == "2001"
         })
     });
     assert!(members.log("m0").contains("loaded the snapshot"));
     let growth = peak_mib(&members) - before;
-    assert!(growth < 300 * 3 / 10, "from {before} MiB by {growth}");
+    assert!(growth < 200 * 3 / 10, "from {before} MiB by {growth}");
 }
 
 #[test]
