@@ -309,7 +309,8 @@ fn a_member_holds_one_store_while_it_loads_a_snapshot() {
     });
     assert!(members.log("m0").contains("loaded the snapshot"));
     let growth = peak_mib(&members) - before;
-    assert!(growth < 200 * 3 / 10, "from {before} MiB by {growth}");
+    // The buffers for the log that follows take up to 100 MiB, and a second store 200 more.
+    assert!(growth < 190, "from {before} MiB by {growth}");
 }
 
 #[test]
