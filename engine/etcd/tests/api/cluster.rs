@@ -115,7 +115,9 @@ fn needing_a_leader(members: &Members, member: u16) -> Session {
 
 #[test]
 fn a_watch_that_needs_a_leader_outlasts_an_election_and_a_pause_of_its_member() {
-    let mut members = Members::new(3, "").started();
+    // Even several split votes must take less than 3 s.
+    let flags = "--quorate controller.quorum.election.timeout.ms=200";
+    let mut members = Members::new(3, flags).started();
     let [leader, follower, other] = members.roles();
     let [mut early, mut late] = [0; 2].map(|_| needing_a_leader(&members, follower));
     early.run("watch {key: a}");
