@@ -26,7 +26,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 struct Buffered {
     stream: Box<dyn Stream>,
     received: BytesMut,
-    /// So many bytes from the start of `received` on may go to `h2`. They need not have arrived.
+    /// The number of bytes at the start of `received` that may go to `h2`. Some are yet to come.
     checked: usize,
     has_request: bool,
     unsent: BytesMut,
