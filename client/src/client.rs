@@ -159,6 +159,7 @@ mod keys;
 mod log_settings;
 mod pipeline;
 pub(crate) mod reassignment;
+mod state;
 mod voters;
 pub(crate) mod watch;
 

@@ -130,6 +130,8 @@ pub struct ConnectionSet {
     next_sweep: Instant,
     now: Instant,
     stats: SetStats,
+    received_bytes: u64,
+    sent_bytes: u64,
     warnings: Warnings,
     waits: waits::Waits,
 }
@@ -168,6 +170,8 @@ impl ConnectionSet {
             next_sweep: Instant(0),
             now: Instant(0),
             stats: SetStats::default(),
+            received_bytes: 0,
+            sent_bytes: 0,
             warnings: Warnings::default(),
             waits: waits::Waits::default(),
         }

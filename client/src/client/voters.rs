@@ -121,7 +121,7 @@ impl Session {
         i32::try_from(patience.as_millis()).unwrap_or(i32::MAX)
     }
 
-    async fn quorum_info(&mut self) -> Result<QuorumInfo, ClientError> {
+    pub(super) async fn quorum_info(&mut self) -> Result<QuorumInfo, ClientError> {
         let response = self.describe_quorum().await?;
         let topic = response.topics.first();
         let partition = topic.and_then(|topic| topic.partitions.first());

@@ -186,6 +186,27 @@ keys! {
     SSL_PROTOCOLS = "ssl.enabled.protocols",
         Kind::Text("TLSv1.2 and TLSv1.3, separated by commas"), Value("TLSv1.2,TLSv1.3"),
         "The versions of TLS.";
+    SSL_CIPHER_SUITES = "quorate.ssl.cipher.suites",
+        Kind::Text("names of TLS 1.2 suites, separated by commas"), Derived("all"),
+        "The cipher suites for TLS 1.2, such as `TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384`. It does \
+         not limit TLS 1.3.";
+    SSL_CRL = "quorate.ssl.crl.location", Kind::Text("the path of a PEM or DER file"),
+        Derived("none"),
+        "Revocation lists. The node refuses each certificate whose serial number they name, in \
+         new connections of both directions. It reloads the file when it changes.";
+    SSL_COMMON_NAMES = "quorate.ssl.allowed.common.names", Kind::Text("names, separated by commas"),
+        Derived("all"),
+        "A listener admits only certificates with one of these common names.";
+    SSL_HOST_NAMES = "quorate.ssl.allowed.host.names", Kind::Text("hosts, separated by commas"),
+        Derived("all"),
+        "A listener admits only certificates that are valid for one of these hosts.";
+    SSL_CLIENT_KEYSTORE = "quorate.ssl.client.keystore.location",
+        Kind::Text("the path of a PEM file"), Derived("that of the listener"),
+        "The certificate chain and private key that this node shows when it connects to another.";
+    SSL_SERVER_VERIFIED = "quorate.ssl.server.verified", Kind::OneOf(&["true", "false"]),
+        Value("true"),
+        "With false, this node takes any certificate from the nodes that it connects to. The \
+         traffic is then encrypted, but anyone can pose as a node.";
     SSL_PRINCIPAL_RULES = "ssl.principal.mapping.rules",
         Kind::Text("RULE:PATTERN/NAME/ with an optional L or U, or DEFAULT, separated by commas"),
         Value("DEFAULT"),

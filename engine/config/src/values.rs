@@ -7,7 +7,7 @@ use super::error::{Faults, stray_text};
 use super::keys::{self, Absent, Key, Kind};
 use super::{ConfigError, ValueFault};
 use quorate_properties::{PropertiesError, Property, with_home};
-use quorate_security::{LOGIN_KEYS, STORE_KEYS};
+use quorate_security::{LOGIN_KEYS, NODE_KEYS, STORE_KEYS};
 use quorate_storage::LogConfig;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -68,7 +68,7 @@ pub(super) fn listener_key(name: &str) -> Option<String> {
     let (listener, key) = name.strip_prefix("listener.name.")?.split_once('.')?;
     // Also that of one mechanism.
     let is_login = key.ends_with(".sasl.jaas.config");
-    let mut known = STORE_KEYS.iter().chain(LOGIN_KEYS);
+    let mut known = STORE_KEYS.iter().chain(LOGIN_KEYS).chain(NODE_KEYS);
     (is_login || known.any(|known| *known == key)).then(|| {
         let listener = listener.to_lowercase();
         format!("listener.name.{listener}.{key}")
@@ -151,7 +151,7 @@ impl Values {
 
     /// The keys of certificates and logins that the file sets, also those of single listeners.
     pub(super) fn security(&self) -> BTreeMap<String, String> {
-        let known = STORE_KEYS.iter().chain(LOGIN_KEYS);
+        let known = STORE_KEYS.iter().chain(LOGIN_KEYS).chain(NODE_KEYS);
         let common = known.filter_map(|key| {
             let value = self.entries.get(key)?.value.clone();
             Some(((*key).to_owned(), value))

@@ -23,12 +23,16 @@ pub mod start;
 pub use embedded::backup::write_backup;
 pub use embedded::config::Config;
 pub use embedded::node::Node;
+#[doc(hidden)]
+pub use embedded::recovery::accepts_connections;
 pub use embedded::test_quorum::TestQuorum;
 pub use machine::file_system::FileSystem;
 #[doc(hidden)]
 pub use process::{Controls, Process, StopRequest};
 #[doc(inline)]
 pub use quorate_ring::use_built_in_resolver;
+#[doc(inline)]
+pub use quorate_security::CertificateRules;
 #[doc(inline)]
 pub use quorate_state::{
     Applied, Committed, Error, Fault, Health, Peer, Pending, Proposal, Record, Save, Snapshot,

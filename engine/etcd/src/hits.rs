@@ -36,6 +36,7 @@ limits! {
     SlowConnection "slow_connection" "closed a connection that is read too slowly"
     SlowRequest "slow_request" "ended a call whose request did not arrive in time"
     Watches "watches" "refused a watch, because there are too many. Spread them over more members"
+    WrongLogin "wrong_login" "refused a login with a wrong user name or password"
     WatchQueue "watch_queue" "a watch is read too slowly, so it continues from the history"
 }
 

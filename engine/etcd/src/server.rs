@@ -1,7 +1,9 @@
 //! Serves clients. `listener` takes a connection, and `http1` or `http2` its requests. `routes`
-//! finds the function of each, which reads from a `source` and writes to a `sink`. All of them
-//! reach the quorum through `member`.
+//! finds the function of each in `table`, and `admission` checks its caller. That function reads
+//! from a `source` and writes to a `sink`. All of them reach the quorum through `member`.
 
+mod admission;
+mod auth;
 mod authority;
 mod budget;
 mod call;
@@ -16,12 +18,19 @@ pub mod listener;
 mod locks;
 mod maintenance;
 pub mod member;
+pub mod members;
 mod outlet;
 mod pages;
+pub mod passwords;
+mod presence;
 mod rehearsal;
 mod renewals;
 mod routes;
 mod sink;
 mod socket;
 mod source;
+mod table;
+mod tally;
+pub mod tokens;
+mod voters;
 mod watch;

@@ -3,13 +3,16 @@
 pub mod cluster;
 pub mod directory;
 pub mod flags;
+mod joining;
+mod news;
 mod node;
+mod rules;
 mod settings;
 
 use crate::api::messages::MemberInfo;
 use crate::server::chores;
 use crate::server::listener::{Offer, Port, Server};
-use crate::server::member::{Member, member_id};
+use crate::server::member::{Member, Place, member_id};
 use crate::state::machine::Machine;
 use crate::tls::Acceptor;
 use crate::url::Url;
@@ -20,6 +23,7 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::pin::pin;
 use std::sync::Arc;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{SignalKind, signal};
@@ -70,49 +74,87 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
     );
     let connections_max =
         (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 2).min(CONNECTIONS_MAX);
-    let cluster = cluster::Cluster::of(flags, directory::first_flags(&settings.dir)?)?;
+    let dir = &settings.dir;
+    let mut cluster = cluster::Cluster::of(flags, directory::first_flags(dir)?)?;
+    let (rules, is_forced) = (
+        rules::of(flags)?,
+        flags.switch("force-new-cluster")? == Some(true),
+    );
+    if cluster.first.is_removed && !is_forced {
+        news::tell_of_removal(dir);
+        return Ok(());
+    }
     let ports = open_ports(
         &settings.ports,
         settings.tls.map(Acceptor::new).transpose()?,
     )?;
-    let machine = Machine::default();
-    let node = node::start(flags, &settings.dir, &cluster, machine.clone())?;
+    let setup = node::configure(flags, dir, &cluster)?;
     let (mut terminate, mut interrupt) = (
         signal(SignalKind::terminate())?,
         signal(SignalKind::interrupt())?,
     );
     let _ignored = signal(SignalKind::hangup())?;
-    let info = MemberInfo {
-        id: member_id(cluster.id),
-        name: cluster.name,
-        peer_urls: vec![cluster.advertised.to_string()],
-        client_urls: settings.advertised,
-        is_learner: false,
+    let mut signalled = pin!(async {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    });
+    if cluster.is_first_start && cluster.first.joins {
+        cluster.first.id = tokio::select! {
+            id = joining::find_id(&setup.config, &cluster) => id?,
+            () = &mut signalled => return Ok(()),
+        };
+        cluster.id = cluster.first.id.unwrap_or(cluster.id);
+    }
+    let peer_url = cluster.advertised.to_string();
+    let place = Place {
+        open_peer_port: (!setup.needs_certificates).then(|| cluster.listener.to_string()),
+        info: MemberInfo {
+            id: member_id(cluster.id),
+            name: cluster.name.clone(),
+            peer_urls: vec![peer_url],
+            client_urls: settings.advertised,
+            is_learner: false,
+        },
+        founders: cluster.founders(),
+        is_forced,
     };
-    let member = Arc::new(Member::new(node.clone(), machine, settings.limits, info));
+    let machine = Machine::default();
+    let node = node::start(flags, dir, &cluster, setup, machine.clone())?;
+    let member = Arc::new(Member::new(
+        node.clone(),
+        machine,
+        settings.limits,
+        rules,
+        place,
+    ));
     chores::start(&member, settings.retention);
     let server = Server::new(Arc::clone(&member), connections_max as u32);
     let mut listeners: JoinSet<_> = ports
         .into_iter()
         .map(|port| Arc::clone(&server).listen(port))
         .collect();
-    tokio::spawn(async move {
+    let serving = async {
         member.cluster.wait().await;
-        tracing::info!(
-            id = cluster.id,
-            urls = member.info.client_urls.join(","),
-            "ready to serve client requests"
-        );
-        let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
-    });
+        news::tell_of_readiness(&member);
+        news::follow_updates(&member, dir, &cluster.flagged).await;
+    };
+    let mut condition = member.condition.subscribe();
     tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
+        () = signalled => {}
+        () = serving => {}
         _ = node.stopped() => {}
+        _ = condition.wait_for(|now| now.is_removed) => {}
     }
     listeners.abort_all();
     server.stop().await;
-    Ok(node.stop().await?)
+    node.stop().await?;
+    if member.condition().is_removed {
+        directory::update(dir, |first| first.is_removed = true)?;
+        news::tell_of_removal(dir);
+    }
+    Ok(())
 }
 
 fn open_ports(wanted: &[(Url, Offer)], tls: Option<Arc<Acceptor>>) -> Result<Vec<Port>, String> {

@@ -1,5 +1,6 @@
 //! The state machine. `store` is its replicated part. Watches and deadlines belong to one member.
 
+pub mod auth;
 pub mod backup;
 mod bookmarks;
 pub mod catch_up;
@@ -9,8 +10,12 @@ pub mod history;
 pub mod keys;
 pub mod machine;
 pub mod range;
+pub mod rights;
+pub mod roster;
 pub mod saved;
+pub mod sessions;
 pub mod shown;
+mod spans;
 pub mod store;
 mod tree;
 pub mod txn;

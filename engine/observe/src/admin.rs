@@ -153,17 +153,19 @@ pub fn bind(endpoint: &Endpoint) -> io::Result<TcpListener> {
 pub struct Pages(Mutex<Listener>);
 
 impl Pages {
-    /// `traffic` has the counts of the links to peers.
+    /// `traffic` has the counts of the links to peers, and `syncs` the times of the log's groups.
     #[must_use]
     pub fn new(
         admin: Admin,
         traffic: Arc<Traffic>,
+        syncs: Arc<crate::metrics::Histogram>,
         file_system: FileSystemFacts,
         log_queue: fn() -> LogQueue,
     ) -> Arc<Self> {
         Arc::new(Self(Mutex::new(Listener {
             admin,
             traffic,
+            syncs,
             file_system,
             log_queue,
             files: None,
@@ -225,6 +227,7 @@ impl Pages {
 struct Listener {
     admin: Admin,
     traffic: Arc<Traffic>,
+    syncs: Arc<crate::metrics::Histogram>,
     file_system: FileSystemFacts,
     log_queue: fn() -> LogQueue,
     /// Its thread starts when it is needed.
@@ -322,6 +325,7 @@ impl Listener {
             metrics: &self.admin.metrics,
             shared: &self.admin.shared,
             traffic: &self.traffic,
+            syncs: &self.syncs,
             log_queue: (self.log_queue)(),
             status: self.known(),
             last: self.admin.inquirer.last(),

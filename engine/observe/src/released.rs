@@ -38,7 +38,13 @@ pub(crate) mod admin_start {
             waiting: waiting_lines(),
             dropped: dropped_lines(),
         };
-        let pages = Pages::new(admin, traffic, Default::default(), log_queue);
+        let pages = Pages::new(
+            admin,
+            traffic,
+            Arc::default(),
+            Default::default(),
+            log_queue,
+        );
         let serve = pages.serve(sockets, || false)?;
         std::thread::Builder::new()
             .name("admin".into())

@@ -103,7 +103,7 @@ impl ClientSecurity {
         files: &Files,
         account: Option<Account>,
     ) -> Result<Self, SecurityError> {
-        let tls = || tls::for_client(Stores::read(get, files)?);
+        let tls = || tls::for_client(Stores::read_for_client(get, files)?);
         Ok(Self {
             tls: protocol.is_encrypted().then(tls).transpose()?,
             account: account.map(Arc::new),

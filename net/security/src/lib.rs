@@ -33,4 +33,7 @@ pub use login::{Login, LoginAnswer, Mechanism};
 pub use node::*;
 pub use settings::{LOGIN_KEYS, ListenerSettings, NodeSettings, Protocol};
 pub use tls::channel::{Channel, Speaker};
+pub use tls::rules::CertificateRules;
+#[doc(hidden)]
+pub use tls::stores::NODE_KEYS;
 pub use tls::stores::{Lookup, STORE_KEYS};

@@ -4,13 +4,15 @@ pub(crate) mod certificate;
 pub(crate) mod channel;
 mod encrypted_key;
 mod pem;
+pub(crate) mod rules;
 pub(crate) mod stores;
 mod verifier;
 
 use crate::SecurityError;
 use crate::tls::stores::{ClientAuth, Identity, NOT_VERSION_3, Stores};
-use crate::tls::verifier::{ClientVerifier, ServerVerifier};
+use crate::tls::verifier::{AnyServer, ClientVerifier, Refusal, ServerVerifier};
 use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
@@ -18,6 +20,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
     AlertDescription, CertificateError, ClientConfig, ClientConnection, Connection, Error,
     InvalidMessage, PeerIncompatible, RootCertStore, ServerConfig, ServerConnection,
+    SupportedCipherSuite,
 };
 use std::sync::Arc;
 
@@ -26,6 +29,13 @@ const WRONG_USAGE: &str = "is not meant for this use. A node needs keyUsage=digi
 
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
+}
+
+fn provider_with(suites: &[SupportedCipherSuite]) -> Arc<CryptoProvider> {
+    Arc::new(CryptoProvider {
+        cipher_suites: suites.to_vec(),
+        ..aws_lc_rs::default_provider()
+    })
 }
 
 fn roots(trusted: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, SecurityError> {
@@ -77,7 +87,13 @@ pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ServerConfig>, Security
             identity.details.subject
         )));
     }
-    let builder = ServerConfig::builder_with_provider(provider())
+    if stores.rules.has_any() && stores.client_auth != ClientAuth::Required {
+        return Err(SecurityError::new(
+            "allowed names and revocation lists guard nothing against a client without a \
+             certificate. Set ssl.client.auth=required",
+        ));
+    }
+    let builder = ServerConfig::builder_with_provider(provider_with(&stores.suites))
         .with_protocol_versions(&stores.versions)
         .map_err(unusable)?;
     let builder = if stores.client_auth == ClientAuth::None {
@@ -97,16 +113,20 @@ pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ServerConfig>, Security
         builder.with_client_cert_verifier(Arc::new(ClientVerifier {
             inner: verifier.build().map_err(unusable)?,
             trusted: stores.trusted,
+            rules: stores.rules,
         }))
     };
     Ok(Arc::new(builder.with_cert_resolver(certified(identity)?)))
 }
 
-/// What a client shows and whom it trusts.
-pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientConfig>, SecurityError> {
+fn server_verifier(stores: &Stores) -> Result<Arc<dyn ServerCertVerifier>, SecurityError> {
+    if !stores.verifies_servers {
+        let algorithms = provider().signature_verification_algorithms;
+        return Ok(Arc::new(AnyServer(algorithms)));
+    }
     let trusted = match stores.trusted.is_empty() {
         true => rustls_native_certs::load_native_certs().certs,
-        false => stores.trusted,
+        false => stores.trusted.clone(),
     };
     if trusted.is_empty() {
         return Err(SecurityError::new(
@@ -114,16 +134,21 @@ pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientConfig>, SecurityEr
         ));
     }
     let verifier = WebPkiServerVerifier::builder_with_provider(roots(&trusted)?, provider());
-    let verifier = ServerVerifier {
+    Ok(Arc::new(ServerVerifier {
         inner: verifier.build().map_err(unusable)?,
         trusted,
         checks_names: stores.checks_names,
-    };
-    let builder = ClientConfig::builder_with_provider(provider())
+        rules: stores.rules.clone(),
+    }))
+}
+
+/// What a client shows and whom it trusts.
+pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientConfig>, SecurityError> {
+    let builder = ClientConfig::builder_with_provider(provider_with(&stores.suites))
         .with_protocol_versions(&stores.versions)
         .map_err(unusable)?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier));
+        .with_custom_certificate_verifier(server_verifier(&stores)?);
     Ok(Arc::new(match stores.identity {
         Some(identity) => builder.with_client_cert_resolver(certified(identity)?),
         None => builder.with_no_client_auth(),
@@ -155,7 +180,7 @@ pub(crate) fn shake_hands(
 }
 
 /// Whether other nodes may take a certificate that its own node does not: they may have another
-/// trust store, or know the node by another name.
+/// trust store or other rules, or know the node by another name.
 pub(crate) fn may_pass_elsewhere(error: &Error) -> bool {
     matches!(
         error,
@@ -165,12 +190,15 @@ pub(crate) fn may_pass_elsewhere(error: &Error) -> bool {
                 | CertificateError::NotValidForName
                 | CertificateError::NotValidForNameContext { .. }
         )
-    )
+    ) || Refusal::of(error).is_some()
 }
 
 /// A failure of a handshake or a connection as an operator knows it.
 pub(crate) fn explain(error: &Error) -> String {
     use CertificateError as Bad;
+    if let Some(refusal) = Refusal::of(error) {
+        return refusal.to_string();
+    }
     let words = match error {
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
             "the other side does not use TLS. Set its security.protocol to SSL or SASL_SSL"

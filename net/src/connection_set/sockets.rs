@@ -10,6 +10,13 @@ use std::io;
 const RECEIVE_BYTES_MAX: usize = 32 * 1024;
 
 impl ConnectionSet {
+    /// The bytes that its sockets have received and sent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bytes(&self) -> (u64, u64) {
+        (self.received_bytes, self.sent_bytes)
+    }
+
     pub(super) fn on_received(
         &mut self,
         now: Instant,
@@ -26,6 +33,7 @@ impl ConnectionSet {
             Ok(count) if count > 0 && !open.closing => {
                 open.active = now;
                 open.received = now;
+                self.received_bytes += count as u64;
                 if open.protocol.is_request_arriving() {
                     open.frame_ns += now.0.saturating_sub(open.asked_at.0);
                 }
@@ -72,6 +80,7 @@ impl ConnectionSet {
             Ok(count) if count > 0 && !open.closing => {
                 open.active = now;
                 open.sent_at = now;
+                self.sent_bytes += count as u64;
                 if buf.is_empty() {
                     open.protocol.on_parts_sent(count);
                 } else {

@@ -15,6 +15,21 @@ pub struct Traffic {
     pub requests: Total,
     /// Responses to these requests.
     pub responses: Total,
+    /// Bytes that the controller listeners received.
+    #[doc(hidden)]
+    pub accepted_received_bytes: Total,
+    /// Bytes that they sent.
+    #[doc(hidden)]
+    pub accepted_sent_bytes: Total,
+}
+
+impl super::Peers {
+    /// Takes over the bytes of the connections that other nodes have opened.
+    #[doc(hidden)]
+    pub fn count_accepted(&self, (received, sent): (u64, u64)) {
+        (self.traffic.accepted_received_bytes.0).store(received, Ordering::Relaxed);
+        (self.traffic.accepted_sent_bytes.0).store(sent, Ordering::Relaxed);
+    }
 }
 
 /// A count with one writer, which therefore needs no locked instruction.

@@ -25,6 +25,7 @@ pub struct Config {
     /// A wrong argument of a constructor.
     fault: Option<String>,
     if_empty: IfEmpty,
+    recovers: bool,
     /// The id and the host of an only voter with port 0.
     needs_port: Option<(i32, String)>,
     /// The system has just chosen the ports of all voters.
@@ -35,6 +36,7 @@ pub struct Config {
 pub(super) struct Setup {
     pub server: ServerConfig,
     pub if_empty: IfEmpty,
+    pub recovers: bool,
     pub has_new_addresses: bool,
     /// The port that the system has chosen for this start.
     pub reserved: Option<FreePort>,
@@ -142,11 +144,25 @@ impl Config {
         }
     }
 
+    /// Makes this node the only voter before it starts, as `quorate recover` does. Use it only if
+    /// the majority is lost for good: **it loses the records that this node lacks.** The state then
+    /// gets [`on_backup_restored`](crate::StateMachine::on_backup_restored).
+    ///
+    /// The start fails while another voter accepts connections. An empty directory, and a node that
+    /// is the only voter already, stay as they are.
+    pub fn recover_alone(self) -> Self {
+        Self {
+            recovers: true,
+            ..self
+        }
+    }
+
     fn of(file: Option<PathBuf>, fault: Option<String>) -> Self {
         Self {
             sources: Sources::new(SOURCE, file),
             fault,
             if_empty: IfEmpty::Refuse,
+            recovers: false,
             needs_port: None,
             has_new_addresses: false,
         }
@@ -204,6 +220,7 @@ impl Config {
         Ok(Setup {
             server,
             if_empty: self.if_empty,
+            recovers: self.recovers,
             has_new_addresses: self.has_new_addresses,
             reserved,
         })

@@ -21,6 +21,7 @@ pub(super) enum IfEmpty {
 pub(super) fn prepare(
     config: &ServerConfig,
     if_empty: &IfEmpty,
+    recovers: bool,
     spec: &Spec,
     next_offset: u64,
 ) -> Result<(), Box<dyn Error>> {
@@ -32,8 +33,12 @@ pub(super) fn prepare(
         };
         return Err(format!("{} says: {reason}", dir.join(DIFFERS_FILE).display()).into());
     }
+    match Meta::read(dir)? {
+        Some(meta) if recovers => return super::recovery::recover(config, &meta),
+        Some(_) => return Ok(()),
+        None => {}
+    }
     let backup = match if_empty {
-        _ if Meta::read(dir)?.is_some() => return Ok(()),
         IfEmpty::Refuse => {
             return Err(format!(
                 "{} has no log. If this node ran before, check that its volume is mounted. A new \

@@ -27,6 +27,7 @@ pub(super) fn run<S: StateMachine>(
     let Setup {
         server: config,
         if_empty,
+        recovers,
         has_new_addresses,
         reserved: _reserved,
     } = setup;
@@ -40,6 +41,7 @@ pub(super) fn run<S: StateMachine>(
         directory::prepare(
             &config,
             &if_empty,
+            recovers,
             &link.spec,
             link.progress.status().applied,
         )

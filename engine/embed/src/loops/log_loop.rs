@@ -10,7 +10,7 @@ use crate::loops::disk_budget::delays::Delays;
 use crate::loops::disk_budget::zeros::ZerosChoice;
 use crate::loops::raft_loop::WaitKind;
 use quorate_observe::clock::Clock;
-use quorate_observe::metrics::LogMetrics;
+use quorate_observe::metrics::{Histogram, LogMetrics};
 use quorate_raft::Instant;
 use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring};
@@ -28,6 +28,7 @@ pub struct LogDriver {
     executor: GroupExecutor,
     background: Background,
     metrics: Arc<LogMetrics>,
+    syncs: Arc<Histogram>,
     /// Of a group that is flushed, in a segment whose name is not durable yet.
     unnamed: Option<GroupTimes>,
     /// When to try again what found no room.
@@ -64,6 +65,7 @@ impl LogDriver {
             executor: GroupExecutor::new(ops, method),
             background,
             metrics,
+            syncs: Arc::default(),
             unnamed: None,
             again_at: None,
             note_at: None,
@@ -72,6 +74,11 @@ impl LogDriver {
             zeros: ZerosChoice::default(),
             zeros_at: None,
         }
+    }
+
+    /// `syncs` gets the time of each group, from its first write to the end of its flush.
+    pub(crate) fn timed_in(self, syncs: Arc<Histogram>) -> Self {
+        Self { syncs, ..self }
     }
 
     /// Notes no more how far the log is: for logs that nobody needs after a kill.
@@ -191,6 +198,7 @@ impl LogDriver {
         let event = self.writer.on_group_done(group, result)?;
         self.tell_of_written();
         self.metrics.on_group(times, &before, self.writer.stats());
+        (self.syncs).record(times.flushed.0.saturating_sub(times.started.0));
         let bytes = self.writer.stats().bytes - before.bytes;
         let group = self.delays.on_end(self.background.budget(), times, bytes);
         self.zeros.on_group(group);
@@ -293,6 +301,12 @@ const MARK: u64 = 2;
 const FLUSH: u64 = 3;
 
 impl LogLoop {
+    /// As [`LogDriver::timed_in`].
+    pub(crate) fn timed_in(mut self, syncs: Arc<Histogram>) -> Self {
+        self.driver.syncs = syncs;
+        self
+    }
+
     /// Two writes and a flush are in flight at most, and the ring's own wake-up read.
     pub const RING_ENTRIES: u32 = 16;
 

@@ -8,7 +8,7 @@ use crate::machine::mount::may_block_in_writes;
 use crate::start::error::ServerError;
 use quorate_config::{Cores, IoEngine, ServerConfig};
 use quorate_observe::clock::Clock;
-use quorate_observe::metrics::LogMetrics;
+use quorate_observe::metrics::{Histogram, LogMetrics};
 use quorate_ring::{Engine, Facility, Ring, RingConfig, RingError, Waker};
 use quorate_storage::disk_io::{DiskOps, FlushMethod};
 use quorate_storage::{FileDisk, LogWriter};
@@ -180,6 +180,7 @@ impl Placement {
         ring: &mut Ring,
         background: &Background,
         metrics: Arc<LogMetrics>,
+        syncs: Arc<Histogram>,
     ) -> Result<Log, ServerError> {
         if !self.split {
             if self.may_block_in_writes {
@@ -191,14 +192,9 @@ impl Placement {
                 mark: tag | 2,
                 flush: tag | 3,
             };
-            return Ok(Log::Fused(Box::new(LogDriver::new(
-                writer,
-                ring,
-                ops,
-                self.flush_method,
-                background.clone(),
-                metrics,
-            ))));
+            let (method, background) = (self.flush_method, background.clone());
+            let driver = LogDriver::new(writer, ring, ops, method, background, metrics);
+            return Ok(Log::Fused(Box::new(driver.timed_in(syncs))));
         }
         let reports = Mailbox::new(REPORTS_MAX, ring.waker());
         let (made, waker) = sync_channel(1);
@@ -227,6 +223,7 @@ impl Placement {
                 to_raft,
                 wait,
             )
+            .timed_in(syncs)
             .run();
         })?;
         let waker = waker.recv().map_err(|_| ServerError::Panicked("log"))??;

@@ -153,6 +153,7 @@ pub(crate) fn run_with(
         file_system,
         metrics: Arc::new(Metrics::new(config.client_loops)),
         traffic: Arc::default(),
+        syncs: Arc::default(),
         shared,
         guard,
         clock: Clock::new(),
@@ -221,6 +222,8 @@ struct Node {
     client_listeners: Ports,
     metrics: Arc<Metrics>,
     traffic: Arc<Traffic>,
+    /// The time of each group of the log, from its first write to the end of its flush.
+    syncs: Arc<quorate_observe::metrics::Histogram>,
     shared: Shared,
     guard: Arc<Guard>,
     clock: Clock,
@@ -305,7 +308,8 @@ impl Node {
             name: self.file_system.name.clone(),
             risk: self.file_system.risk,
         };
-        Pages::new(admin, Arc::clone(&self.traffic), file_system, log_queue)
+        let (traffic, syncs) = (Arc::clone(&self.traffic), Arc::clone(&self.syncs));
+        Pages::new(admin, traffic, syncs, file_system, log_queue)
     }
 
     /// The newest snapshot with what it says of producers.
@@ -456,9 +460,9 @@ impl Node {
 
         let identity = Arc::new(self.identity());
         let directory = Directory::new(self.config.node_id, self.client_endpoint());
-        let log_metrics = Arc::clone(&self.metrics.log);
+        let (log_metrics, syncs) = (Arc::clone(&self.metrics.log), Arc::clone(&self.syncs));
         let writer = opened.log.writer;
-        let log = placement.start_log(writer, clock, &mut ring, &background, log_metrics)?;
+        let log = placement.start_log(writer, clock, &mut ring, &background, log_metrics, syncs)?;
         let client_stop = Arc::new(AtomicBool::new(false));
         let shares =
             ConnectionShares::within(process.open_files_max(), self.config.connections_max);

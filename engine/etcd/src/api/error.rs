@@ -2,16 +2,41 @@
 
 use std::borrow::Cow;
 
+pub const CANCELED: u8 = 1;
 pub const UNKNOWN: u8 = 2;
 pub const INVALID_ARGUMENT: u8 = 3;
 pub const DEADLINE_EXCEEDED: u8 = 4;
 pub const NOT_FOUND: u8 = 5;
+pub const PERMISSION_DENIED: u8 = 7;
 pub const RESOURCE_EXHAUSTED: u8 = 8;
 pub const FAILED_PRECONDITION: u8 = 9;
 pub const OUT_OF_RANGE: u8 = 11;
 pub const UNIMPLEMENTED: u8 = 12;
 pub const INTERNAL: u8 = 13;
 pub const UNAVAILABLE: u8 = 14;
+pub const DATA_LOSS: u8 = 15;
+pub const UNAUTHENTICATED: u8 = 16;
+
+/// The names of the codes, by their numbers.
+pub const CODE_NAMES: [&str; 17] = [
+    "OK",
+    "Canceled",
+    "Unknown",
+    "InvalidArgument",
+    "DeadlineExceeded",
+    "NotFound",
+    "AlreadyExists",
+    "PermissionDenied",
+    "ResourceExhausted",
+    "FailedPrecondition",
+    "Aborted",
+    "OutOfRange",
+    "Unimplemented",
+    "Internal",
+    "Unavailable",
+    "DataLoss",
+    "Unauthenticated",
+];
 
 /// A status of gRPC.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -54,6 +79,39 @@ impl Error {
         NO_LEADER UNAVAILABLE "no leader"
         TIMEOUT UNAVAILABLE "request timed out"
         STOPPED UNAVAILABLE "server stopped"
+        FROZEN DATA_LOSS "corrupt cluster"
+
+        BAD_URLS INVALID_ARGUMENT "given member URLs are invalid"
+        URL_EXISTS FAILED_PRECONDITION "Peer URLs already exists"
+        MEMBER_EXISTS FAILED_PRECONDITION "member ID already exist"
+        NO_MEMBER NOT_FOUND "member not found"
+        TOO_MANY_LEARNERS FAILED_PRECONDITION "too many learner members in cluster"
+        NO_LEARNER FAILED_PRECONDITION "can only promote a learner member"
+        LEARNER_BEHIND FAILED_PRECONDITION
+            "can only promote a learner member which is in sync with leader"
+        TOO_FEW_STARTED UNKNOWN "re-configuration failed due to not enough started members"
+        UNHEALTHY UNAVAILABLE "unhealthy cluster"
+
+        NO_LOGIN INVALID_ARGUMENT "user name is empty"
+        WRONG_LOGIN INVALID_ARGUMENT "authentication failed, invalid user ID or password"
+        INVALID_TOKEN UNAUTHENTICATED "invalid auth token"
+        OLD_TOKEN INVALID_ARGUMENT "revision of auth store is old"
+        DENIED PERMISSION_DENIED "permission denied"
+        NO_ROOT_USER FAILED_PRECONDITION "root user does not exist"
+        NO_ROOT_ROLE FAILED_PRECONDITION "root user does not have root role"
+        USER_EXISTS FAILED_PRECONDITION "user name already exists"
+        NO_USER FAILED_PRECONDITION "user name not found"
+        ROLE_EXISTS FAILED_PRECONDITION "role name already exists"
+        NO_ROLE FAILED_PRECONDITION "role name not found"
+        EMPTY_ROLE INVALID_ARGUMENT "role name is empty"
+        ROLE_NOT_GRANTED FAILED_PRECONDITION "role is not granted to the user"
+        NO_PERMISSION INVALID_ARGUMENT "permission not given"
+        PERMISSION_NOT_GRANTED FAILED_PRECONDITION "permission is not granted to the role"
+        INVALID_AUTH_CHANGE INVALID_ARGUMENT "invalid auth management"
+        AUTH_FULL RESOURCE_EXHAUSTED "users and roles would take more than 32 MiB. Remove some"
+        NEEDS_UPGRADE FAILED_PRECONDITION
+            "this cluster can still go back to quorate-etcd 0.3, which lacks this call. When all \
+             members run this release, run `quorate-etcd upgrade --endpoint URL`"
     }
 
     /// The time that the client has given its call is over.
@@ -74,9 +132,17 @@ impl Error {
         holds.then_some(()).ok_or(self)
     }
 
+    /// As Go prints it. Clients find the error in this text.
+    pub fn in_full(&self) -> String {
+        let code = CODE_NAMES[usize::from(self.code)];
+        format!("rpc error: code = {code} desc = {self}")
+    }
+
     pub fn http_status(&self) -> u16 {
         match self.code {
             INVALID_ARGUMENT | FAILED_PRECONDITION | OUT_OF_RANGE => 400,
+            UNAUTHENTICATED => 401,
+            PERMISSION_DENIED => 403,
             NOT_FOUND => 404,
             RESOURCE_EXHAUSTED => 429,
             UNIMPLEMENTED => 501,
@@ -94,6 +160,7 @@ impl From<quorate_engine::Error> for Error {
             quorate_engine::Error::Busy => Self::BUSY,
             quorate_engine::Error::Stopped(_) => Self::STOPPED,
             quorate_engine::Error::Invalid(_) => Self::TOO_LARGE,
+            quorate_engine::Error::NeedsVersion { .. } => Self::NEEDS_UPGRADE,
             _ => Self::TIMEOUT,
         }
     }

@@ -23,6 +23,7 @@ enumeration!(event, EVENTS: 0 PUT, 1 DELETE);
 enumeration!(filter, FILTERS: 0 NOPUT, 1 NODELETE);
 enumeration!(action, ACTIONS: 0 GET, 1 ACTIVATE, 2 DEACTIVATE);
 enumeration!(alarm, ALARMS: 0 NONE, 1 NOSPACE, 2 CORRUPT);
+enumeration!(access, ACCESSES: 0 READ, 1 WRITE, 2 READWRITE);
 
 messages! {
     Empty {}
@@ -97,6 +98,13 @@ messages! {
         4 client_urls "clientURLs": many(string), 5 is_learner "isLearner": bool
     }
     MemberListRequest { 1 linearizable: bool }
+    MemberAddRequest { 1 peer_urls "peerURLs": many(string), 2 is_learner "isLearner": bool }
+    MemberAddResponse {
+        1 header: one(Header), 2 member: one(MemberInfo), 3 members: many(MemberInfo)
+    }
+    /// The request of MemberRemove, MemberPromote and MemberUpdate. Only the last has URLs.
+    MemberRequest { 1 id "ID": uint64, 2 peer_urls "peerURLs": many(string) }
+    /// Also the response of these three.
     MemberListResponse { 1 header: one(Header), 2 members: many(MemberInfo) }
     MoveLeaderRequest { 1 target_id "targetID": uint64 }
     AlarmRequest {
@@ -116,12 +124,34 @@ messages! {
         1 header: one(Header), 2 hash: uint32, 3 compact_revision: int64, 4 hash_revision: int64
     }
     SnapshotResponse { 2 remaining_bytes: uint64, 3 blob: bytes, 4 version: string }
-    LoginRequest { 1 name: string, 2 password: string }
-    LoginResponse { 2 token: string }
     HealthRequest { 1 service: string }
     HealthResponse { 1 status: int32 }
     HealthListResponse { 1 statuses: many(ServiceHealth) }
     ServiceHealth { 1 service: string, 2 health: one(HealthResponse) }
+
+    LoginRequest { 1 name: string, 2 password: string }
+    LoginResponse { 1 header: one(Header), 2 token: string }
+    AuthStatusResponse {
+        1 header: one(Header), 2 enabled: bool, 3 auth_revision "authRevision": uint64
+    }
+    UserOptions { 1 no_password: bool }
+    UserAddRequest {
+        1 name: string, 2 password: string, 3 options: one(UserOptions), 4 hashed_password: string
+    }
+    PasswordRequest { 1 name: string, 2 password: string, 3 hashed_password: string }
+    /// The request of UserGet, UserDelete and RoleAdd.
+    Name { 1 name: string }
+    /// The request of RoleGet and RoleDelete.
+    RoleName { 1 role: string }
+    RoleGrant { 1 user: string, 2 role: string }
+    RoleRevoke { 1 name: string, 2 role: string }
+    Permission { 1 access "permType": int32[ACCESSES], 2 key: bytes, 3 range_end: bytes }
+    PermissionGrant { 1 name: string, 2 perm: one(Permission) }
+    PermissionRevoke { 1 role: string, 2 key: bytes, 3 range_end: bytes }
+    UsersResponse { 1 header: one(Header), 2 users: many(string) }
+    /// The response of RoleList and of UserGet.
+    RolesResponse { 1 header: one(Header), 2 roles: many(string) }
+    RoleResponse { 1 header: one(Header), 2 perm: many(Permission) }
 
     /// The request of Lock, Campaign, Leader and Observe.
     Claim { 1 name: bytes, 2 lease: int64, 3 value: bytes }

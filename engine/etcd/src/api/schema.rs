@@ -89,6 +89,9 @@ macro_rules! messages {
     (@struct $h:tt $f:tt many(int64) $($r:tt)*) => {
         messages!(@struct $h $f [int64, repeated] Vec<i64>; $($r)*);
     };
+    (@struct $h:tt $f:tt many(uint64) $($r:tt)*) => {
+        messages!(@struct $h $f [uint64, repeated] Vec<u64>; $($r)*);
+    };
     (@struct $h:tt $f:tt many($of:ident) $($r:tt)*) => {
         messages!(@struct $h $f [message, repeated] Vec<$of>; $($r)*);
     };

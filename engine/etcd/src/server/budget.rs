@@ -111,6 +111,8 @@ pub struct Account {
     budget: Arc<Budget>,
     pools: [Share; POOLS],
     pub client: SocketAddr,
+    /// A connection has one password checked at a time.
+    pub password_turn: tokio::sync::Mutex<()>,
     /// The connection must close.
     pub evicted: Notify,
 }
@@ -163,6 +165,7 @@ impl Budget {
             budget: Arc::clone(self),
             pools: LIMITS.map(|(own, ..)| Share::new(own)),
             client,
+            password_turn: tokio::sync::Mutex::default(),
             evicted: Notify::new(),
         });
         let mut accounts = self.accounts.lock();

@@ -6,7 +6,15 @@ use crate::api::error::{Error, INTERNAL, Result};
 use crate::api::framing::Format;
 use crate::api::reply::Reply;
 use crate::api::schema::Message;
+use crate::state::machine::State;
+use crate::state::rights::Caller;
+use crate::state::store::Command;
+use crate::state::txn::Outcome;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A refused call waits so long for a right that it may have got on another member.
+const SECOND_LOOK: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub struct Call {
@@ -15,6 +23,9 @@ pub struct Call {
     pub format: Format,
     /// The client has sent the metadata `hasleader`.
     pub needs_leader: bool,
+    pub caller: Caller,
+    /// Why the token of a stream of watches does not count.
+    pub login_error: Option<Box<Error>>,
 }
 
 /// A reply, and the charge for its lists.
@@ -27,6 +38,24 @@ impl Call {
 
     pub fn answer(&self, message: &impl Message) -> Answer {
         Answer(self.reply(message), Charge::default())
+    }
+
+    /// The state checks the caller's right when it applies the command.
+    pub fn propose(
+        &self,
+        fill: impl FnOnce(&mut Command),
+    ) -> impl Future<Output = Result<Outcome>> {
+        self.member.propose_for(&self.caller, fill)
+    }
+
+    /// Checks a right on this member's state, if authentication is enabled there.
+    pub async fn check(&self, check: impl Fn(&State) -> Result<()>) -> Result<()> {
+        let machine = &self.member.machine;
+        if !machine.is_guarded() || check(&machine.lock()).is_ok() {
+            return Ok(());
+        }
+        let _ = Box::pin(tokio::time::timeout(SECOND_LOOK, self.member.catch_up())).await;
+        check(&machine.lock())
     }
 
     /// Does long work on another thread. Its result may take `bytes` of memory.

@@ -1,12 +1,10 @@
 //! The work that no client asks for. Each function runs as long as the member.
 
-use super::member::{Condition, Member, in_time, member_id, random_id};
-use super::renewals;
-use crate::api::error::Result;
-use crate::api::messages::{MemberInfo, Revision};
-use crate::state::machine::{Machine, Question};
-use crate::state::store::{Announcement, Command};
-use prost::Message;
+use super::member::{Condition, Member, member_id};
+use super::{presence, renewals, voters};
+use crate::api::messages::Revision;
+use crate::state::machine::Machine;
+use crate::state::store::Command;
 use quorate_engine::Fault;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,7 +29,10 @@ pub enum Retention {
 }
 
 pub fn start(member: &Arc<Member>, retention: Option<Retention>) {
-    tokio::spawn(announce(Arc::clone(member)));
+    let [own, leading] = [member; 2].map(Arc::clone);
+    tokio::spawn(async move { presence::keep(&own).await });
+    tokio::spawn(async move { voters::follow_wishes(&leading).await });
+    tokio::spawn(mind_users(Arc::clone(member)));
     tokio::spawn(follow_leader(Arc::clone(member)));
     tokio::spawn(expire(Arc::clone(member)));
     tokio::spawn(sweep(Arc::clone(member)));
@@ -41,49 +42,26 @@ pub fn start(member: &Arc<Member>, retention: Option<Retention>) {
     retention.map(|retention| tokio::spawn(compact(Arc::clone(member), retention)));
 }
 
-/// Keeps this member in the list.
-async fn announce(member: Arc<Member>) {
-    while let Err(error) = member.node.read(|_| ()).await {
-        tracing::warn!("this member serves no keys yet: {error}");
+/// Forgets tokens that have ended, and warns of a peer port that bypasses the users.
+async fn mind_users(member: Arc<Member>) {
+    let mut was_guarded = false;
+    for round in 0_u64.. {
         sleep(5 * TICK).await;
-    }
-    loop {
-        // After an error, the next round tries again.
-        let _ = announce_once(&member).await;
-        sleep(5 * TICK).await;
-    }
-}
-
-async fn announce_once(member: &Member) -> Result<()> {
-    let own = MemberInfo {
-        is_learner: !member.node.status().is_voter,
-        ..member.info.clone()
-    };
-    if own.is_learner {
-        let question = Question {
-            member: own.id,
-            ..Question::default()
-        };
-        in_time(member.node.ask_leader(question.encode_to_vec())).await?;
-    }
-    if !member.machine.lock().store.cluster.members.contains(&own) {
-        if own.is_learner {
+        let is_guarded = member.machine.is_guarded();
+        if let Some(url) = member.open_peer_port.as_ref()
+            && is_guarded
+            && !was_guarded
+        {
             tracing::warn!(
-                "member {:x} is no voter. `quorate quorum reassign` makes it one",
-                own.id
+                "authentication is enabled, but anyone who reaches {url} can read and write all \
+                 keys without it. Use https and --peer-trusted-ca-file"
             );
         }
-        let announcement = Announcement {
-            member: Some(own),
-            cluster_id: random_id().unsigned_abs(),
-        };
-        member
-            .propose(|command| command.announce = Some(announcement.into()))
-            .await?;
+        was_guarded = is_guarded;
+        if round.is_multiple_of(60) {
+            member.machine.lock().sessions.forget_ended();
+        }
     }
-    let cluster = &member.machine.lock().store.cluster;
-    let _ = member.cluster.set((cluster.id, cluster.earlier_terms));
-    Ok(())
 }
 
 async fn follow_leader(member: Arc<Member>) {
@@ -155,11 +133,17 @@ fn tick(member: &Member) -> Option<(u32, Command)> {
         .members
         .iter()
         .map(|one| one.id)
-        .filter(|id| voters.iter().all(|voter| member_id(*voter) != *id));
+        .filter(|id| voters.iter().all(|voter| member_id(*voter) != *id))
+        .filter(|id| store.roster.wish_of(*id) == 0);
+    let expiries = if store.is_frozen() {
+        0
+    } else {
+        EXPIRIES_PER_TICK
+    };
     let due = Command {
         expire: deadlines
             .ended()
-            .take(EXPIRIES_PER_TICK)
+            .take(expiries)
             .map(|id| store.leases[&id].clone())
             .collect(),
         forget_member: others.find(|id| deadlines.is_silent(*id)).unwrap_or(0),

@@ -12,8 +12,10 @@ use crate::api::messages::{
 };
 use crate::state::entry::Entry;
 use crate::state::keys::Steps;
+use crate::state::machine::State;
 use crate::state::range::{Found, is_sorted, limit_of};
 use crate::state::txn::{self, Effect, Outcome};
+use parking_lot::MutexGuard;
 use prost::Message;
 
 /// A response of RangeStream has this many bytes, and one key more.
@@ -30,32 +32,20 @@ pub async fn put(call: &Call, request: PutRequest) -> Result<Answer> {
 }
 
 pub async fn run_put(call: &Call, request: PutRequest) -> Result<Outcome> {
-    check_write(call, Op::Put(&request), &request)?;
-    call.member
-        .propose(|command| command.put = Some(request))
-        .await
+    check_write(call, Op::Put(&request), &request).await?;
+    call.propose(|command| command.put = Some(request)).await
 }
 
 pub async fn delete(call: &Call, request: DeleteRequest) -> Result<Answer> {
-    check_write(call, Op::Delete(&request), &request)?;
+    check_write(call, Op::Delete(&request), &request).await?;
     rehearse(call, Op::Delete(&request)).await?;
-    answer_write(
-        call,
-        call.member
-            .propose(|command| command.delete = Some(request.into()))
-            .await?,
-    )
-    .await
+    let proposal = call.propose(|command| command.delete = Some(request.into()));
+    answer_write(call, proposal.await?).await
 }
 
 pub async fn compact(call: &Call, request: Revision) -> Result<Answer> {
-    answer_write(
-        call,
-        call.member
-            .propose(|command| command.compact = Some(request))
-            .await?,
-    )
-    .await
+    let proposal = call.propose(|command| command.compact = Some(request));
+    answer_write(call, proposal.await?).await
 }
 
 pub async fn txn(call: &Call, request: TxnRequest) -> Result<Answer> {
@@ -77,12 +67,11 @@ fn reads_of(request: &TxnRequest) -> Option<bool> {
 }
 
 pub async fn run_txn(call: &Call, request: TxnRequest) -> Result<Outcome> {
-    check_write(call, Op::Txn(&request), &request)?;
+    check_write(call, Op::Txn(&request), &request).await?;
     match reads_of(&request) {
         None => {
             rehearse(call, Op::Txn(&request)).await?;
             return call
-                .member
                 .propose(|command| command.txn = Some(request.into()))
                 .await;
         }
@@ -94,12 +83,10 @@ pub async fn run_txn(call: &Call, request: TxnRequest) -> Result<Outcome> {
         .iter()
         .all(|compare| compare.range_end.is_empty())
     {
-        return txn::read(
-            Op::Txn(&request),
-            &mut call.member.state().await?.store.keys,
-        );
+        let op = Op::Txn(&request);
+        return txn::read(op, &mut state_for(call, op).await?.store.keys);
     }
-    let mut view = call.member.state().await?.store.keys.clone();
+    let mut view = state_for(call, Op::Txn(&request)).await?.store.keys.clone();
     Ok(call
         .scan(0, move || txn::read(Op::Txn(&request), &mut view))
         .await?
@@ -188,20 +175,30 @@ pub async fn find(call: &Call, request: &RangeRequest) -> Result<(i64, Found, Ch
     Ok((outcome.revision, found, charge))
 }
 
-fn check_write(call: &Call, op: Op<'_>, request: &impl Message) -> Result<()> {
+/// The state checks the rights again. This check keeps refused writes out of the log.
+async fn check_write(call: &Call, op: Op<'_>, request: &impl Message) -> Result<()> {
     check(op, call.member.limits.txn_ops)?;
-    Error::TOO_LARGE.unless(request.encoded_len() <= call.member.limits.request_bytes)
+    Error::TOO_LARGE.unless(request.encoded_len() <= call.member.limits.request_bytes)?;
+    call.check(|state| check_rights(call, op, state)).await
+}
+
+fn check_rights(call: &Call, op: Op<'_>, State { store, .. }: &State) -> Result<()> {
+    store.auth.rights(&call.caller).check_op(op, &store.keys)
+}
+
+/// The state for a read, which is checked under the same lock.
+async fn state_for<'a>(call: &'a Call, op: Op<'_>) -> Result<MutexGuard<'a, State>> {
+    let state = call.member.state().await?;
+    check_rights(call, op, &state).map(|()| state)
 }
 
 async fn read(call: &Call, request: &RangeRequest) -> Result<Outcome> {
-    check(Op::Range(request), 0)?;
+    let op = Op::Range(request);
+    check(op, 0)?;
     if !request.serializable {
         call.member.catch_up().await?;
     }
-    txn::read(
-        Op::Range(request),
-        &mut call.member.state().await?.store.keys,
-    )
+    txn::read(op, &mut state_for(call, op).await?.store.keys)
 }
 
 /// Carries out what is left of a long outcome, and `then`, on another thread. Without `steps`,

@@ -5,17 +5,17 @@ use super::member::random_id;
 use super::sink::Sink;
 use super::source::Source;
 use super::{kv, renewals};
-use crate::api::error::Result;
+use crate::api::error::{Error, Result};
 use crate::api::messages::{Done, Empty, GrantRequest, LeaseId, LeaseResponse};
 use crate::api::reply::{AsMessage, Field, Reply};
-use crate::state::machine::Question;
+use crate::state::machine::{Question, State};
+use crate::state::rights::{Access, Caller};
 use crate::state::shown::AsKey;
-use crate::state::store::TTL_MIN;
+use crate::state::store::{Store, TTL_MIN};
 
 pub async fn grant(call: &Call, GrantRequest { ttl, id }: GrantRequest) -> Result<Answer> {
     let id = if id == 0 { random_id() } else { id };
     let outcome = call
-        .member
         .propose(|command| command.grant = Some(GrantRequest { ttl, id }))
         .await?;
     Ok(call.answer(&LeaseResponse {
@@ -27,13 +27,20 @@ pub async fn grant(call: &Call, GrantRequest { ttl, id }: GrantRequest) -> Resul
 }
 
 pub async fn revoke(call: &Call, lease: LeaseId) -> Result<Answer> {
-    kv::answer_write(
-        call,
-        call.member
-            .propose(|command| command.revoke = Some(lease))
-            .await?,
-    )
-    .await
+    let proposal = call.propose(|command| command.revoke = Some(lease));
+    kv::answer_write(call, proposal.await?).await
+}
+
+/// The caller must have this access to all keys of these leases.
+fn check_leases(
+    store: &Store,
+    caller: &Caller,
+    access: Access,
+    mut leases: impl Iterator<Item = i64>,
+) -> Result<()> {
+    store.auth.check_login(caller)?;
+    let rights = store.auth.rights(caller);
+    leases.try_for_each(|id| rights.check_lease(access, id, &store.keys))
 }
 
 /// All requests that have arrived go to the leader together.
@@ -47,6 +54,16 @@ pub async fn keep_alive(call: &Call, source: &Source, sink: &Sink) -> Result<()>
                 _ => source.next_at_hand()?,
             };
         }
+        let may_renew = |state: &State| {
+            Error::TIMEOUT.unless(!state.is_loading())?;
+            check_leases(
+                &state.store,
+                &call.caller,
+                Access::Write,
+                leases.iter().copied(),
+            )
+        };
+        call.check(may_renew).await?;
         let (header, ttls) = renewals::renew(&call.member, leases.clone()).await?;
         for (id, ttl) in leases.into_iter().zip(ttls) {
             sink.send(call.reply(&LeaseResponse {
@@ -72,7 +89,9 @@ pub async fn time_to_live(call: &Call, LeaseId { id, keys }: LeaseId) -> Result<
         return Ok(call.answer(&response));
     }
     call.member.catch_up().await?;
-    let (view, format) = (call.member.state().await?.store.keys.clone(), call.format);
+    let (store, format) = (call.member.state().await?.store.clone(), call.format);
+    check_leases(&store, &call.caller, Access::Read, [id].into_iter())?;
+    let view = store.keys;
     let with_keys = move || {
         let entries: Vec<_> = view.of_lease(id).cloned().collect();
         let (head, bytes) = (Reply::of(format, &response), size_of_val(&entries[..]));
@@ -90,12 +109,16 @@ pub async fn list(call: &Call, _: Empty) -> Result<Answer> {
     let head = call.reply(&Done {
         header: call.member.header_of_now(),
     });
-    let view = call.member.machine.lock().store.leases.clone();
+    let (store, caller) = (
+        call.member.state().await?.store.clone(),
+        call.caller.clone(),
+    );
     let (reply, charge) = call
-        .scan(view.len() * size_of::<i64>(), move || {
+        .scan(store.leases.len() * size_of::<i64>(), move || {
+            check_leases(&store, &caller, Access::Read, store.leases.keys().copied())?;
             Ok(head.with_items(
                 Field::Many(2, "leases"),
-                view.keys().copied().collect(),
+                store.leases.keys().copied().collect(),
                 AsMessage(|&id| LeaseId { id, keys: false }),
             ))
         })

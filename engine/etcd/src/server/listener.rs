@@ -10,7 +10,7 @@ use crate::hits::Limit;
 use crate::tls::Acceptor;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -98,12 +98,8 @@ impl Server {
     }
 
     async fn serve(&self, mut stream: Box<dyn Stream>, client: SocketAddr, offer: Offer) {
-        let connection = Arc::new(Connection {
-            member: Arc::clone(&self.member),
-            account: self.budget.open(client),
-            offer,
-            is_used: AtomicBool::new(false),
-        });
+        let (member, account) = (Arc::clone(&self.member), self.budget.open(client));
+        let connection = Arc::new(Connection::new(member, account, offer, None));
         let ending = || async {
             let mut condition = self.member.condition.subscribe();
             let _ = timeout(FIRST_REQUEST, condition.wait_for(|now| now.is_stopping)).await;

@@ -145,7 +145,7 @@ async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64)
             start_revision: revision + 1,
             ..WatchCreate::default()
         };
-        watcher.create(create).0.map_err(|_| Error::BUSY)?;
+        watcher.create(call, create)?.0.map_err(|_| Error::BUSY)?;
     }
     loop {
         let woken = async {
@@ -153,6 +153,9 @@ async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64)
             watcher.take_due(call, Progress::None).await
         };
         let (due, _) = call.until_interrupted(woken).await?;
+        if let Some((_, error)) = due.refused.first() {
+            return Err(error.clone());
+        }
         let first = due.queued.iter().find_map(|(_, changes)| changes.first());
         if let Some(revision) = first
             .map(|change| change.new.mod_revision())

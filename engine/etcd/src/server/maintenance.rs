@@ -1,18 +1,18 @@
-//! The services Maintenance and Cluster.
+//! The service Maintenance.
 
 use super::call::{Answer, Call};
 use super::member::{Member, TIMEOUT, member_id};
 use super::sink::Sink;
-use crate::api::error::{Error, INTERNAL, Result, UNAVAILABLE, UNIMPLEMENTED};
+use crate::api::error::{Error, FAILED_PRECONDITION, INTERNAL, Result, UNAVAILABLE, UNIMPLEMENTED};
 use crate::api::interval::Interval;
 use crate::api::messages::{
-    Alarm, AlarmRequest, AlarmResponse, Done, Empty, HashResponse, MemberInfo, MemberListRequest,
-    MemberListResponse, MoveLeaderRequest, Revision, SnapshotResponse, StatusResponse, VERSION,
-    action, alarm,
+    Alarm, AlarmRequest, AlarmResponse, Done, Empty, HashResponse, MoveLeaderRequest, Revision,
+    SnapshotResponse, StatusResponse, VERSION, action, alarm,
 };
 use crate::state::backup;
 use crate::state::keys::Steps;
-use quorate_engine::{Fault, Status};
+use crate::state::machine::Machine;
+use quorate_engine::{Fault, StateMachine, Status};
 use std::hash::Hasher;
 use std::io::{self, BufWriter, Write};
 
@@ -42,12 +42,16 @@ pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer> {
     if action == action::GET {
         listed.retain(|one| [alarm::NONE, one.alarm].contains(&named.alarm));
     } else {
-        Error::new(UNIMPLEMENTED, "only the alarm NOSPACE can be raised")
-            .unless(action == action::DEACTIVATE || named.alarm == alarm::NOSPACE)?;
+        member.machine.lock().store.auth.check_root(&call.caller)?;
+        let is_known = [alarm::NOSPACE, alarm::CORRUPT].contains(&named.alarm);
+        Error::new(
+            UNIMPLEMENTED,
+            "only the alarms NOSPACE and CORRUPT can be raised",
+        )
+        .unless(action == action::DEACTIVATE || is_known)?;
         Error::NO_SPACE
             .unless(action == action::ACTIVATE || own_alarm(member) != Some(named.clone()))?;
-        member
-            .propose(|command| command.alarm = Some(request))
+        call.propose(|command| command.alarm = Some(request))
             .await?;
         listed = Vec::from_iter(
             (action == action::ACTIVATE || listed.contains(&named)).then_some(named),
@@ -62,9 +66,10 @@ pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer> {
 pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
     let (member, status) = (&call.member, call.member.node.status());
     let (header, alarms) = (member.header_of_now(), alarms(member));
-    let alarms = alarms
-        .iter()
-        .map(|one| format!("memberID:{} alarm:NOSPACE", one.member_id));
+    let alarms = alarms.iter().map(|one| match one.alarm {
+        alarm::CORRUPT => format!("memberID:{} alarm:CORRUPT", one.member_id),
+        _ => format!("memberID:{} alarm:NOSPACE", one.member_id),
+    });
     let (bytes, is_loading) = {
         let state = member.machine.lock();
         (state.store.bytes().max(1), state.is_loading())
@@ -102,7 +107,7 @@ fn errors(status: &Status) -> impl Iterator<Item = String> {
         .chain(fault.map(|fault| fault.to_string()))
 }
 
-/// Defragment has nothing to do, and AuthStatus nothing to say.
+/// Defragment has nothing to do.
 pub async fn nothing(call: &Call, _: Empty) -> Result<Answer> {
     Ok(call.answer(&Done {
         header: call.member.header_of_now(),
@@ -110,7 +115,9 @@ pub async fn nothing(call: &Call, _: Empty) -> Result<Answer> {
 }
 
 pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer> {
-    let keys = call.member.state().await?.store.keys.clone();
+    let store = call.member.state().await?.store.clone();
+    store.auth.check_root(&call.caller)?;
+    let keys = store.keys;
     let (header, hash_revision) = (call.member.header(keys.revision), keys.readable(revision)?);
     let (response, _) = call
         .scan(0, move || {
@@ -137,33 +144,11 @@ pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer
     Ok(call.answer(&response))
 }
 
-pub async fn members(call: &Call, request: MemberListRequest) -> Result<Answer> {
-    if request.linearizable {
-        call.member.catch_up().await?;
-    }
-    let voters: Vec<u64> = call
-        .member
-        .node
-        .status()
-        .voters
-        .into_iter()
-        .map(member_id)
-        .collect();
-    let mut members = call.member.machine.lock().store.cluster.members.clone();
-    members
-        .iter_mut()
-        .for_each(|member| member.is_learner |= !voters.contains(&member.id));
-    // A voter that has never run has no name.
-    members.extend(voters.into_iter().map(|id| MemberInfo {
-        id,
-        ..MemberInfo::default()
-    }));
-    members.sort_by_key(|member| member.id);
-    members.dedup_by_key(|member| member.id);
-    Ok(call.answer(&MemberListResponse {
-        header: call.member.header(0),
-        members,
-    }))
+/// Raises the state to its newest version. No member can go back to an older release afterwards.
+pub async fn upgrade(call: &Call, _: Empty) -> Result<Answer> {
+    let raised = call.member.node.raise_version(Machine::VERSION).await;
+    raised.map_err(|error| Error::new(FAILED_PRECONDITION, error))?;
+    nothing(call, Empty {}).await
 }
 
 pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Answer> {
@@ -216,6 +201,7 @@ pub async fn snapshot(call: &Call, _: Empty, sink: &Sink) -> Result<()> {
         tracing::warn!("this member reaches no majority, so its backup may lack the last writes");
     }
     let mut store = call.member.state().await?.store.clone();
+    store.auth.check_root(&call.caller)?;
     store.cluster.earlier_terms = call.member.header(0).unwrap_or_default().raft_term;
     let (blobs, mut written) = tokio::sync::mpsc::channel(2);
     let writer = tokio::task::spawn_blocking(move || {

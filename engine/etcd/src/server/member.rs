@@ -1,8 +1,11 @@
 //! One member as the calls see it: its node, its state, and its limits.
 
+use super::passwords::Passwords;
+use super::tokens::Tokens;
 use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{Header, MemberInfo};
 use crate::state::machine::{Machine, State};
+use crate::state::rights::Caller;
 use crate::state::store::Command;
 use crate::state::txn::Outcome;
 use parking_lot::MutexGuard;
@@ -26,6 +29,26 @@ pub struct Limits {
     pub progress_interval: Duration,
 }
 
+/// What the flags say of users and of the other members.
+pub struct Rules {
+    pub tokens: Tokens,
+    pub bcrypt_cost: u32,
+    pub learners_max: u32,
+    /// A member call is refused if it leaves a majority that has never run.
+    pub is_strict: bool,
+}
+
+/// The place of a member among the others.
+pub struct Place {
+    pub info: MemberInfo,
+    /// The voters of `--initial-cluster`, by which it can name those that have never run.
+    pub founders: Vec<MemberInfo>,
+    /// Its peer URL, if peers need no certificate.
+    pub open_peer_port: Option<String>,
+    /// It has `--force-new-cluster`, so all other members must go.
+    pub is_forced: bool,
+}
+
 /// What makes calls end or fail.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct Condition {
@@ -34,6 +57,8 @@ pub struct Condition {
     /// The fault of its disk, while that keeps it from following. Clients must use other members.
     pub stuck: Option<Fault>,
     pub is_stopping: bool,
+    /// MemberRemove has named it, and it votes no more.
+    pub is_removed: bool,
 }
 
 pub struct Renewal {
@@ -47,6 +72,13 @@ pub struct Member {
     pub machine: Machine,
     pub limits: Limits,
     pub info: MemberInfo,
+    pub founders: Vec<MemberInfo>,
+    pub open_peer_port: Option<String>,
+    pub is_forced: bool,
+    pub tokens: Tokens,
+    pub passwords: Passwords,
+    pub learners_max: u32,
+    pub is_strict: bool,
     /// The cluster's id and its earlier terms. They are set when the state has caught up.
     pub cluster: SetOnce<(u64, u64)>,
     pub condition: watch::Sender<Condition>,
@@ -67,6 +99,11 @@ pub fn member_id(node_id: i32) -> u64 {
     u64::from_str_radix(&node_id.to_string(), 16).unwrap_or(0)
 }
 
+/// The reverse of [`member_id`].
+pub fn node_id_of(member_id: u64) -> Option<i32> {
+    format!("{member_id:x}").parse().ok()
+}
+
 pub fn random_id() -> i64 {
     (getrandom::u64().expect("the kernel has random numbers") >> 1)
         .cast_signed()
@@ -85,7 +122,13 @@ pub fn unavailable(fault: Fault) -> Error {
 }
 
 impl Member {
-    pub fn new(node: Node<Machine>, machine: Machine, limits: Limits, info: MemberInfo) -> Self {
+    pub fn new(
+        node: Node<Machine>,
+        machine: Machine,
+        limits: Limits,
+        rules: Rules,
+        place: Place,
+    ) -> Self {
         let (cluster, condition, leader_changes, failed_proposals, renewal_rounds) =
             Default::default();
         let (renewals, waiting) = mpsc::unbounded_channel();
@@ -95,7 +138,14 @@ impl Member {
             node,
             machine,
             limits,
-            info,
+            info: place.info,
+            founders: place.founders,
+            open_peer_port: place.open_peer_port,
+            is_forced: place.is_forced,
+            tokens: rules.tokens,
+            passwords: Passwords::new(rules.bcrypt_cost),
+            learners_max: rules.learners_max,
+            is_strict: rules.is_strict,
             cluster,
             condition,
             renewals: (renewals, waiting.into()),
@@ -114,6 +164,11 @@ impl Member {
             revision,
             raft_term: earlier_terms + u64::from(self.node.status().epoch),
         })
+    }
+
+    /// The active version of the state. It is 0 until this member has caught up.
+    pub fn version(&self) -> u16 {
+        self.node.status().lowest_version
     }
 
     pub fn condition(&self) -> Condition {
@@ -169,42 +224,56 @@ impl Member {
         }
     }
 
+    /// A command of the member itself.
     pub fn propose(
         &self,
         fill: impl FnOnce(&mut Command),
     ) -> impl Future<Output = Result<Outcome>> {
-        self.commit(None, self.encode(Command::with(fill)))
+        self.commit(None, self.encode(Command::with(fill), &Caller::member()))
+    }
+
+    pub fn propose_for(
+        &self,
+        caller: &Caller,
+        fill: impl FnOnce(&mut Command),
+    ) -> impl Future<Output = Result<Outcome>> {
+        self.commit(None, self.encode(Command::with(fill), caller))
     }
 
     pub async fn propose_in(&self, epoch: u32, command: Command) -> Result<Outcome> {
-        self.commit(Some(epoch), self.encode(command)).await
+        let encoded = self.encode(command, &Caller::member());
+        self.commit(Some(epoch), encoded).await
     }
 
-    /// A call that waits holds only these bytes, so its task is small.
-    fn encode(&self, mut command: Command) -> Vec<u8> {
+    /// The version that a command needs, and its bytes. A call that waits holds only these, so its
+    /// task is small.
+    fn encode(&self, mut command: Command, caller: &Caller) -> (u16, Vec<u8>) {
         command.quota = self.limits.quota;
-        command.encode_to_vec()
+        command.caller = (*caller != Caller::default()).then(|| caller.clone());
+        (command.version(), command.encode_to_vec())
     }
 
-    async fn commit(&self, only_in_epoch: Option<u32>, bytes: Vec<u8>) -> Result<Outcome> {
+    async fn commit(
+        &self,
+        only_in_epoch: Option<u32>,
+        (version, bytes): (u16, Vec<u8>),
+    ) -> Result<Outcome> {
         let (start, stuck) = (Instant::now(), self.condition().stuck);
         // The leader would commit it, and this member would never learn the result.
         stuck.map(unavailable).map_or(Ok(()), Err)?;
         loop {
             let timeout = TIMEOUT.saturating_sub(start.elapsed());
-            match self
-                .node
-                .propose(Proposal {
-                    only_in_epoch,
-                    timeout,
-                    ..Proposal::from(&bytes)
-                })
-                .await
-            {
+            let proposal = Proposal {
+                only_in_epoch,
+                timeout,
+                ..Proposal::from(&bytes)
+            };
+            match self.node.propose_with_version(version, proposal).await {
                 Ok(applied) => return applied.output,
                 Err(quorate_engine::Error::Busy) if !timeout.is_zero() => {
                     Box::pin(tokio::time::sleep(Duration::from_millis(50))).await
                 }
+                Err(error @ quorate_engine::Error::NeedsVersion { .. }) => return Err(error.into()),
                 Err(error) => {
                     self.failed_proposals.fetch_add(1, Ordering::Relaxed);
                     let is_refused = matches!(error, quorate_engine::Error::NotCommitted(_));

@@ -130,7 +130,9 @@ fn metrics(member: &Member) -> String {
         "# TYPE {name} counter\n{name} {}\n",
         rounds.load(Ordering::Relaxed)
     );
-    text + &crate::hits::metric() + &file_system_metric(member.node.file_system())
+    text + &crate::hits::metric()
+        + &super::tally::metrics()
+        + &file_system_metric(member.node.file_system())
 }
 
 /// The metric of `quorate` with the same name.

@@ -5,14 +5,18 @@ use super::call::Call;
 use super::sink::Sink;
 use super::source::Source;
 use crate::api::error::{Error, Result};
+use crate::api::interval::Interval;
 use crate::api::messages::{WatchCreate, WatchRequest, WatchResponse};
 use crate::api::reply::Field;
+use crate::state::auth::Auth;
 use crate::state::catch_up::{QUICK_STEPS, Watch};
 use crate::state::history::Change;
 use crate::state::keys::Steps;
-use crate::state::machine::Machine;
+use crate::state::machine::{Machine, State};
+use crate::state::rights::Access;
 use crate::state::shown::AsEvent;
 use crate::state::watches::{Due, Progress};
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -26,6 +30,8 @@ pub struct Watcher {
     machine: Machine,
     number: u64,
     pub wake: Arc<Notify>,
+    /// The users and roles under which all its watches have their rights.
+    checked: Mutex<(bool, u64)>,
 }
 
 impl Drop for Watcher {
@@ -37,32 +43,48 @@ impl Drop for Watcher {
 impl Watcher {
     pub fn open(call: &Call) -> Self {
         let machine = call.member.machine.clone();
-        let (number, wake) = machine.lock().watches.open();
+        let ((number, wake), checked) = {
+            let mut state = machine.lock();
+            (state.watches.open(), state.store.auth.stamp())
+        };
         Self {
             machine,
             number,
             wake,
+            checked: checked.into(),
         }
     }
 
     /// Also returns the revision of that moment.
-    pub fn create(&self, request: WatchCreate) -> (std::result::Result<i64, &'static str>, i64) {
+    pub fn create(
+        &self,
+        call: &Call,
+        request: WatchCreate,
+    ) -> Result<(std::result::Result<i64, &'static str>, i64)> {
         let state = &mut *self.machine.lock();
-        (
-            state
-                .watches
-                .create(self.number, request, &state.store.keys),
-            state.store.keys.revision,
-        )
+        check_right(call, &state.store.auth, keys_of(&request))?;
+        let keys = &state.store.keys;
+        Ok((
+            state.watches.create(self.number, request, keys),
+            keys.revision,
+        ))
     }
 
     /// The span is read into `queued` here, so a stalled client keeps no view of the keys.
     pub async fn take_due(&self, call: &Call, progress: Progress) -> Result<(Due, Charge)> {
         let mut due = {
-            let state = &mut *call.member.loaded().await;
-            state
-                .watches
-                .take_due(self.number, &state.store.keys, progress)
+            let State { store, watches, .. } = &mut *call.member.loaded().await;
+            let stamp = store.auth.stamp();
+            let refused = match std::mem::replace(&mut *self.checked.lock(), stamp) == stamp {
+                true => Vec::new(),
+                false => {
+                    watches.cancel_refused(self.number, |keys| check_right(call, &store.auth, keys))
+                }
+            };
+            Due {
+                refused,
+                ..watches.take_due(self.number, &store.keys, progress)
+            }
         };
         let Some(span) = due.span.take() else {
             return Ok((due, Charge::default()));
@@ -83,6 +105,18 @@ impl Watcher {
         due.queued.push((watch, changes));
         tokio::task::yield_now().await;
         Ok((due, charge))
+    }
+}
+
+/// An empty key stands for the first one.
+fn keys_of(request: &WatchCreate) -> Interval<'_> {
+    Interval(std::cmp::max(&request.key, &[0]), &request.range_end)
+}
+
+fn check_right(call: &Call, auth: &Auth, keys: Interval<'_>) -> Result<()> {
+    match &call.login_error {
+        Some(error) if auth.is_enabled => Err(Error::clone(error)),
+        _ => auth.rights(&call.caller).check_keys(Access::Read, keys),
     }
 }
 
@@ -122,6 +156,14 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
             error = too_much_is_compacted(call, &due) => return Err(error),
         }
         drop((due.queued, lists));
+        for (id, error) in due.refused {
+            sink.send(call.reply(&WatchResponse {
+                canceled: true,
+                cancel_reason: error.in_full(),
+                ..response(call, id, 0)
+            }))
+            .await?;
+        }
         if let Some((id, compact_revision)) = due.compacted {
             sink.send(call.reply(&WatchResponse {
                 canceled: true,
@@ -160,12 +202,18 @@ async fn obey(
     sink: &Sink,
 ) -> Result<Progress> {
     if let Some(create) = request.create_request {
-        let (id, revision) = watcher.create(create);
-        let cancel_reason = id.err().unwrap_or_default().to_owned();
+        let allowed = call.check(|state| check_right(call, &state.store.auth, keys_of(&create)));
+        let (id, revision) = match allowed.await.and_then(|()| watcher.create(call, create)) {
+            Ok((id, revision)) => (id.map_err(str::to_owned), revision),
+            Err(error) => (
+                Err(error.in_full()),
+                watcher.machine.lock().store.keys.revision,
+            ),
+        };
         sink.send(call.reply(&WatchResponse {
             created: true,
             canceled: id.is_err(),
-            cancel_reason,
+            cancel_reason: id.clone().err().unwrap_or_default(),
             ..response(call, id.unwrap_or(-1), revision)
         }))
         .await?;

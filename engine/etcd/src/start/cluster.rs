@@ -2,6 +2,8 @@
 
 use super::directory::FirstFlags;
 use super::flags::Flags;
+use crate::api::messages::MemberInfo;
+use crate::server::member::member_id;
 use crate::url::Url;
 use std::collections::BTreeMap;
 
@@ -9,9 +11,12 @@ pub struct Cluster {
     pub id: i32,
     pub name: String,
     pub listener: Url,
+    /// The URL at which the others call this member.
     pub advertised: Url,
-    /// The first voters, or the members that this one joins. It is among them.
-    pub members: BTreeMap<i32, Url>,
+    /// That URL as the flags have it, whatever MemberUpdate has said.
+    pub flagged: Url,
+    /// The other first voters, or the members that this one joins, by their names.
+    pub others: BTreeMap<String, Url>,
     pub first: FirstFlags,
     pub is_first_start: bool,
 }
@@ -21,30 +26,53 @@ pub fn node_id(name: &str) -> i32 {
     (100_000_000 + siphasher::sip::SipHasher13::new().hash(name.as_bytes()) % 900_000_000) as i32
 }
 
-fn members(text: &str) -> Result<BTreeMap<i32, Url>, String> {
-    let mut members = BTreeMap::new();
+/// A name with several URLs is called at its first one.
+fn members(text: &str) -> Result<BTreeMap<String, Url>, String> {
+    let mut members = BTreeMap::<String, Url>::new();
     for entry in text.split_terminator(',') {
         let (name, url) = entry.split_once('=').ok_or("each member needs NAME=URL")?;
-        if members.insert(node_id(name.trim()), url.parse()?).is_some() {
-            return Err(format!("{name} has two URLs, or the id of another name"));
+        let (name, url): (_, Url) = (name.trim(), url.parse()?);
+        let others = members.iter().filter(|(other, _)| *other != name);
+        for (other, its_url) in others {
+            if node_id(other) == node_id(name) {
+                return Err(format!("{name} and {other} would have one id. Rename one"));
+            } else if *its_url == url {
+                return Err(format!("{name} and {other} have the same URL. Correct one"));
+            }
         }
+        members.entry(name.to_owned()).or_insert(url);
     }
     Ok(members)
 }
 
 /// A member has one. Among several it takes the one that its peers call.
-fn listener(flags: &Flags, advertised: Option<&Url>) -> Result<Url, String> {
+fn listener(flags: &Flags, called: Option<&Url>) -> Result<Url, String> {
     let Some(all) = flags.list::<Url>("listen-peer-urls")? else {
         return "http://127.0.0.1:2380".parse();
     };
     if let [only] = &all[..] {
         return Ok(only.clone());
     }
-    let called = advertised.filter(|url| all.contains(url));
-    let called =
-        called.ok_or("--listen-peer-urls needs one URL, or the advertised one among them")?;
-    tracing::warn!("this member listens for peers only on {called}");
-    Ok(called.clone())
+    let takes_any_host = |url: &&Url| {
+        **url != url.reachable() && called.is_some_and(|called| called.port == url.port)
+    };
+    let found = all.iter().find(|url| Some(*url) == called);
+    let found = found.or(all.iter().find(takes_any_host));
+    let found =
+        found.ok_or("--listen-peer-urls needs one URL, or the advertised one among them")?;
+    tracing::warn!("this member listens for peers only on {found}");
+    Ok(found.clone())
+}
+
+impl FirstFlags {
+    /// The URL that MemberUpdate has put in the place of `url`, or else that one.
+    fn after_move(&self, url: Url) -> Url {
+        let moved = self
+            .moved
+            .as_ref()
+            .filter(|[from, _]| *from == url.to_string());
+        moved.and_then(|[_, to]| to.parse().ok()).unwrap_or(url)
+    }
 }
 
 impl Cluster {
@@ -58,78 +86,123 @@ impl Cluster {
             .get("name")?
             .or(stored.as_ref().map(|first| first.name.clone()))
             .unwrap_or("default".to_owned());
-        let (id, is_first_start) = (node_id(&name), stored.is_none());
-        let advertised: Option<Url> = flags.get("initial-advertise-peer-urls")?;
-        let given = flags.parse("initial-cluster", members)?;
-        let listed = given.as_ref().and_then(|all| all.get(&id));
-        let listener = listener(flags, advertised.as_ref().or(listed))?;
-        let alone = format!(
-            "{name}={}",
-            advertised.as_ref().unwrap_or(&listener).reachable()
-        );
-        let given = given.map_or_else(|| members(&alone), Ok)?;
-        let first = stored.unwrap_or(FirstFlags {
-            name: name.clone(),
-            cluster: flags.get("initial-cluster")?.unwrap_or(alone),
-            joins: flags.choice(
-                "initial-cluster-state",
-                &[("new", false), ("existing", true)],
-            )? == Some(true),
-        });
-        let mut members = members(&first.cluster)?;
-        // Later flags can move members. Only the log adds or removes a voter.
-        if !flags.text("initial-cluster").is_empty()
-            || members.len() == 1
-                && !flags.text("listen-peer-urls").is_empty()
-                && listener == listener.reachable()
-        {
-            let moved: Vec<_> = given
-                .into_iter()
-                .filter(|(id, _)| first.joins || members.contains_key(id))
-                .collect();
-            members.extend(moved);
-        }
-        if first.name != name {
+        let is_first_start = stored.is_none();
+        let wanted = flags.list::<Url>("initial-advertise-peer-urls")?;
+        let wanted = wanted.and_then(|all| all.into_iter().next());
+        let mut given = flags.parse("initial-cluster", members)?.unwrap_or_default();
+        let listed = given.remove(&name);
+        let mut first = match stored {
+            Some(first) => first,
+            None if listed.is_none() && !given.is_empty() => {
+                return Err(format!(
+                    "--initial-cluster has no member {name}. Correct it or --name"
+                ));
+            }
+            None => FirstFlags {
+                name: name.clone(),
+                cluster: flags.text("initial-cluster").to_owned(),
+                joins: flags.choice(
+                    "initial-cluster-state",
+                    &[("new", false), ("existing", true)],
+                )? == Some(true),
+                ..FirstFlags::default()
+            },
+        };
+        let mut others = members(&first.cluster)?;
+        let known = others.remove(&first.name);
+        if others.contains_key(&name) {
             return Err(format!(
                 "the data directory belongs to the member {}. Correct --name or --data-dir",
                 first.name
             ));
         }
-        let own = members.get_mut(&id).ok_or_else(|| {
-            format!("--initial-cluster has no member {name}. Correct it or --name")
-        })?;
-        if let Some(other) = advertised
-            .as_ref()
-            .filter(|url| is_first_start && url.reachable() != own.reachable())
+        if let (Some(wanted), Some(listed)) = (&wanted, &listed)
+            && is_first_start
+            && !(flags
+                .list::<Url>("initial-advertise-peer-urls")?
+                .iter()
+                .flatten())
+            .any(|url| url.reachable() == listed.reachable())
         {
             return Err(format!(
-                "--initial-advertise-peer-urls has {other}, but --initial-cluster has {own}"
+                "--initial-advertise-peer-urls has {wanted}, but --initial-cluster has {listed}"
             ));
         }
-        let advertised = advertised.as_ref().unwrap_or(own).reachable();
-        own.clone_from(&advertised);
-        if let Some(other) = members.values().find(|url| url.is_tls != listener.is_tls) {
+        let is_alone = others.is_empty() && flags.text("initial-cluster").is_empty();
+        // Later flags can move members. Only the log adds or removes a voter.
+        given.retain(|name, _| *name != first.name && (first.joins || others.contains_key(name)));
+        others.extend(given);
+        let named = wanted.or(listed);
+        let called = named
+            .clone()
+            .or(known.clone())
+            .map(|url| first.after_move(url));
+        let listener = listener(flags, called.as_ref())?;
+        let follows_listener = is_alone
+            && !flags.text("listen-peer-urls").is_empty()
+            && listener == listener.reachable();
+        let flagged = named.or(known.filter(|_| !follows_listener));
+        let flagged = flagged.as_ref().unwrap_or(&listener).reachable();
+        if first.cluster.is_empty() {
+            first.cluster = format!("{name}={flagged}");
+        }
+        let cluster = Self {
+            id: first.id.unwrap_or(node_id(&first.name)),
+            name,
+            listener,
+            advertised: first.after_move(flagged.clone()),
+            flagged,
+            others,
+            first,
+            is_first_start,
+        };
+        cluster.check().map(|()| cluster)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let (listener, others) = (&self.listener, self.others.values());
+        // The stored URLs of the others may be older than their TLS.
+        let mut all = others
+            .clone()
+            .filter(|_| self.is_first_start)
+            .chain([&self.advertised]);
+        if let Some(other) = all.find(|url| url.is_tls != listener.is_tls) {
             return Err(format!(
                 "the peers {listener} and {other} differ. Use https for all, or for none"
             ));
         }
-        if members.len() > 1 && (listener.port == 0 || members.values().any(|url| url.port == 0)) {
+        let mut all = others.chain([listener, &self.advertised]);
+        if !self.others.is_empty() && all.any(|url| url.port == 0) {
             return Err(
                 "only a cluster of one can use the peer port 0. Give each member a fixed port"
                     .to_owned(),
             );
         }
-        if first.joins && members.len() == 1 {
+        if self.first.joins && self.others.is_empty() {
             return Err("a member that joins needs the others in --initial-cluster".to_owned());
         }
-        Ok(Self {
-            id,
-            name,
-            listener,
-            advertised,
-            members,
-            first,
-            is_first_start,
-        })
+        Ok(())
+    }
+
+    /// The members that the engine gets in its configuration, as `ID@HOST:PORT,..`.
+    pub fn listed(&self) -> String {
+        let others = self.others.iter().map(|(name, url)| (node_id(name), url));
+        let own = (!self.first.joins).then_some((self.id, &self.advertised));
+        let all = BTreeMap::from_iter(others.chain(own));
+        let all = all
+            .iter()
+            .map(|(id, url)| format!("{id}@{}", url.address()));
+        Vec::from_iter(all).join(",")
+    }
+
+    /// The others, with the ids that they have if they are first voters.
+    pub fn founders(&self) -> Vec<MemberInfo> {
+        let info = |(name, url): (&String, &Url)| MemberInfo {
+            id: member_id(node_id(name)),
+            name: name.clone(),
+            peer_urls: vec![url.to_string()],
+            ..MemberInfo::default()
+        };
+        self.others.iter().map(info).collect()
     }
 }

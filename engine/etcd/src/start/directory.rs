@@ -11,11 +11,19 @@ pub const BACKUP: &str = "restore.backup";
 const FIRST_FLAGS: &str = "first-flags.json";
 
 /// As with etcd, later starts need not repeat them.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FirstFlags {
     pub name: String,
     pub cluster: String,
     pub joins: bool,
+    /// The node id that the cluster has given. Otherwise it is derived from `name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<i32>,
+    /// MemberUpdate has replaced the first of these peer URLs by the second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved: Option<[String; 2]>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_removed: bool,
 }
 
 /// `None` before the first start.
@@ -60,6 +68,16 @@ pub fn note_start(dir: &Path, flags: &FirstFlags) -> Result<(), String> {
         }
         Ok(serde_json::to_writer(file, flags)?)
     })
+}
+
+/// Changes the stored flags of a member that has started.
+pub fn update(dir: &Path, change: impl FnOnce(&mut FirstFlags)) -> Result<(), String> {
+    static ONE_AT_A_TIME: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+    let (_turn, path) = (ONE_AT_A_TIME.lock(), dir.join(FIRST_FLAGS));
+    let read = || io::Result::Ok(serde_json::from_slice(&fs::read(&path)?)?);
+    let mut flags = read().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    change(&mut flags);
+    write_whole(&path, |file| Ok(serde_json::to_writer(file, &flags)?))
 }
 
 /// The file is whole and durable, or as it was.

@@ -13,11 +13,11 @@ const TUNING: &str = "snapshot-count heartbeat-interval election-timeout max-sna
     initial-election-tick-advance memory-mlock backend-bbolt-freelist-type backend-batch-interval \
     backend-batch-limit max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval \
     grpc-keepalive-timeout socket-reuse-port socket-reuse-address raft-read-timeout wal-dir \
-    raft-write-timeout feature-gates strict-reconfig-check pre-vote v2-deprecation enable-v2 \
-    self-signed-cert-validity bcrypt-cost auth-token-ttl enable-pprof metrics logger log-outputs \
+    raft-write-timeout feature-gates pre-vote v2-deprecation enable-v2 \
+    self-signed-cert-validity enable-pprof metrics logger log-outputs \
     enable-log-rotation log-rotation-config-json warning-unary-request-duration unsafe-no-fsync \
     corrupt-check-time compact-hash-check-time compact-hash-check-enabled initial-corrupt-check \
-    compaction-batch-limit compaction-sleep-interval warning-apply-duration max-learners \
+    compaction-batch-limit compaction-sleep-interval warning-apply-duration \
     bootstrap-defrag-threshold-megabytes downgrade-check-time snapshot-catchup-entries \
     peer-skip-client-san-verification enable-lease-checkpoint enable-lease-checkpoint-persist \
     enable-distributed-tracing distributed-tracing-address distributed-tracing-service-name \
@@ -26,11 +26,11 @@ const TUNING: &str = "snapshot-count heartbeat-interval election-timeout max-sna
     proxy-refresh-interval proxy-dial-timeout proxy-write-timeout proxy-read-timeout";
 
 /// Flags that stop the start unless they are empty or have the value after `=`.
-const REFUSED: [(&str, &str); 3] = [
+const REFUSED: [(&str, &str); 2] = [
     (
         "auto-tls=false peer-auto-tls=false client-crl-file peer-crl-file cipher-suites cors=* \
          host-whitelist=* client-cert-allowed-hostname peer-cert-allowed-cn ca-file peer-ca-file \
-         peer-cert-allowed-hostname peer-client-cert-file peer-client-key-file auth-token=simple \
+         peer-cert-allowed-hostname peer-client-cert-file peer-client-key-file \
          root-password crl-file",
         "Ignoring it would weaken security. Remove it if you can do without it",
     ),
@@ -38,7 +38,6 @@ const REFUSED: [(&str, &str); 3] = [
         "discovery discovery-token discovery-endpoints discovery-srv discovery-srv-name proxy=off",
         "Name the members in --initial-cluster",
     ),
-    ("force-new-cluster=false", "Use `quorate recover`"),
 ];
 
 #[derive(Default)]

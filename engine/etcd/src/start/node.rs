@@ -14,21 +14,17 @@ use std::path::Path;
 
 const ANY_FILE_SYSTEM: &str = "log.dirs.any.file.system";
 
-pub fn start(
-    flags: &Flags,
-    dir: &Path,
-    cluster: &Cluster,
-    machine: Machine,
-) -> Result<Node<Machine>, Box<dyn Error>> {
+/// The configuration without the choice for an empty directory.
+pub struct Setup {
+    pub config: Config,
+    /// The file in memory that has the peer certificate.
+    key_store: Option<String>,
+    pub needs_certificates: bool,
+}
+
+pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, Box<dyn Error>> {
     let (own, joins) = (cluster.advertised.address(), cluster.first.joins);
-    let listed = cluster
-        .members
-        .iter()
-        .filter(|(id, _)| !joins || **id != cluster.id);
-    let listed = listed
-        .map(|(id, url)| format!("{id}@{}", url.address()))
-        .collect::<Vec<_>>()
-        .join(",");
+    let listed = cluster.listed();
     let config = match joins {
         _ if cluster.takes_free_port() => {
             let own = cluster.listener.reachable().address();
@@ -58,9 +54,10 @@ pub fn start(
             key_store.insert(join_in_memory(files.clone())?),
         );
     }
-    if flags.text("peer-trusted-ca-file").is_empty() && !flags.text("trusted-ca-file").is_empty() {
-        match flags.text("listen-peer-urls").is_empty() && cluster.members.len() == 1 {
-            true => config = closed_to_others(config)?,
+    let mut needs_certificates = !flags.text("peer-trusted-ca-file").is_empty();
+    if !needs_certificates && !flags.text("trusted-ca-file").is_empty() {
+        match flags.text("listen-peer-urls").is_empty() && cluster.others.is_empty() {
+            true => (config, needs_certificates) = (closed_to_others(config)?, true),
             false => tracing::warn!(
                 "any client can read all keys at {}, without a certificate. Use https and \
                  --peer-trusted-ca-file",
@@ -74,7 +71,29 @@ pub fn start(
         let (key, value) = setting.split_once('=').ok_or("--quorate needs KEY=VALUE")?;
         config = config.set(key, value);
     }
-    let backup = dir.join(directory::BACKUP);
+    if flags.switch("force-new-cluster")? == Some(true) {
+        config = config.recover_alone();
+    }
+    Ok(Setup {
+        config,
+        key_store,
+        needs_certificates,
+    })
+}
+
+pub fn start(
+    flags: &Flags,
+    dir: &Path,
+    cluster: &Cluster,
+    Setup {
+        mut config,
+        key_store,
+        ..
+    }: Setup,
+    machine: Machine,
+) -> Result<Node<Machine>, Box<dyn Error>> {
+    let (backup, joins) = (dir.join(directory::BACKUP), cluster.first.joins);
+    config = config.set("node.id", cluster.id);
     config = match (cluster.is_first_start, backup.exists()) {
         (true, false) => config.format_if_empty(),
         (false, false) => config,
@@ -96,6 +115,8 @@ pub fn start(
     })?;
     if cluster.is_first_start {
         directory::note_start(dir, &cluster.first)?;
+    } else if cluster.first.is_removed {
+        directory::update(dir, |first| first.is_removed = false)?;
     }
     Ok(node)
 }
@@ -103,6 +124,7 @@ pub fn start(
 /// Names etcd's flags where a message of the engine names its own settings.
 fn in_words_of_etcd(message: &str) -> String {
     let message = message.replace("Config::format_if_empty", "an empty directory");
+    let message = message.replace("Config::recover_alone", "--force-new-cluster");
     let parts = message.split(ANY_FILE_SYSTEM);
     let parts: Vec<_> = parts
         .map(|part| part.replace("log.dirs", "--data-dir"))

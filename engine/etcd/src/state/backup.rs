@@ -41,7 +41,7 @@ impl<W: Write> Write for Hashed<W> {
 pub fn write(store: &Store, out: impl Write) -> io::Result<()> {
     let mut file = Hashed::new(out);
     file.write_all(TITLE)?;
-    save(store, &mut file)?;
+    save(store, 1, &mut file)?;
     file.write_all(&[0; 512][file.bytes % 512..])?;
     file.out.write_all(file.hash.finish().as_ref())?;
     file.out.flush()

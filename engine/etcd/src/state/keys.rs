@@ -334,7 +334,17 @@ impl Keys {
     }
 
     pub fn of_lease(&self, lease: i64) -> impl Iterator<Item = &Entry> {
+        self.of_lease_from(lease, &[])
+    }
+
+    /// The keys of a lease from `key` on, in their order.
+    pub fn of_lease_from<'a>(
+        &'a self,
+        lease: i64,
+        key: &[u8],
+    ) -> impl Iterator<Item = &'a Entry> + use<'a> {
         let fields = Fields {
+            key,
             lease,
             ..Fields::default()
         };

@@ -3,11 +3,12 @@
 use super::deadlines::Deadlines;
 use super::keys::Keys;
 use super::saved::{load, save};
+use super::sessions::Sessions;
 use super::store::{Command, Store};
 use super::txn::Outcome;
 use super::watches::Watches;
 use crate::api::error::Result;
-use crate::api::messages::LeaseResponse;
+use crate::api::messages::{LeaseResponse, MemberInfo};
 use crate::api::schema::messages;
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
@@ -15,14 +16,20 @@ use prost::Message;
 use quorate_engine::{Committed, Save, Snapshot, StateMachine, Status};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Calls and commands wait for one such slice of the sweep at most.
 const SWEEP_CHANGES: u64 = 256;
 
 messages! {
     /// A request to the leader: about a lease, or a sign of life of a member. With `renewals`, its
-    /// response is `Renewed`.
-    Question { 1 lease: int64, 2 renews: bool, 3 member: uint64, 4 renewals: many(int64) }
+    /// response is `Renewed`, and with `lists_members` it is `Listing`.
+    Question {
+        1 lease: int64, 2 renews: bool, 3 member: uint64, 4 renewals: many(int64),
+        5 lists_members: bool
+    }
+    /// For a member that is about to join. `is_removed` says whether the asking one's id is banned.
+    Listing { 10 members: many(MemberInfo), 11 is_removed: bool }
     /// A leader of release 0.3.0 does not know `renewals`, and its response lacks this tag.
     Renewed { 9 ttls: many(int64) }
 }
@@ -31,6 +38,7 @@ messages! {
 pub struct State {
     pub store: Store,
     pub watches: Watches,
+    pub sessions: Sessions,
     /// Only a leader has them.
     pub deadlines: Option<Deadlines>,
     /// So many keys have made room for those of a snapshot. Only their revisions and their size are
@@ -51,17 +59,36 @@ impl State {
 
 /// The engine and the server share the state. The server holds its lock only for short steps.
 #[derive(Clone, Default)]
-pub struct Machine(Arc<Mutex<State>>);
+pub struct Machine {
+    state: Arc<Mutex<State>>,
+    is_guarded: Arc<AtomicBool>,
+}
 
 impl Machine {
     pub fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock()
+        self.state.lock()
+    }
+
+    /// Whether authentication is enabled. It takes no lock, so a write without it needs none.
+    pub fn is_guarded(&self) -> bool {
+        self.is_guarded.load(Ordering::Acquire)
+    }
+
+    /// Users or roles may have changed.
+    fn on_auth_changed(&self, state: &mut State) {
+        let is_enabled = state.store.auth.is_enabled;
+        self.is_guarded.store(is_enabled, Ordering::Release);
+        state.watches.wake_all();
+        if !is_enabled {
+            state.sessions.clear();
+        }
     }
 
     pub fn replace(&self, store: Store) {
         let mut state = self.lock();
         let old = std::mem::replace(&mut state.store, store);
         state.freed_keys = None;
+        self.on_auth_changed(&mut state);
         state.watches.on_replaced(old.keys.revision);
         state.deadlines = state
             .deadlines
@@ -95,6 +122,9 @@ impl Machine {
 
 impl StateMachine for Machine {
     const NAME: &'static str = "etcd";
+    /// Version 2 has users, the member calls and the alarm CORRUPT.
+    const VERSION: u16 = 2;
+    const OLDEST_VERSION: Option<u16> = Some(1);
     type Output = Result<Outcome>;
 
     fn apply(&mut self, batch: &Committed<'_>) -> io::Result<Self::Output> {
@@ -102,12 +132,13 @@ impl StateMachine for Machine {
             Ok(command) => command,
             Err(error) => return Ok(Err(error.into())),
         };
+        let state = &mut *self.lock();
         let State {
             store,
             watches,
             deadlines,
             ..
-        } = &mut *self.lock();
+        } = state;
         let end = |store: &Store| store.keys.history().positions().end;
         let (known, outcome) = (end(store), store.apply(&command));
         let written = known..end(store);
@@ -119,12 +150,21 @@ impl StateMachine for Machine {
                 .leases()
                 .for_each(|id| deadlines.follow(id, store.leases.get(&id)));
         }
+        match (&outcome, &command.login) {
+            (Ok(_), Some(login)) => state.sessions.add(login),
+            (Ok(_), None) if command.auth.is_some() => self.on_auth_changed(state),
+            _ => {}
+        }
         Ok(outcome)
     }
 
     fn snapshot(&self) -> Option<Save> {
+        self.snapshot_as(Self::VERSION)
+    }
+
+    fn snapshot_as(&self, version: u16) -> Option<Save> {
         let view = self.lock().store.clone();
-        Some(Box::new(move |out| save(&view, out)))
+        Some(Box::new(move |out| save(&view, version, out)))
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
@@ -150,6 +190,16 @@ impl StateMachine for Machine {
     fn on_request(&mut self, request: &[u8]) -> Vec<u8> {
         let question = Question::decode(request).unwrap_or_default();
         let (state, id) = (&mut *self.lock(), question.lease);
+        if question.lists_members {
+            let Store {
+                roster, cluster, ..
+            } = &state.store;
+            let listing = Listing {
+                members: roster.list(&cluster.members, &[]),
+                is_removed: roster.removed.contains(&question.member),
+            };
+            return listing.encode_to_vec();
+        }
         let deadlines = state.deadlines.as_mut().expect("this member leads");
         deadlines.hear(question.member);
         let mut renew = |id| match state.store.leases.get(&id) {

@@ -2,9 +2,13 @@
 //!
 //! A head comes first, then the leases, then the versions. Each is protobuf behind a length of four
 //! bytes, big-endian. An empty message ends each list.
+//!
+//! Version 2 has more fields in the head, and then the lists of users and of roles at the end.
 
+use super::auth::Auth;
 use super::entry::Entry;
 use super::keys::Keys;
+use super::roster::Roster;
 use super::store::{Cluster, Lease, Store};
 use crate::api::messages::{Empty, KeyValue};
 use crate::api::schema::{Message, messages};
@@ -14,21 +18,33 @@ use std::io::{self, Read, Write};
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 messages! {
-    Head { 1 revision: int64, 2 compacted: int64, 3 history_from: int64, 4 cluster: one(Cluster) }
+    /// `auth_revision` is 0 in version 1.
+    Head {
+        1 revision: int64, 2 compacted: int64, 3 history_from: int64, 4 cluster: one(Cluster),
+        5 auth_revision: uint64, 6 has_auth: bool, 7 roster: one(Roster)
+    }
 }
 
-pub fn save(store: &Store, out: &mut dyn Write) -> io::Result<()> {
+pub fn save(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> {
     fn write(message: &impl Message, out: &mut dyn Write) -> io::Result<()> {
         let bytes = message.encode_to_vec();
         out.write_all(&(bytes.len() as u32).to_be_bytes())?;
         out.write_all(&bytes)
     }
-    let keys = &store.keys;
+    let (keys, auth) = (&store.keys, &store.auth);
+    if version < 2 && (*auth != Auth::default() || store.roster != Roster::default()) {
+        return Err(io::Error::other(
+            "version 1 cannot hold users or added members",
+        ));
+    }
     let head = Head {
         revision: keys.revision,
         compacted: keys.compacted,
         history_from: keys.history_from,
         cluster: Some(store.cluster.clone()),
+        auth_revision: if version < 2 { 0 } else { auth.revision },
+        has_auth: auth.is_enabled,
+        roster: (version >= 2).then(|| store.roster.clone()),
     };
     write(&head, out)?;
     store
@@ -47,6 +63,12 @@ pub fn save(store: &Store, out: &mut dyn Write) -> io::Result<()> {
     }
     // Not equal: Compact keeps a version that its own revision has replaced, and does not count it.
     assert!(keys.bytes <= bytes, "the quota counts only saved versions");
+    if version >= 2 {
+        write(&Empty {}, out)?;
+        auth.users().try_for_each(|user| write(user, out))?;
+        write(&Empty {}, out)?;
+        auth.roles().try_for_each(|role| write(role, out))?;
+    }
     write(&Empty {}, out)
 }
 
@@ -56,12 +78,16 @@ pub fn load(input: &mut dyn Read) -> io::Result<Store> {
         compacted,
         history_from,
         cluster,
+        auth_revision,
+        has_auth,
+        roster,
     } = read(input)?.unwrap_or_default();
     check((1..1 << 62).contains(&revision) && (-1..=revision).contains(&compacted))?;
     check((compacted..=compacted + 1).contains(&history_from))?;
     let mut store = Store {
         keys: Keys::at(revision, -1, history_from),
         cluster: cluster.unwrap_or_default(),
+        roster: roster.unwrap_or_default(),
         ..Store::default()
     };
     while let Some(lease) = read::<Lease>(input)? {
@@ -75,7 +101,19 @@ pub fn load(input: &mut dyn Read) -> io::Result<Store> {
     }
     store.keys.compact(compacted);
     check(store.keys.bytes <= store.keys.versions().map(Entry::counted_bytes).sum::<i64>())?;
+    if auth_revision > 0 {
+        store.auth = Auth::of(
+            has_auth,
+            auth_revision,
+            read_list(input)?,
+            read_list(input)?,
+        );
+    }
     Ok(store)
+}
+
+fn read_list<M: Message>(input: &mut dyn Read) -> io::Result<Vec<M>> {
+    std::iter::from_fn(|| read(input).transpose()).collect()
 }
 
 fn check(holds: bool) -> io::Result<()> {

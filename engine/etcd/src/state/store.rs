@@ -1,7 +1,11 @@
 //! The replicated state, and the commands of the log. No command makes it fail.
 
+use super::auth::{Auth, AuthChange};
 use super::entry::ITEM_BYTES;
 use super::keys::Keys;
+use super::rights::{Access, Caller};
+use super::roster::{Roster, RosterChange};
+use super::sessions::Login;
 use super::txn::{Effect, Outcome, Plan};
 use crate::api::error::{Error, Result};
 use crate::api::messages::{
@@ -32,7 +36,8 @@ messages! {
         4 put: one(PutRequest), 5 delete: boxed(DeleteRequest), 6 txn: boxed(TxnRequest),
         7 compact: one(Revision), 8 grant: one(GrantRequest), 9 revoke: one(LeaseId),
         10 alarm: one(AlarmRequest), 15 quota: int64, 16 expire: many(Lease),
-        17 announce: boxed(Announcement), 18 forget_member: uint64
+        17 announce: boxed(Announcement), 18 forget_member: uint64, 19 caller: one(Caller),
+        20 auth: boxed(AuthChange), 21 login: boxed(Login), 22 roster: boxed(RosterChange)
     }
     /// The first announcement gives the cluster its id.
     Announcement { 1 member: one(MemberInfo), 2 cluster_id: uint64 }
@@ -59,6 +64,21 @@ impl Command {
             .or(self.txn.as_deref().map(Op::Txn))
     }
 
+    /// The version of the state that it needs. Release 0.3 would take a later one for a success.
+    pub fn version(&self) -> u16 {
+        let freezes = (self.alarm.as_ref())
+            .is_some_and(|one| one.alarm == alarm::CORRUPT && one.action == action::ACTIVATE);
+        match self.auth.is_some() || self.login.is_some() || self.roster.is_some() || freezes {
+            true => 2,
+            false => 1,
+        }
+    }
+
+    /// Whether it can change keys or leases.
+    fn writes(&self) -> bool {
+        self.op().is_some() || self.compact.is_some() || self.leases().next().is_some()
+    }
+
     /// The leases that it may begin or end.
     pub fn leases(&self) -> impl Iterator<Item = i64> {
         let expired = self.expire.iter().map(|lease| lease.id);
@@ -73,6 +93,9 @@ pub struct Store {
     pub keys: Keys,
     pub leases: OrdMap<i64, Lease>,
     pub cluster: Cluster,
+    /// Version 1 has neither of these two.
+    pub auth: Auth,
+    pub roster: Roster,
 }
 
 impl Store {
@@ -81,7 +104,38 @@ impl Store {
         self.keys.bytes + self.leases.len() as i64 * ITEM_BYTES
     }
 
+    /// The alarm CORRUPT stops all changes of keys and leases.
+    pub fn is_frozen(&self) -> bool {
+        (self.cluster.alarms.iter()).any(|one| one.alarm == alarm::CORRUPT)
+    }
+
+    /// Whether the caller of a command may give it now. No client can give the other commands.
+    fn check_rights(&self, command: &Command) -> Result<()> {
+        let (auth, nobody) = (&self.auth, Caller::default());
+        let caller = command.caller.as_ref().unwrap_or(&nobody);
+        if let Some(op) = command.op() {
+            auth.rights(caller).check_op(op, &self.keys)
+        } else if command.grant.is_some() {
+            auth.check_login(caller)
+        } else if let Some(lease) = &command.revoke {
+            auth.check_login(caller)?;
+            (auth.rights(caller)).check_lease(Access::Write, lease.id, &self.keys)
+        } else if command.compact.is_some()
+            || command.alarm.is_some()
+            || command.auth.is_some()
+            || command.roster.is_some()
+        {
+            auth.check_root(caller)
+        } else {
+            Ok(())
+        }
+    }
+
     pub fn apply(&mut self, command: &Command) -> Result<Outcome> {
+        if self.auth.is_enabled {
+            self.check_rights(command)?;
+        }
+        Error::FROZEN.unless(!self.is_frozen() || !command.writes())?;
         if let Some(op) = command.op() {
             let mut plan = self.plan(op)?;
             self.check_room(plan.growth, command.quota)?;
@@ -99,10 +153,16 @@ impl Store {
             self.set_alarm(request)?;
         } else if let Some(announcement) = &command.announce {
             self.announce(announcement);
+        } else if let Some(change) = &command.auth {
+            self.auth.apply(change)?;
+        } else if let Some(login) = &command.login {
+            Error::NO_AUTH.unless(self.auth.is_enabled)?;
+            let caller = login.caller.as_ref().ok_or(Error::NO_LOGIN)?;
+            self.auth.user_of(caller).map_err(|_| Error::WRONG_LOGIN)?;
+        } else if let Some(change) = &command.roster {
+            self.roster.apply(change, &mut self.cluster.members)?;
         } else {
-            self.cluster
-                .members
-                .retain(|member| member.id != command.forget_member);
+            (self.roster).forget(command.forget_member, &mut self.cluster.members);
             for lease in &command.expire {
                 if self.leases.get(&lease.id) == Some(lease) {
                     self.revoke(lease.id)?;
@@ -155,6 +215,7 @@ impl Store {
             self.keys.compact(revision);
         }
         (self.cluster.bump, self.cluster.members, self.cluster.alarms) = Default::default();
+        self.roster = Roster::default();
     }
 
     fn check_room(&self, growth: i64, quota: i64) -> Result<()> {
@@ -179,7 +240,9 @@ impl Store {
             alarm: request.alarm,
         };
         alarms.retain(|other| *other != named);
-        if (request.action, request.alarm) == (action::ACTIVATE, alarm::NOSPACE) {
+        if request.action == action::ACTIVATE
+            && [alarm::NOSPACE, alarm::CORRUPT].contains(&request.alarm)
+        {
             Error::BUSY.unless(alarms.len() < ALARMS_MAX)?;
             alarms.push(named);
         }
@@ -191,8 +254,7 @@ impl Store {
             self.cluster.id = *cluster_id;
         }
         if let Some(member) = member {
-            self.cluster.members.retain(|other| other.id != member.id);
-            self.cluster.members.push(member.clone());
+            self.roster.announce(member, &mut self.cluster.members);
         }
     }
 }

@@ -7,6 +7,8 @@ use super::catch_up::{Behind, Span, Watch};
 use super::history::Change;
 use super::keys::Keys;
 use super::watch_index::{Index, Name};
+use crate::api::error::Error;
+use crate::api::interval::Interval;
 use crate::api::messages::{WatchCreate, filter};
 use crate::hits::Limit;
 use bytes::Bytes;
@@ -55,6 +57,8 @@ struct Stream {
 /// The next responses of a stream, in the order of the fields.
 #[derive(Default)]
 pub struct Due {
+    /// These watches have lost their right, and have ended.
+    pub refused: Vec<(i64, Error)>,
     pub queued: Vec<(Arc<Watch>, Vec<Change>)>,
     /// One watch that is behind must read the history, and then [`Watches::advance`].
     pub span: Option<Span>,
@@ -160,6 +164,26 @@ impl Watches {
     /// Returns whether the watch existed.
     pub fn cancel(&mut self, number: u64, id: i64) -> bool {
         self.remove(number, id).is_some()
+    }
+
+    /// Has each stream look at what is due.
+    pub fn wake_all(&self) {
+        (self.streams.values()).for_each(|stream| stream.wake.notify_one());
+    }
+
+    /// Ends the watches of a stream whose keys `check` refuses, with their queued events.
+    pub fn cancel_refused(
+        &mut self,
+        number: u64,
+        check: impl Fn(Interval<'_>) -> Result<(), Error>,
+    ) -> Vec<(i64, Error)> {
+        let watches = self.streams[&number].watches.iter();
+        let refused = watches.filter_map(|(id, watch)| Some((*id, check(watch.interval()).err()?)));
+        let refused = Vec::from_iter(refused);
+        for (id, _) in &refused {
+            self.remove(number, *id);
+        }
+        refused
     }
 
     fn remove(&mut self, number: u64, id: i64) -> Option<()> {

@@ -84,7 +84,7 @@ impl Client {
 
     pub async fn log_in(&mut self, user: &str) -> Result<()> {
         let (name, password) = user.split_once(':').unwrap_or((user, ""));
-        let LoginResponse { token } = self
+        let LoginResponse { token, .. } = self
             .call(
                 "Auth/Authenticate",
                 &LoginRequest {

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 fn saved(store: &Store) -> Vec<u8> {
     let mut bytes = Vec::new();
-    save(store, &mut bytes).unwrap();
+    save(store, 1, &mut bytes).unwrap();
     bytes
 }
 

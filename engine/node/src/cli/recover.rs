@@ -8,6 +8,7 @@ use super::output::Output;
 use quorate_config::format::FormatError;
 use quorate_config::meta_properties::{DIFFERS_FILE, FROM_QUORUM, Meta, MetaError};
 use quorate_config::{ServerConfig, uuid};
+use quorate_engine::accepts_connections;
 use quorate_format::{LoggedVoter, VoterListener};
 use quorate_observe::clock::Clock;
 use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey, start_of_epoch};
@@ -20,15 +21,10 @@ use quorate_wire::KRAFT_VERSIONS;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// The default of `quorum.topic.id`.
 const METADATA_TOPIC_ID: [u8; 16] = 1_u128.to_be_bytes();
-
-/// How long another voter may take to accept a connection.
-const CONNECT_WAIT: Duration = Duration::from_secs(1);
 
 const PROVEN: &str = "no committed record is missing: these directories are a majority of the \
                       voters. This holds only if none of them is an older copy";
@@ -441,12 +437,6 @@ fn refuse_running_bootstrap(config: &ServerConfig) -> Result<(), Failure> {
              If it has a leader, start this node as it is. Otherwise stop all nodes first"
         ))),
     }
-}
-
-fn accepts_connections(endpoint: &Endpoint) -> bool {
-    let addresses = (&*endpoint.host, endpoint.port).to_socket_addrs();
-    let mut addresses = addresses.into_iter().flatten();
-    addresses.any(|address| TcpStream::connect_timeout(&address, CONNECT_WAIT).is_ok())
 }
 
 /// As the log or the configuration has it; a node that leads corrects its address.

@@ -4,7 +4,7 @@ use super::FileSystemFacts;
 use super::exposition::{BYTES, Exposition, Kind, NUMBERS, SECONDS};
 use super::inquiry::NodeStatus;
 use super::process::LogFiles;
-use crate::metrics::LogMetrics;
+use crate::metrics::{Histogram, LogMetrics};
 use quorate_replica::replica::{KeyReport, QuotaLevel, SnapshotFailures};
 
 pub(super) fn write_log_size(page: &mut Exposition, status: &NodeStatus) {
@@ -75,7 +75,7 @@ pub(super) fn write_snapshot_failures(page: &mut Exposition, failures: &Snapshot
     page.one("quorate_snapshot_failing", Kind::Gauge, help, is_failing);
 }
 
-pub(super) fn write_log(page: &mut Exposition, log: &LogMetrics) {
+pub(super) fn write_log(page: &mut Exposition, log: &LogMetrics, syncs: &Histogram) {
     for (name, help, scale, histogram) in [
         (
             "quorate_log_write_seconds",
@@ -88,6 +88,12 @@ pub(super) fn write_log(page: &mut Exposition, log: &LogMetrics) {
             "Flushing one group. With log.flush.method dsync or thread this includes the write.",
             SECONDS,
             &log.flush,
+        ),
+        (
+            "quorate_log_sync_seconds",
+            "Writing and flushing one group, with any log.flush.method.",
+            SECONDS,
+            syncs,
         ),
         (
             "quorate_log_group_bytes",

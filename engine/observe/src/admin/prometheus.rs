@@ -30,6 +30,7 @@ pub(super) struct Scrape<'a> {
     pub metrics: &'a Metrics,
     pub shared: &'a Shared,
     pub traffic: &'a Traffic,
+    pub syncs: &'a Histogram,
     pub log_queue: LogQueue,
     /// The node's state, or that its loop does not respond.
     pub status: Result<&'a NodeStatus, Silence>,
@@ -73,7 +74,7 @@ impl Scrape<'_> {
         write_commits(&mut page, &self.metrics.commits);
         write_replication(&mut page, &self.metrics.replication);
         write_raft(&mut page, &self.metrics.raft);
-        write_log(&mut page, &self.metrics.log);
+        write_log(&mut page, &self.metrics.log, self.syncs);
         write_file_system(&mut page, self.file_system);
         if let Some(files) = self.files {
             write_log_files(&mut page, files);
@@ -549,6 +550,18 @@ fn write_channel(page: &mut Exposition, traffic: &Traffic) {
         let name = format!("kafka_server_raftchannelmetrics_{name}_total");
         let help = format!("{what} on the connections that this node opens to other nodes.");
         page.one(&name, Kind::Counter, &help, total.get());
+    }
+    for (verb, opened, accepted) in [
+        (
+            "received",
+            &traffic.received_bytes,
+            &traffic.accepted_received_bytes,
+        ),
+        ("sent", &traffic.sent_bytes, &traffic.accepted_sent_bytes),
+    ] {
+        let name = format!("quorate_peer_{verb}_bytes_total");
+        let help = format!("Bytes {verb} on those connections and on the controller listeners.");
+        page.one(&name, Kind::Counter, &help, opened.get() + accepted.get());
     }
 }
 

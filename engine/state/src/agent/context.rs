@@ -9,6 +9,7 @@ use quorate_replica::Now;
 use quorate_replica::client_service::{Answer, Forward, Lane, Reply};
 use quorate_replica::replica::Replica;
 use quorate_wire::apis::refusals::with_error;
+use quorate_wire::ask_state::UNKNOWN_SENDER;
 use quorate_wire::propose::ProposeRequest;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 use std::sync::atomic::Ordering;
@@ -153,17 +154,17 @@ impl Context<'_> {
         id: NodeId,
         start: i64,
     ) -> Result<ReplicaKey, &'static str> {
+        self.check_leads(epoch)?;
+        let found = (self.raft()).replica_with_start(self.now.instant, id, start.cast_unsigned());
+        found.filter(|_| start != 0).ok_or(UNKNOWN_SENDER)
+    }
+
+    pub(super) fn check_leads(&self, epoch: Epoch) -> Result<(), &'static str> {
         let raft = self.raft();
-        if raft.role() != Role::Leader
-            || raft.epoch() != epoch
-            || self.replica.logged_machine().is_none()
-        {
-            return Err(NOT_LEADER);
-        }
-        let found = raft.replica_with_start(self.now.instant, id, start.cast_unsigned());
-        found
-            .filter(|_| start != 0)
-            .ok_or("this node does not fetch from the leader, or the leader refuses it")
+        let leads = raft.role() == Role::Leader
+            && raft.epoch() == epoch
+            && self.replica.logged_machine().is_some();
+        leads.then_some(()).ok_or(NOT_LEADER)
     }
 
     /// An empty request of this process to the leader of its epoch.

@@ -7,7 +7,7 @@ use crate::pending::Promise;
 use bytes::Bytes;
 use quorate_raft::{ErrorCode, Instant, Offset, Round};
 use quorate_wire::ApiKey;
-use quorate_wire::ask_state::{AskStateRequest, AskStateResponse};
+use quorate_wire::ask_state::{AskStateRequest, AskStateResponse, NO_NODE};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -54,8 +54,12 @@ impl Requests {
     }
 
     pub(super) fn take(&mut self, cx: &mut Context, to: Requester, request: AskStateRequest) {
-        match cx.sender(request.epoch, request.node_id, request.start) {
-            Ok(_) if self.served.len() < SERVED_MAX => {
+        let admitted = match request.node_id {
+            NO_NODE => cx.check_leads(request.epoch),
+            id => cx.sender(request.epoch, id, request.start).map(drop),
+        };
+        match admitted {
+            Ok(()) if self.served.len() < SERVED_MAX => {
                 let id = cx.out.next_id();
                 self.senders.insert(id, to);
                 // A copy keeps no buffer of the connection.
@@ -65,7 +69,7 @@ impl Requests {
                     Bytes::copy_from_slice(&request.request.unwrap_or_default()),
                 );
             }
-            Ok(_) => cx
+            Ok(()) => cx
                 .out
                 .send_away(to, ApiKey::AskState, "the leader's state is behind"),
             Err(text) => cx.out.send_away(to, ApiKey::AskState, text),

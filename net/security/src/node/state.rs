@@ -375,7 +375,7 @@ fn try_own_listener(
         return Ok(None);
     };
     let get = |key: &str| settings.value(&listener.name, key);
-    let client = tls::for_client(Stores::read(&get, files)?)?;
+    let client = tls::for_client(Stores::read_for_client(&get, files)?)?;
     let Err(error) = tls::shake_hands(client, Arc::clone(own), &listener.advertised.host) else {
         return Ok(None);
     };
@@ -454,7 +454,7 @@ fn load_peers(
         let principal = match &account {
             Some(account) => Some(Principal::user(&account.user)),
             None if protocol.is_encrypted() => {
-                let identity = Stores::read(&get, files)?.identity;
+                let identity = Stores::read_for_client(&get, files)?.identity;
                 let name = |own: Identity| {
                     let subject = &own.details.subject;
                     let is_needed = settings.rules_file.is_some()

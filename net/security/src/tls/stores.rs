@@ -2,12 +2,14 @@
 
 use super::certificate::Details;
 use super::pem;
+use super::rules::CertificateRules;
 use crate::SecurityError;
 use crate::files::Files;
 use quorate_properties::text_of;
-use rustls::SupportedProtocolVersion;
+use rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::version::{TLS12, TLS13};
+use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -29,6 +31,23 @@ pub const STORE_KEYS: &[&str] = &[
     "ssl.client.auth",
     "ssl.endpoint.identification.algorithm",
     "ssl.enabled.protocols",
+];
+
+const CIPHER_SUITES: &str = "quorate.ssl.cipher.suites";
+const CRL: &str = "quorate.ssl.crl.location";
+const COMMON_NAMES: &str = "quorate.ssl.allowed.common.names";
+const HOST_NAMES: &str = "quorate.ssl.allowed.host.names";
+const CLIENT_KEYSTORE: &str = "quorate.ssl.client.keystore.location";
+const SERVER_VERIFIED: &str = "quorate.ssl.server.verified";
+
+/// Those that Kafka does not have.
+pub const NODE_KEYS: &[&str] = &[
+    CIPHER_SUITES,
+    CRL,
+    COMMON_NAMES,
+    HOST_NAMES,
+    CLIENT_KEYSTORE,
+    SERVER_VERIFIED,
 ];
 
 /// The cause and the remedy for what `openssl x509 -req` makes by default before OpenSSL 3.2.
@@ -58,7 +77,11 @@ pub(crate) struct Stores {
     pub(crate) client_auth: ClientAuth,
     /// Whether the name in a server's certificate must be the one that was connected to.
     pub(crate) checks_names: bool,
+    /// Whether a server's certificate is checked at all.
+    pub(crate) verifies_servers: bool,
     pub(crate) versions: Vec<&'static SupportedProtocolVersion>,
+    pub(crate) suites: Vec<SupportedCipherSuite>,
+    pub(crate) rules: CertificateRules,
 }
 
 /// The facts that a node watches in the certificate of a listener.
@@ -118,8 +141,28 @@ impl Stores {
                     return Err(not_allowed(key, &other, "https, or nothing"));
                 }
             },
+            verifies_servers: match get(SERVER_VERIFIED).map(|text| text.to_lowercase()) {
+                None => true,
+                Some(text) => (text.parse())
+                    .map_err(|_| not_allowed(SERVER_VERIFIED, &text, "true or false"))?,
+            },
             versions: read_versions(get)?,
+            suites: read_suites(get)?,
+            rules: read_rules(get, files)?,
         })
+    }
+
+    /// The same for the side that connects, which may have a certificate of its own.
+    pub(crate) fn read_for_client(get: &Lookup<'_>, files: &Files) -> Result<Self, SecurityError> {
+        let Some(own) = get(CLIENT_KEYSTORE) else {
+            return Self::read(get, files);
+        };
+        let get = |key: &str| match key {
+            "ssl.keystore.location" => Some(own.clone()),
+            "ssl.keystore.certificate.chain" => None,
+            _ => get(key),
+        };
+        Self::read(&get, files)
     }
 }
 
@@ -145,6 +188,36 @@ fn read_versions(
         }
     };
     names.map(version).collect()
+}
+
+fn list(get: &Lookup<'_>, key: &str) -> Vec<String> {
+    let text = get(key).unwrap_or_default();
+    let names = text.split(',').map(str::trim);
+    let names = names.filter(|name| !name.is_empty());
+    names.map(str::to_owned).collect()
+}
+
+/// The key chooses among the suites of TLS 1.2. All those of TLS 1.3 are strong.
+fn read_suites(get: &Lookup<'_>) -> Result<Vec<SupportedCipherSuite>, SecurityError> {
+    let name = |suite: &SupportedCipherSuite| format!("{:?}", suite.suite());
+    let (wanted, mut suites) = (list(get, CIPHER_SUITES), DEFAULT_CIPHER_SUITES.to_vec());
+    let older = suites.iter().filter(|suite| suite.tls13().is_none());
+    let known: Vec<String> = older.map(name).collect();
+    if let Some(other) = wanted.iter().find(|one| !known.contains(one)) {
+        return Err(not_allowed(CIPHER_SUITES, other, &known.join(", ")));
+    }
+    suites.retain(|one| wanted.is_empty() || one.tls13().is_some() || wanted.contains(&name(one)));
+    Ok(suites)
+}
+
+fn read_rules(get: &Lookup<'_>, files: &Files) -> Result<CertificateRules, SecurityError> {
+    let path = get(CRL);
+    let crl = path.as_ref().map(|path| files.bytes(Path::new(path)));
+    let [common_names, host_names] = [COMMON_NAMES, HOST_NAMES].map(|key| list(get, key));
+    CertificateRules::new(None, &[], &host_names)
+        .map_err(|text| SecurityError::new(text).at(HOST_NAMES))?;
+    CertificateRules::new(crl.transpose()?.as_deref(), &common_names, &host_names)
+        .map_err(|text| SecurityError::new(text).at(path.unwrap_or_default()))
 }
 
 fn read_identity(get: &Lookup<'_>, files: &Files) -> Result<Option<Identity>, SecurityError> {

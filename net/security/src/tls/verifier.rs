@@ -4,12 +4,17 @@
 //! the trust store itself, and one that names its host only as CN.
 
 use super::certificate::Details;
+use super::rules::CertificateRules;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
+};
+use std::fmt;
 use std::sync::Arc;
 
 /// Checks a server's certificate and, unless told otherwise, its name.
@@ -18,13 +23,49 @@ pub(crate) struct ServerVerifier {
     pub(crate) inner: Arc<WebPkiServerVerifier>,
     pub(crate) trusted: Vec<CertificateDer<'static>>,
     pub(crate) checks_names: bool,
+    pub(crate) rules: CertificateRules,
 }
+
+/// Takes any certificate whose key the server has. That encrypts, and proves nothing.
+#[derive(Debug)]
+pub(crate) struct AnyServer(pub(crate) WebPkiSupportedAlgorithms);
 
 /// Checks a client's certificate.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
     pub(crate) inner: Arc<dyn ClientCertVerifier>,
     pub(crate) trusted: Vec<CertificateDer<'static>>,
+    pub(crate) rules: CertificateRules,
+}
+
+/// The reason of [`CertificateRules`], inside an error of rustls.
+#[derive(Debug)]
+pub(crate) struct Refusal(String);
+
+impl Refusal {
+    fn error(reason: String) -> Error {
+        CertificateError::Other(OtherError(Arc::new(Self(reason)))).into()
+    }
+
+    pub(crate) fn of(error: &Error) -> Option<&Self> {
+        match error {
+            Error::InvalidCertificate(CertificateError::Other(other)) => other.0.downcast_ref(),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Refusal {}
+
+fn chain<'a>(own: &'a CertificateDer<'_>, above: &'a [CertificateDer<'_>]) -> Vec<&'a [u8]> {
+    let above = above.iter().map(AsRef::as_ref);
+    std::iter::once(own.as_ref()).chain(above).collect()
 }
 
 /// Checks a certificate of the trust store. It needs no signer, and may be that of an authority.
@@ -109,10 +150,47 @@ impl ServerCertVerifier for ServerVerifier {
             )) if !self.checks_names || has_common_name(end_entity, host) => {}
             verified => verified?,
         }
+        let checked = (self.rules).check_revocation(&chain(end_entity, intermediates));
+        checked.map_err(Refusal::error)?;
         Ok(ServerCertVerified::assertion())
     }
 
     signatures_by_rustls!();
+}
+
+impl ServerCertVerifier for AnyServer {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
 }
 
 impl ClientCertVerifier for ClientVerifier {
@@ -130,10 +208,13 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if !self.trusted.contains(end_entity) {
-            return (self.inner).verify_client_cert(end_entity, intermediates, now);
+        if self.trusted.contains(end_entity) {
+            check_trusted(end_entity, now, |details| details.is_for_clients)?;
+        } else {
+            (self.inner).verify_client_cert(end_entity, intermediates, now)?;
         }
-        check_trusted(end_entity, now, |details| details.is_for_clients)?;
+        let checked = self.rules.check(&chain(end_entity, intermediates));
+        checked.map_err(Refusal::error)?;
         Ok(ClientCertVerified::assertion())
     }
 

@@ -5,6 +5,14 @@ use crate::codec::message::message;
 use bytes::Bytes;
 use quorate_raft::{Epoch, ErrorCode};
 
+/// The `node_id` of a program whose node has not started.
+#[doc(hidden)]
+pub const NO_NODE: i32 = -1;
+/// The leader's refusal of a node. Release 0.3 also says it to [`NO_NODE`].
+#[doc(hidden)]
+pub const UNKNOWN_SENDER: &str =
+    "this node does not fetch from the leader, or the leader refuses it";
+
 message! {
     /// A majority confirms the leader before its state gets the request.
     pub struct AskStateRequest {

@@ -24,6 +24,7 @@ impl RaftLoop {
         let metrics = observer.metrics();
         metrics.raft.ring.publish(self.ring.counters());
         metrics.controllers.publish_set(&self.controllers);
+        self.peers.count_accepted(self.controllers.bytes());
         if let Some(clients) = &self.clients {
             metrics.clients[0].publish_set(clients);
         }

@@ -57,7 +57,7 @@ pub fn etcd(data: &[u8]) {
             watches.take_due(stream, &store.keys, Progress::Periodic);
         }
         let mut saved = Vec::new();
-        save(&store, &mut saved).expect("memory takes it");
+        save(&store, 2, &mut saved).expect("memory takes it");
         assert_eq!(load(&mut &*saved).expect("it was just saved"), store);
     }
 }
@@ -84,6 +84,6 @@ pub fn etcd_seeds() -> Vec<Vec<u8>> {
                 .next_chunk(usize::MAX),
         );
     }
-    save(&store, &mut saved).expect("memory takes it");
+    save(&store, 2, &mut saved).expect("memory takes it");
     vec![json.to_vec(), grpc, saved]
 }

@@ -1,0 +1,41 @@
+//! A request to the leader's state machine, from a program whose node has not started.
+
+use crate::session::Session;
+use crate::tries::Tries;
+use crate::{Client, ClientError};
+use bytes::Bytes;
+use quorate_wire::ApiKey;
+use quorate_wire::ask_state::{AskStateRequest, AskStateResponse, NO_NODE, UNKNOWN_SENDER};
+use std::time::Duration;
+
+impl Client {
+    /// The response of the state. `None`: the leader's release takes such requests only from nodes.
+    ///
+    /// # Errors
+    /// If no leader responds before the deadline.
+    #[doc(hidden)]
+    pub async fn ask_state(&mut self, request: &[u8]) -> Result<Option<Bytes>, ClientError> {
+        at_leader!(self, |session| session.ask_state(request))
+    }
+}
+
+impl Session {
+    async fn ask_state(&mut self, request: &[u8]) -> Result<Option<Bytes>, ClientError> {
+        let request = AskStateRequest {
+            epoch: self.quorum_info().await?.leader_epoch,
+            node_id: NO_NODE,
+            start: 0,
+            request: Some(Bytes::copy_from_slice(request)),
+        };
+        let response: AskStateResponse = self.read(request, Duration::ZERO).await?;
+        if response.error_message.as_deref() == Some(UNKNOWN_SENDER) {
+            return Ok(None);
+        }
+        self.check(
+            ApiKey::AskState,
+            response.error_code,
+            response.error_message,
+        )?;
+        Ok(Some(response.response.unwrap_or_default()))
+    }
+}

@@ -1,0 +1,101 @@
+//! Makes a starting node the only voter of its quorum, as `quorate recover` does.
+
+use quorate_config::ServerConfig;
+use quorate_config::meta_properties::{FROM_QUORUM, Meta};
+use quorate_format::{LoggedVoter, VoterListener};
+use quorate_raft::{DirectoryId, Endpoint, NodeId, OffsetAndEpoch, ReplicaKey};
+use quorate_storage::{
+    GapRule, Remains, Successor, finish_swap, is_swap_interrupted, lock_dir, lock_log_dir,
+};
+use quorate_wire::KRAFT_VERSIONS;
+use std::error::Error;
+use std::net::{TcpStream, ToSocketAddrs};
+use std::time::Duration;
+
+/// How long another voter may take to accept a connection.
+const CONNECT_WAIT: Duration = Duration::from_secs(1);
+
+/// Whether a node, or anything else, listens there.
+#[must_use]
+pub fn accepts_connections(endpoint: &Endpoint) -> bool {
+    let addresses = (&*endpoint.host, endpoint.port).to_socket_addrs();
+    let mut addresses = addresses.into_iter().flatten();
+    addresses.any(|address| TcpStream::connect_timeout(&address, CONNECT_WAIT).is_ok())
+}
+
+pub(super) fn recover(config: &ServerConfig, meta: &Meta) -> Result<(), Box<dyn Error>> {
+    let log_dir = config.topic_dir();
+    if meta.node_id != config.node_id || !log_dir.is_dir() {
+        // The start refuses the directory, or creates its log.
+        return Ok(());
+    }
+    let _locks = [lock_dir(&config.log_dir)?, lock_log_dir(&log_dir)?];
+    if is_swap_interrupted(&log_dir) {
+        finish_swap(&log_dir)?;
+    }
+    let key = ReplicaKey::new(meta.node_id, DirectoryId(meta.directory_id));
+    let remains = Remains::read(&log_dir, key.directory_id)?;
+    let voters = voters(config, &remains);
+    if matches!(voters[..], [(only, _)] if only.matches(key)) {
+        return Ok(());
+    }
+    if !remains.is_log() {
+        let dir = config.log_dir.display();
+        return Err(format!("{dir} has no records to recover. Use another node").into());
+    }
+    refuse_running(&voters, key.id)?;
+    remains.check_records()?;
+    let (log, gap) = (&remains.survivor, GapRule::or_clock(None));
+    let end = OffsetAndEpoch {
+        offset: log.log_end,
+        epoch: log.quorum_epoch.max(log.last_epoch),
+    };
+    let own = config.raft_listener();
+    let successor = Successor {
+        dir: &log_dir,
+        remains: &remains,
+        start: gap.start_after(end).ok_or("too few offsets are left")?,
+        voter: LoggedVoter {
+            key,
+            listeners: vec![VoterListener {
+                name: own.name.clone(),
+                endpoint: own.advertised.clone(),
+            }],
+            versions: (*KRAFT_VERSIONS.start(), *KRAFT_VERSIONS.end()),
+        },
+        cluster_id: Some(&*meta.cluster_id).filter(|id| *id != FROM_QUORUM),
+        topic_id: config.topic_id,
+    };
+    let kept = successor.kept();
+    successor.write(&mut drop)?;
+    gap.wait_until_after(successor.start);
+    tracing::warn!(
+        old_log = %kept.display(),
+        "this node is the only voter now. Records that only others had are lost. Empty the \
+         directories of all other nodes before they start"
+    );
+    Ok(())
+}
+
+/// As the log names them, or else the configuration.
+fn voters(config: &ServerConfig, remains: &Remains) -> Vec<(ReplicaKey, Option<Endpoint>)> {
+    let Some(set) = &remains.survivor.voters else {
+        let listed = config.voters.voters().iter();
+        return Vec::from_iter(listed.map(|voter| (voter.key, Some(voter.endpoint.clone()))));
+    };
+    let address = |voter: &LoggedVoter| voter.listeners.first().map(|one| one.endpoint.clone());
+    let logged = set.voters.voters.iter();
+    logged.map(|voter| (voter.key, address(voter))).collect()
+}
+
+fn refuse_running(voters: &[(ReplicaKey, Option<Endpoint>)], own: NodeId) -> Result<(), String> {
+    for (ReplicaKey { id, .. }, address) in voters.iter().filter(|(key, _)| key.id != own) {
+        if let Some(address) = address.as_ref().filter(|one| accepts_connections(one)) {
+            return Err(format!(
+                "voter {id} still runs at {address}, so Config::recover_alone could split the \
+                 quorum. Stop all other voters, or start this node without it"
+            ));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,213 @@
+//! The service Auth. Changes are commands, and the state checks their callers.
+
+use super::call::{Answer, Call};
+use super::kv;
+use super::tokens::Tokens;
+use crate::api::error::{Error, Result};
+use crate::api::messages::{
+    AuthStatusResponse, Empty, LoginRequest, LoginResponse, Name, PasswordRequest, Permission,
+    PermissionGrant, PermissionRevoke, RoleGrant, RoleName, RoleResponse, RoleRevoke,
+    RolesResponse, UserAddRequest, UserOptions, UsersResponse, access,
+};
+use crate::state::auth::{Auth, AuthChange, ROOT, User};
+use crate::state::rights::Caller;
+use crate::state::sessions::{Login, hash_of};
+use bytes::Bytes;
+
+/// Those of a simple token. They have 125 random bits.
+const SECRET_LETTERS: usize = 22;
+
+async fn change(call: &Call, fill: impl FnOnce(&mut AuthChange)) -> Result<Answer> {
+    let mut change = AuthChange::default();
+    fill(&mut change);
+    let proposal = call.propose(|command| command.auth = Some(change.into()));
+    kv::answer_write(call, proposal.await?).await
+}
+
+/// Users and roles as of a linearizable read.
+async fn current(call: &Call) -> Result<Auth> {
+    call.member.catch_up().await?;
+    Ok(call.member.machine.lock().store.auth.clone())
+}
+
+pub async fn enable(call: &Call, _: Empty) -> Result<Answer> {
+    change(call, |change| change.enable = true).await
+}
+
+pub async fn disable(call: &Call, request: Empty) -> Result<Answer> {
+    // Version 1 has nothing to disable.
+    if call.member.version() < 2 && !current(call).await?.is_enabled {
+        return super::maintenance::nothing(call, request).await;
+    }
+    change(call, |change| change.disable = true).await
+}
+
+pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
+    let auth = current(call).await?;
+    Ok(call.answer(&AuthStatusResponse {
+        header: call.member.header_of_now(),
+        enabled: auth.is_enabled,
+        auth_revision: auth.revision,
+    }))
+}
+
+pub async fn add_user(call: &Call, request: UserAddRequest) -> Result<Answer> {
+    let mut user = User {
+        name: request.name,
+        options: request.options.or(Some(UserOptions::default())),
+        ..User::default()
+    };
+    if user.has_password() {
+        user.hash = hash(call, request.password, &request.hashed_password).await?;
+    }
+    change(call, |change| change.add_user = Some(user)).await
+}
+
+pub async fn set_password(call: &Call, request: PasswordRequest) -> Result<Answer> {
+    let user = User {
+        hash: hash(call, request.password, &request.hashed_password).await?,
+        name: request.name,
+        ..User::default()
+    };
+    change(call, |change| change.set_password = Some(user)).await
+}
+
+async fn hash(call: &Call, password: String, hashed: &str) -> Result<Bytes> {
+    let _turn = call.account.password_turn.lock().await;
+    call.member.passwords.hash(password, hashed).await
+}
+
+pub async fn delete_user(call: &Call, name: Name) -> Result<Answer> {
+    change(call, |change| change.delete_user = Some(name)).await
+}
+
+pub async fn grant_role(call: &Call, grant: RoleGrant) -> Result<Answer> {
+    change(call, |change| change.grant_role = Some(grant)).await
+}
+
+pub async fn revoke_role(call: &Call, revoke: RoleRevoke) -> Result<Answer> {
+    change(call, |change| change.revoke_role = Some(revoke)).await
+}
+
+pub async fn add_role(call: &Call, name: Name) -> Result<Answer> {
+    change(call, |change| change.add_role = Some(name)).await
+}
+
+pub async fn delete_role(call: &Call, name: RoleName) -> Result<Answer> {
+    change(call, |change| change.delete_role = Some(name)).await
+}
+
+pub async fn grant_permission(call: &Call, grant: PermissionGrant) -> Result<Answer> {
+    change(call, |change| change.grant_permission = Some(grant)).await
+}
+
+pub async fn revoke_permission(call: &Call, revoke: PermissionRevoke) -> Result<Answer> {
+    change(call, |change| change.revoke_permission = Some(revoke)).await
+}
+
+/// Root may see everything, and each other user what `is_own` says.
+fn check_reader(call: &Call, auth: &Auth, is_own: impl FnOnce(&User) -> bool) -> Result<()> {
+    match auth.user_of(&call.caller) {
+        Ok(Some(user)) if is_own(user) => Ok(()),
+        _ => auth.check_root(&call.caller),
+    }
+}
+
+pub async fn user(call: &Call, Name { name }: Name) -> Result<Answer> {
+    let auth = current(call).await?;
+    check_reader(call, &auth, |own| own.name == name)?;
+    Ok(call.answer(&RolesResponse {
+        header: call.member.header_of_now(),
+        roles: auth.user(&name)?.roles.clone(),
+    }))
+}
+
+pub async fn role(call: &Call, RoleName { role }: RoleName) -> Result<Answer> {
+    let auth = current(call).await?;
+    check_reader(call, &auth, |own| own.has_role(&role))?;
+    let mut perm = auth.role(&role)?.permissions.clone();
+    if role == ROOT {
+        perm = vec![Permission {
+            access: access::READWRITE,
+            key: Bytes::new(),
+            range_end: Bytes::from_static(&[0]),
+        }];
+    }
+    let header = call.member.header_of_now();
+    Ok(call.answer(&RoleResponse { header, perm }))
+}
+
+pub async fn users(call: &Call, _: Empty) -> Result<Answer> {
+    let auth = current(call).await?;
+    auth.check_root(&call.caller)?;
+    Ok(call.answer(&UsersResponse {
+        header: call.member.header_of_now(),
+        users: auth.users().map(|user| user.name.clone()).collect(),
+    }))
+}
+
+pub async fn roles(call: &Call, _: Empty) -> Result<Answer> {
+    let auth = current(call).await?;
+    auth.check_root(&call.caller)?;
+    Ok(call.answer(&RolesResponse {
+        header: call.member.header_of_now(),
+        roles: auth.roles().map(|role| role.name.clone()).collect(),
+    }))
+}
+
+pub async fn log_in(call: &Call, LoginRequest { name, password }: LoginRequest) -> Result<Answer> {
+    let member = &call.member;
+    let since = check_password(call, &name, password).await?;
+    let token = match &member.tokens {
+        Tokens::Signed(signer) => {
+            // The token names the newest revision, so the password must still be the same.
+            let auth = current(call).await?;
+            Error::WRONG_LOGIN.unless(auth.user(&name).is_ok_and(|user| user.since == since))?;
+            signer.sign(&name, auth.revision)?
+        }
+        Tokens::Simple(_) => {
+            let secret = secret();
+            let login = Login {
+                caller: Some(Caller {
+                    name: name.into(),
+                    login_revision: since.max(1),
+                    is_member: false,
+                }),
+                token_hash: hash_of(&secret),
+            };
+            (member.propose(|command| command.login = Some(login.into()))).await?;
+            // No earlier offset than that of its record.
+            format!(
+                "{secret}.{}",
+                member.node.status().applied.saturating_sub(1)
+            )
+        }
+    };
+    let header = member.header_of_now();
+    Ok(call.answer(&LoginResponse { header, token }))
+}
+
+/// Returns the auth revision of the password.
+async fn check_password(call: &Call, name: &str, password: String) -> Result<u64> {
+    let auth = current(call).await?;
+    Error::NO_AUTH.unless(auth.is_enabled)?;
+    let user = auth.user(name).ok().filter(|user| user.has_password());
+    // So one connection cannot keep all others from logging in.
+    let _turn = call.account.password_turn.lock().await;
+    if let Some(user) = user
+        && (call.member.passwords.matches(password, user.hash.clone())).await?
+    {
+        return Ok(user.since);
+    }
+    call.account.hit(crate::hits::Limit::WrongLogin);
+    Err(Error::WRONG_LOGIN)
+}
+
+fn secret() -> String {
+    const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+    let letter = |_| {
+        let random = getrandom::u32().expect("the kernel has random numbers");
+        char::from(LETTERS[random as usize % LETTERS.len()])
+    };
+    (0..SECRET_LETTERS).map(letter).collect()
+}

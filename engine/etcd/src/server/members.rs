@@ -1,0 +1,198 @@
+//! The service Cluster. A call checks its change, writes it as a wish, and waits for `voters.rs`.
+
+use super::call::{Answer, Call};
+use super::member::{Member, in_time, member_id, node_id_of, random_id};
+use crate::api::error::{Error, Result};
+use crate::api::messages::{
+    MemberAddRequest, MemberAddResponse, MemberInfo, MemberListRequest, MemberListResponse,
+    MemberRequest,
+};
+use crate::state::roster::{Roster, RosterChange, Seat, check_urls_are_free, wish};
+use crate::url::Url;
+use quorate_engine::Peer;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+const URLS_MAX: usize = 8;
+const URL_BYTES_MAX: usize = 300;
+/// A leader that is removed hands over first.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(20);
+/// A learner that lacks more records is not ready for a promotion.
+const LAG_MAX: u64 = 10_000;
+
+/// All members, as this one knows them.
+pub fn listed(member: &Member) -> Vec<MemberInfo> {
+    let voters = Vec::from_iter(member.node.status().voters.into_iter().map(member_id));
+    let mut all = {
+        let store = &member.machine.lock().store;
+        store.roster.list(&store.cluster.members, &voters)
+    };
+    for one in all.iter_mut().filter(|one| one.name.is_empty()) {
+        if let Some(founder) = member.founders.iter().find(|first| first.id == one.id) {
+            one.name.clone_from(&founder.name);
+            if one.peer_urls.is_empty() {
+                one.peer_urls.clone_from(&founder.peer_urls);
+            }
+        }
+    }
+    all
+}
+
+pub async fn list(call: &Call, request: MemberListRequest) -> Result<Answer> {
+    if request.linearizable {
+        call.member.catch_up().await?;
+    }
+    Ok(call.answer(&MemberListResponse {
+        header: call.member.header(0),
+        members: listed(&call.member),
+    }))
+}
+
+async fn list_now(call: &Call) -> Result<Answer> {
+    list(call, MemberListRequest::default()).await
+}
+
+/// The members as of a linearizable read, for a call that changes them.
+async fn current(call: &Call) -> Result<Vec<MemberInfo>> {
+    call.member.catch_up().await?;
+    Error::NEEDS_UPGRADE.unless(call.member.version() >= 2)?;
+    Ok(listed(&call.member))
+}
+
+async fn change(call: &Call, change: RosterChange) -> Result<()> {
+    let proposal = call.propose(|command| command.roster = Some(change.into()));
+    proposal.await.map(drop)
+}
+
+fn check_urls(urls: &[String]) -> Result<()> {
+    let is_sound = |url: &String| url.len() <= URL_BYTES_MAX && url.parse::<Url>().is_ok();
+    Error::BAD_URLS.unless((1..=URLS_MAX).contains(&urls.len()) && urls.iter().all(is_sound))
+}
+
+/// Most of these voters must have run before.
+fn check_started<'a>(call: &Call, voters: impl Iterator<Item = &'a MemberInfo>) -> Result<()> {
+    let has_run = Vec::from_iter(voters.map(|one| !one.name.is_empty()));
+    let started = has_run.iter().filter(|has_run| **has_run).count();
+    Error::TOO_FEW_STARTED.unless(!call.member.is_strict || started > has_run.len() / 2)
+}
+
+pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
+    check_urls(&request.peer_urls)?;
+    let all = current(call).await?;
+    let new = MemberInfo {
+        id: member_id((100_000_000 + random_id() % 900_000_000) as i32),
+        peer_urls: request.peer_urls,
+        is_learner: request.is_learner,
+        ..MemberInfo::default()
+    };
+    let voters = all.iter().filter(|one| !one.is_learner);
+    if !new.is_learner && voters.clone().count() > 1 {
+        check_started(call, voters.chain([&new]))?;
+    }
+    let seat = Seat {
+        id: new.id,
+        peer_urls: new.peer_urls.clone(),
+        wish: if new.is_learner {
+            wish::LEARN
+        } else {
+            wish::VOTE
+        },
+    };
+    check_urls_are_free(&seat, &all)?;
+    let addition = RosterChange {
+        add: Some(seat),
+        learners_max: call.member.learners_max,
+        ..RosterChange::default()
+    };
+    change(call, addition).await?;
+    Ok(call.answer(&MemberAddResponse {
+        header: call.member.header(0),
+        member: Some(new),
+        members: listed(&call.member),
+    }))
+}
+
+pub async fn update(call: &Call, MemberRequest { id, peer_urls }: MemberRequest) -> Result<Answer> {
+    check_urls(&peer_urls)?;
+    let all = current(call).await?;
+    Error::NO_MEMBER.unless(all.iter().any(|one| one.id == id))?;
+    let seat = Seat {
+        id,
+        peer_urls,
+        ..Seat::default()
+    };
+    check_urls_are_free(&seat, &all)?;
+    let update = RosterChange {
+        set_urls: Some(seat),
+        ..RosterChange::default()
+    };
+    change(call, update).await?;
+    list_now(call).await
+}
+
+pub async fn promote(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Result<Answer> {
+    let all = current(call).await?;
+    let learner = all
+        .iter()
+        .find(|one| one.id == id)
+        .ok_or(Error::NO_MEMBER)?;
+    Error::NO_LEARNER.unless(learner.is_learner)?;
+    let committed = call.member.node.status().committed;
+    let is_ready = |peer: &Peer| {
+        let is_near = peer.log_end.is_some_and(|end| end + LAG_MAX >= committed);
+        member_id(peer.id) == id && !peer.is_voter && peer.is_reachable && is_near
+    };
+    let peers = in_time(call.member.node.peers()).await?;
+    Error::LEARNER_BEHIND.unless(!learner.name.is_empty() && peers.iter().any(is_ready))?;
+    let voters = all.iter().filter(|one| !one.is_learner || one.id == id);
+    check_started(call, voters)?;
+    let roster = fulfil(call, id, wish::VOTE).await?;
+    Error::NO_MEMBER.unless(!roster.removed.contains(&id))?;
+    list_now(call).await
+}
+
+pub async fn remove(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Result<Answer> {
+    let all = current(call).await?;
+    Error::NO_MEMBER.unless(all.iter().any(|one| one.id == id))?;
+    let voters = call.member.node.status().voters;
+    if node_id_of(id).is_some_and(|id| voters.contains(&id)) {
+        check_staying(call, &all, id).await?;
+    }
+    let roster = fulfil(call, id, wish::LEAVE).await?;
+    Error::TOO_FEW_STARTED.unless(roster.removed.contains(&id))?;
+    list_now(call).await
+}
+
+/// Most of the other voters must run. A member that is about to vote counts once it runs.
+async fn check_staying(call: &Call, all: &[MemberInfo], leaving: u64) -> Result<()> {
+    let peers = in_time(call.member.node.peers()).await?;
+    let roster = call.member.machine.lock().store.roster.clone();
+    let staying = peers.iter().filter(|peer| {
+        let (id, wish) = (member_id(peer.id), roster.wish_of(member_id(peer.id)));
+        let is_joining = wish == wish::VOTE && peer.is_reachable;
+        id != leaving && wish != wish::LEAVE && (peer.is_voter || is_joining)
+    });
+    let running = staying.clone().filter(|peer| peer.is_reachable).count();
+    Error::TOO_FEW_STARTED.unless(staying.clone().count() > 0)?;
+    let others = all
+        .iter()
+        .filter(|one| !one.is_learner && one.id != leaving);
+    check_started(call, others)?;
+    Error::UNHEALTHY.unless(running > staying.count() / 2)
+}
+
+/// Writes a wish, and waits until the leader has dealt with it. After a timeout the wish stays.
+async fn fulfil(call: &Call, id: u64, wish: i32) -> Result<Roster> {
+    change(call, RosterChange::wish(id, wish)).await?;
+    let settled = async {
+        loop {
+            let roster = call.member.machine.lock().store.roster.clone();
+            if roster.wish_of(id) != wish {
+                return roster;
+            }
+            sleep(POLL).await;
+        }
+    };
+    (timeout(CHANGE_TIMEOUT, settled).await).map_err(|_| Error::TIMEOUT)
+}

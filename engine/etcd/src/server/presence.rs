@@ -1,0 +1,95 @@
+//! Keeps this member's entry in the list, and finds out when it may serve and when it is removed.
+
+use super::member::{Member, in_time, random_id};
+use super::tokens::Tokens;
+use crate::api::error::Result;
+use crate::api::messages::MemberInfo;
+use crate::state::machine::Question;
+use crate::state::roster::{RosterChange, wish};
+use crate::state::store::Announcement;
+use prost::Message;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+const TICK: Duration = Duration::from_millis(100);
+/// An added voter that has caught up serves after this time, even if it has no vote yet.
+const VOTE_PATIENCE: Duration = Duration::from_secs(3);
+
+/// It runs until the member is removed.
+pub async fn keep(member: &Member) {
+    while let Err(error) = member.node.read(|_| ()).await {
+        tracing::warn!("this member serves no keys yet: {error}");
+        sleep(5 * TICK).await;
+    }
+    let (id, caught_up) = (member.info.id, Instant::now());
+    if let Tokens::Simple(ttl) = member.tokens {
+        member.machine.lock().sessions.begin(ttl);
+    }
+    for round in 0_u64.. {
+        let roster = member.machine.lock().store.roster.clone();
+        let (is_voter, wish) = (member.node.status().is_voter, roster.wish_of(id));
+        if roster.removed.contains(&id) {
+            // The quorum may need the vote for the record that takes it away.
+            if !is_voter {
+                return (member.condition).send_modify(|condition| condition.is_removed = true);
+            }
+        } else {
+            // After an error, the next round tries again.
+            let is_listed = announce(member, is_voter, wish, round).await.is_ok();
+            let is_awaited = wish == wish::VOTE && caught_up.elapsed() < VOTE_PATIENCE;
+            if is_listed
+                && !is_awaited
+                && !member.cluster.initialized()
+                && is_alone_if_forced(member).await
+            {
+                let cluster = &member.machine.lock().store.cluster;
+                let _ = member.cluster.set((cluster.id, cluster.earlier_terms));
+            }
+        }
+        sleep(TICK).await;
+    }
+}
+
+async fn announce(member: &Member, is_voter: bool, wish: i32, round: u64) -> Result<()> {
+    let own = MemberInfo {
+        is_learner: !is_voter,
+        ..member.info.clone()
+    };
+    if own.is_learner && round.is_multiple_of(5) {
+        let sign_of_life = Question {
+            member: own.id,
+            ..Question::default()
+        };
+        in_time(member.node.ask_leader(sign_of_life.encode_to_vec())).await?;
+    }
+    if member.machine.lock().store.cluster.members.contains(&own) {
+        return Ok(());
+    }
+    if own.is_learner && wish == 0 {
+        tracing::warn!(
+            "member {0:x} is no voter. `etcdctl member promote {0:x}` or `quorate quorum reassign` \
+             makes it one",
+            own.id
+        );
+    }
+    let announcement = Announcement {
+        member: Some(own),
+        cluster_id: random_id().unsigned_abs(),
+    };
+    let proposal = member.propose(|command| command.announce = Some(announcement.into()));
+    proposal.await.map(drop)
+}
+
+/// A member that was the only voter already needs no recovery, but its learners must go.
+async fn is_alone_if_forced(member: &Member) -> bool {
+    if !member.is_forced || member.version() < 2 {
+        return true;
+    }
+    let mut others = super::members::listed(member);
+    others.retain(|other| other.id != member.info.id);
+    for other in &others {
+        let change = RosterChange::wish(other.id, wish::LEAVE);
+        let _ = (member.propose(|command| command.roster = Some(change.into()))).await;
+    }
+    others.is_empty()
+}

@@ -1,0 +1,190 @@
+//! All calls. Each names its right, so one that is not here is refused.
+
+use super::admission::Right;
+use super::budget::Pool;
+use super::call::Call;
+use super::sink::Sink;
+use super::source::Source;
+use super::{auth, health, kv, leases, locks, maintenance, members, watch};
+use crate::api::checks::check_shape;
+use crate::api::error::Result;
+use crate::api::framing::Format;
+use foldhash::HashMap;
+use std::pin::Pin;
+use std::sync::LazyLock;
+
+type Served<'a> = Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
+
+pub struct Route {
+    /// Its path in gRPC, such as `/etcdserverpb.KV/Put`.
+    pub method: &'static str,
+    /// Its paths in JSON, without the version.
+    paths: &'static [&'static str],
+    pub right: Right,
+    pub function: Function,
+}
+
+pub struct Function {
+    /// As the label `grpc_type` names it.
+    pub kind: &'static str,
+    /// The pool of the call itself, and that of its requests' bytes.
+    pub pools: [Pool; 2],
+    pub serve: for<'a> fn(&'a Call, &'a Source, &'a Sink) -> Served<'a>,
+}
+
+macro_rules! unary {
+    ($serve:path) => {
+        unary!($serve, Calls)
+    };
+    ($serve:path, $pool:ident) => {
+        unary!($serve, $pool, |_| Result::Ok(()))
+    };
+    ($serve:path, $pool:ident, $check:expr) => {
+        Function {
+            kind: "unary",
+            pools: [Pool::$pool, Pool::Requests],
+            serve: |call, source, sink| {
+                Box::pin(async move {
+                    let request = source.single().await?;
+                    (call.format == Format::Grpc)
+                        .then_some(&*request)
+                        .map_or(Ok(()), $check)?;
+                    let answer = $serve(call, call.format.decode(request)?).await?;
+                    sink.respond(answer).await
+                })
+            },
+        }
+    };
+}
+
+/// One request and many responses. See [`Sink::open`].
+macro_rules! download {
+    ($serve:path, $pool:ident, is_patient: $is_patient:literal) => {
+        Function {
+            kind: "server_stream",
+            pools: [Pool::$pool, Pool::Backlog],
+            serve: |call, source, sink| {
+                Box::pin(async move {
+                    let request = call.format.decode(source.single().await?)?;
+                    sink.open($is_patient);
+                    $serve(call, request, sink).await
+                })
+            },
+        }
+    };
+}
+
+macro_rules! dialogue {
+    ($serve:path, $pool:ident) => {
+        Function {
+            kind: "bidi_stream",
+            pools: [Pool::$pool, Pool::Backlog],
+            serve: |call, source, sink| {
+                sink.open(true);
+                Box::pin(call.until_interrupted($serve(call, source, sink)))
+            },
+        }
+    };
+}
+
+macro_rules! routes {
+    ($($service:literal { $($method:literal $paths:tt $right:ident $function:expr;)* })*) => {
+        pub static ROUTES: &[Route] = &[$($(Route {
+            method: concat!("/", $service, "/", $method),
+            paths: &$paths,
+            right: Right::$right,
+            function: $function,
+        },)*)*];
+    };
+}
+
+routes! {
+    "etcdserverpb.KV" {
+        "Range" ["kv/range"] Keys unary!(kv::range);
+        "Put" ["kv/put"] Keys unary!(kv::put);
+        "DeleteRange" ["kv/deleterange"] Keys unary!(kv::delete);
+        "Txn" ["kv/txn"] KeysIfAny unary!(kv::txn, Calls, check_shape);
+        "Compact" ["kv/compaction"] Root unary!(kv::compact);
+        "RangeStream" [] Keys download!(kv::range_stream, Streams, is_patient: false);
+    }
+    "etcdserverpb.Watch" {
+        "Watch" ["watch"] Watches dialogue!(watch::serve, Streams);
+    }
+    "etcdserverpb.Lease" {
+        "LeaseGrant" ["lease/grant"] Login unary!(leases::grant);
+        "LeaseRevoke" ["lease/revoke", "kv/lease/revoke"] Keys unary!(leases::revoke);
+        "LeaseKeepAlive" ["lease/keepalive"] Login dialogue!(leases::keep_alive, Renewals);
+        "LeaseTimeToLive" ["lease/timetolive", "kv/lease/timetolive"] Login
+            unary!(leases::time_to_live);
+        "LeaseLeases" ["lease/leases", "kv/lease/leases"] Login unary!(leases::list);
+    }
+    "etcdserverpb.Cluster" {
+        "MemberList" ["cluster/member/list"] Login unary!(members::list);
+        "MemberAdd" ["cluster/member/add"] Root unary!(members::add);
+        "MemberPromote" ["cluster/member/promote"] Root unary!(members::promote);
+        "MemberRemove" ["cluster/member/remove"] Root unary!(members::remove);
+        "MemberUpdate" ["cluster/member/update"] Root unary!(members::update);
+    }
+    "etcdserverpb.Maintenance" {
+        "Status" ["maintenance/status"] Login unary!(maintenance::status);
+        "Alarm" ["maintenance/alarm"] Login unary!(maintenance::alarm);
+        "Defragment" ["maintenance/defragment"] Root unary!(maintenance::nothing);
+        "Hash" ["maintenance/hash"] Root unary!(maintenance::hash);
+        "HashKV" ["maintenance/hashkv"] Root unary!(maintenance::hash);
+        "MoveLeader" ["maintenance/transfer-leadership"] Root unary!(maintenance::move_leader);
+        "Snapshot" ["maintenance/snapshot"] Root
+            download!(maintenance::snapshot, Backups, is_patient: false);
+    }
+    "quorate.Quorate" {
+        "Upgrade" [] Root unary!(maintenance::upgrade);
+    }
+    "etcdserverpb.Auth" {
+        "AuthStatus" ["auth/status"] Nothing unary!(auth::status);
+        "Authenticate" ["auth/authenticate"] Nothing unary!(auth::log_in);
+        "AuthEnable" ["auth/enable"] Root unary!(auth::enable);
+        "AuthDisable" ["auth/disable"] Root unary!(auth::disable);
+        "UserAdd" ["auth/user/add"] Root unary!(auth::add_user);
+        "UserGet" ["auth/user/get"] Login unary!(auth::user);
+        "UserList" ["auth/user/list"] Root unary!(auth::users);
+        "UserDelete" ["auth/user/delete"] Root unary!(auth::delete_user);
+        "UserChangePassword" ["auth/user/changepw"] Root unary!(auth::set_password);
+        "UserGrantRole" ["auth/user/grant"] Root unary!(auth::grant_role);
+        "UserRevokeRole" ["auth/user/revoke"] Root unary!(auth::revoke_role);
+        "RoleAdd" ["auth/role/add"] Root unary!(auth::add_role);
+        "RoleGet" ["auth/role/get"] Login unary!(auth::role);
+        "RoleList" ["auth/role/list"] Root unary!(auth::roles);
+        "RoleDelete" ["auth/role/delete"] Root unary!(auth::delete_role);
+        "RoleGrantPermission" ["auth/role/grant"] Root unary!(auth::grant_permission);
+        "RoleRevokePermission" ["auth/role/revoke"] Root unary!(auth::revoke_permission);
+    }
+    "v3lockpb.Lock" {
+        "Lock" ["lock/lock"] Keys unary!(locks::lock, Streams);
+        "Unlock" ["lock/unlock"] Keys unary!(locks::unlock);
+    }
+    "v3electionpb.Election" {
+        "Campaign" ["election/campaign"] Keys unary!(locks::campaign, Streams);
+        "Proclaim" ["election/proclaim"] Keys unary!(locks::proclaim);
+        "Resign" ["election/resign"] Keys unary!(locks::resign);
+        "Leader" ["election/leader"] Keys unary!(locks::leader);
+        "Observe" ["election/observe"] Keys download!(locks::observe, Streams, is_patient: true);
+    }
+    "grpc.health.v1.Health" {
+        "Check" [] Nothing unary!(health::check);
+        "List" [] Nothing unary!(health::list);
+        "Watch" [] Nothing download!(health::watch, Renewals, is_patient: true);
+    }
+}
+
+/// The place of a call in [`ROUTES`]. In JSON, `path` lacks its version.
+pub fn find(format: Format, path: &str) -> Option<usize> {
+    static PLACES: LazyLock<[HashMap<&str, usize>; 2]> = LazyLock::new(|| {
+        let places = || ROUTES.iter().zip(0..);
+        let paths =
+            places().flat_map(|(route, place)| route.paths.iter().map(move |path| (*path, place)));
+        let methods = places().map(|(route, place)| (route.method, place));
+        [methods.collect(), paths.collect()]
+    });
+    PLACES[usize::from(format == Format::Json)]
+        .get(path)
+        .copied()
+}

@@ -1,0 +1,118 @@
+//! The leader carries out the wishes of the member calls, one at a time. So no member gets a vote
+//! while it is being removed.
+
+use super::member::{Member, member_id, node_id_of};
+use crate::api::messages::MemberInfo;
+use crate::state::roster::{Roster, RosterChange, Seat, wish};
+use std::error::Error;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+const TICK: Duration = Duration::from_millis(50);
+/// A step that takes longer is tried again, after those for the other members.
+const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+
+type Step = Result<(), Box<dyn Error + Send + Sync>>;
+
+/// It runs as long as the member.
+pub async fn follow_wishes(member: &Member) {
+    loop {
+        sleep(TICK).await;
+        let status = member.node.status();
+        if !status.leads {
+            continue;
+        }
+        let (roster, announced) = {
+            let store = &member.machine.lock().store;
+            (store.roster.clone(), store.cluster.members.clone())
+        };
+        // A removed member that `quorate quorum` has made a voter again must also go.
+        let banned = status.voters.iter().copied().map(member_id);
+        let banned = banned.filter(|id| roster.removed.contains(id));
+        let mut wishes = Vec::from_iter(banned.map(|id| (wish::LEAVE, id)));
+        wishes.extend(roster.seats.iter().map(|seat| (seat.wish, seat.id)));
+        // New voters come first, so that the last old one can leave.
+        wishes.sort_unstable();
+        for (wish, id) in wishes.into_iter().filter(|(wish, _)| *wish != 0) {
+            let step = take_step(member, (&roster, &announced), id, wish);
+            if let Ok(Err(error)) = timeout(STEP_TIMEOUT, step).await {
+                tracing::debug!(%error, "a change of member {id:x} must wait");
+                sleep(4 * TICK).await;
+            }
+        }
+    }
+}
+
+async fn take_step(
+    member: &Member,
+    (roster, announced): (&Roster, &[MemberInfo]),
+    id: u64,
+    wish: i32,
+) -> Step {
+    let (node_id, voters) = (node_id_of(id).unwrap_or(-1), member.node.status().voters);
+    let own_word = announced.iter().find(|one| one.id == id);
+    let is_listed = voters.contains(&node_id);
+    let has_joiner = || {
+        let mut others = announced.iter().filter(|one| one.id != id);
+        others.any(|one| roster.wish_of(one.id) == wish::VOTE)
+    };
+    match (wish, own_word) {
+        (wish::LEAVE, _) if !is_listed => {
+            let removal = RosterChange {
+                remove: id,
+                ..RosterChange::default()
+            };
+            propose(member, removal).await
+        }
+        (wish::LEAVE, _) if voters.len() > 1 => remove_voter(member, node_id, voters).await,
+        (wish::LEAVE, _) if has_joiner() => Ok(()),
+        // The last voter stays.
+        (wish::LEAVE, _) => settle(member, id, wish).await,
+        // Only the member knows whether the log names its own data directory.
+        (_, Some(own)) if is_listed && !own.is_learner => settle(member, id, wish).await,
+        (wish::VOTE, Some(_)) => add_voter(member, node_id, voters).await,
+        _ => Ok(()),
+    }
+}
+
+/// The engine refuses a node that has not caught up.
+async fn add_voter(member: &Member, id: i32, voters: Vec<i32>) -> Step {
+    let mut peers = member.node.peers().await?.into_iter();
+    if !peers.any(|peer| peer.id == id && !peer.is_voter && peer.is_reachable) {
+        return Ok(());
+    }
+    match voters.contains(&id) {
+        // It has lost its disk, and its new directory replaces the old one.
+        true => member.node.change_voters(&voters).await?,
+        false => member.node.client().await?.add_voter(id).await?,
+    }
+    tracing::info!("member {id} is a voter now");
+    Ok(())
+}
+
+async fn remove_voter(member: &Member, id: i32, mut voters: Vec<i32>) -> Step {
+    if member.node.client().await?.remove_voter(id).await.is_err() {
+        // Until all first voters have run, only this call can leave one of them out.
+        voters.retain(|other| *other != id);
+        member.node.change_voters(&voters).await?;
+    }
+    tracing::info!("member {id} is no voter any more");
+    Ok(())
+}
+
+async fn settle(member: &Member, id: u64, wish: i32) -> Step {
+    let change = RosterChange {
+        settle: Some(Seat {
+            id,
+            wish,
+            ..Seat::default()
+        }),
+        ..RosterChange::default()
+    };
+    propose(member, change).await
+}
+
+async fn propose(member: &Member, change: RosterChange) -> Step {
+    let proposal = member.propose(|command| command.roster = Some(change.into()));
+    Ok(proposal.await.map(drop)?)
+}

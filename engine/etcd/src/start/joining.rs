@@ -1,0 +1,64 @@
+//! A member that joins asks the cluster for its id, before its node starts.
+
+use super::cluster::Cluster;
+use crate::api::messages::MemberInfo;
+use crate::server::member::{member_id, node_id_of};
+use crate::state::machine::{Listing, Question};
+use crate::url::Url;
+use prost::Message;
+use quorate_engine::{Config, Error};
+use std::collections::BTreeSet;
+use std::net::ToSocketAddrs;
+use std::time::Duration;
+
+/// The id that MemberAdd has given to its peer URL, or that of the member with its name. `None`:
+/// the cluster knows neither, so the id is derived from the name.
+pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<Option<i32>, String> {
+    let Listing {
+        members,
+        is_removed,
+    } = ask(config, cluster.id).await?;
+    let is_seat = |one: &&MemberInfo| {
+        let mut urls = one.peer_urls.iter().filter_map(|url| url.parse().ok());
+        one.name.is_empty() && urls.any(|url| is_same_place(&url, &cluster.advertised))
+    };
+    let found = members.iter().find(is_seat);
+    match found.or(members.iter().find(|one| one.name == cluster.name)) {
+        Some(own) => Ok(node_id_of(own.id)),
+        None if is_removed => Err(format!(
+            "the member {0} was removed. Run `etcdctl member add {0} --peer-urls={1}` first",
+            cluster.name, cluster.advertised
+        )),
+        // A member that has changed its name keeps the id of its first one.
+        None if members.iter().any(|one| one.id == member_id(cluster.id)) => Err(format!(
+            "another member has the id of the name {0}. Run `etcdctl member add {0} \
+             --peer-urls={1}` first",
+            cluster.name, cluster.advertised
+        )),
+        None => Ok(None),
+    }
+}
+
+async fn ask(config: &Config, id: i32) -> Result<Listing, String> {
+    let question = Question {
+        member: member_id(id),
+        lists_members: true,
+        ..Question::default()
+    };
+    loop {
+        match config.ask_leader(question.encode_to_vec()).await {
+            Ok(response) => return Listing::decode(&*response).map_err(|error| error.to_string()),
+            // A cluster whose leader runs release 0.3 has no MemberAdd.
+            Err(Error::Invalid(_)) => return Ok(Listing::default()),
+            Err(Error::Setup(text)) => return Err(text),
+            Err(error) => tracing::warn!("this member waits for the cluster to join: {error}"),
+        }
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+}
+
+fn is_same_place(one: &Url, other: &Url) -> bool {
+    let addresses =
+        |url: &Url| BTreeSet::from_iter(url.address().to_socket_addrs().into_iter().flatten());
+    one == other || one.port == other.port && !addresses(one).is_disjoint(&addresses(other))
+}

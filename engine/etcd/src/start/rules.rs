@@ -1,0 +1,26 @@
+//! The meaning of the flags for users and for the member calls.
+
+use super::flags::Flags;
+use crate::server::member::Rules;
+use crate::server::tokens::Tokens;
+use std::time::Duration;
+
+const BCRYPT_COST: u32 = 10;
+const TOKEN_TTL_S: u32 = 300;
+
+pub fn of(flags: &Flags) -> Result<Rules, String> {
+    let ttl = flags.get::<u32>("auth-token-ttl")?.filter(|ttl| *ttl > 0);
+    let ttl = Duration::from_secs(ttl.unwrap_or(TOKEN_TTL_S).into());
+    let tokens = flags.parse("auth-token", |text| Tokens::of(text, ttl))?;
+    let mut bcrypt_cost = flags.get("bcrypt-cost")?.unwrap_or(BCRYPT_COST);
+    if !(4..=31).contains(&bcrypt_cost) {
+        tracing::warn!("--bcrypt-cost is not 4 to 31, so it counts as {BCRYPT_COST}");
+        bcrypt_cost = BCRYPT_COST;
+    }
+    Ok(Rules {
+        tokens: tokens.unwrap_or(Tokens::Simple(ttl)),
+        bcrypt_cost,
+        learners_max: flags.get("max-learners")?.unwrap_or(1),
+        is_strict: flags.switch("strict-reconfig-check")?.unwrap_or(true),
+    })
+}

@@ -1,0 +1,281 @@
+//! Users and roles, and the changes to them. `rights.rs` says what they allow.
+
+use super::spans::Spans;
+use crate::api::error::{Error, Result};
+use crate::api::interval::Interval;
+use crate::api::messages::{
+    Name, Permission, PermissionGrant, PermissionRevoke, RoleGrant, RoleName, RoleRevoke,
+    UserOptions, access,
+};
+use crate::api::schema::messages;
+use bytes::Bytes;
+use imbl::OrdMap;
+use prost::Message;
+use std::sync::Arc;
+
+/// The name of the first user, and of the role that allows everything.
+pub const ROOT: &str = "root";
+const BYTES_MAX: usize = 32 << 20;
+/// A user, a role or a permission counts so much beside its names and keys.
+const ITEM_BYTES: usize = 128;
+/// The longest key in etcd's files.
+const NAME_BYTES_MAX: usize = 32 << 10;
+
+messages! {
+    /// Tags 1 to 4 are those of etcd's files. `roles` are sorted. `since` is the auth revision of
+    /// its password: earlier logins count no more.
+    User {
+        1 name: string, 2 hash: bytes, 3 roles: many(string), 4 options: one(UserOptions),
+        15 since: uint64
+    }
+    /// As in etcd's files.
+    Role { 1 name: string, 2 permissions: many(Permission) }
+    /// Exactly one field is set. No password is among them, only its hash.
+    AuthChange {
+        1 enable: bool, 2 disable: bool, 3 add_user: one(User), 4 delete_user: one(Name),
+        5 set_password: one(User), 6 grant_role: one(RoleGrant), 7 revoke_role: one(RoleRevoke),
+        8 add_role: one(Name), 9 delete_role: one(RoleName),
+        10 grant_permission: one(PermissionGrant), 11 revoke_permission: one(PermissionRevoke)
+    }
+}
+
+impl User {
+    pub fn has_role(&self, role: &str) -> bool {
+        let found = self.roles.binary_search_by(|own| own.as_str().cmp(role));
+        found.is_ok()
+    }
+
+    pub fn has_password(&self) -> bool {
+        !self.options.as_ref().is_some_and(|all| all.no_password)
+    }
+
+    fn bytes(&self) -> usize {
+        let roles = self.roles.iter().map(|role| ITEM_BYTES / 4 + role.len());
+        ITEM_BYTES + self.name.len() + self.hash.len() + roles.sum::<usize>()
+    }
+}
+
+impl Role {
+    fn bytes(&self) -> usize {
+        ITEM_BYTES * (1 + self.permissions.len()) + self.encoded_len()
+    }
+}
+
+/// A role, and the keys that it may read and write.
+#[derive(Debug, PartialEq)]
+pub(super) struct Reach {
+    role: Role,
+    pub readable: Spans,
+    pub writable: Spans,
+}
+
+impl Reach {
+    fn of(role: Role) -> Arc<Self> {
+        let spans = |wanted| {
+            let all = role.permissions.iter();
+            let fitting = all.filter(|one| [wanted, access::READWRITE].contains(&one.access));
+            Spans::of(fitting.map(|one| (&one.key, &one.range_end)))
+        };
+        Arc::new(Self {
+            readable: spans(access::READ),
+            writable: spans(access::WRITE),
+            role,
+        })
+    }
+}
+
+/// A clone shares the memory.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Auth {
+    pub is_enabled: bool,
+    /// It begins at 1. Each change adds 1, except the one that enables authentication.
+    pub revision: u64,
+    users: OrdMap<String, Arc<User>>,
+    roles: OrdMap<String, Arc<Reach>>,
+    bytes: usize,
+}
+
+impl Default for Auth {
+    fn default() -> Self {
+        Self::of(false, 1, Vec::new(), Vec::new())
+    }
+}
+
+impl Auth {
+    pub fn of(is_enabled: bool, revision: u64, users: Vec<User>, roles: Vec<Role>) -> Self {
+        let users = users.into_iter().map(|mut user| {
+            user.roles.sort();
+            (user.name.clone(), Arc::new(user))
+        });
+        let roles = (roles.into_iter()).map(|role| (role.name.clone(), Reach::of(role)));
+        let mut auth = Self {
+            is_enabled,
+            revision: revision.max(1),
+            users: users.collect(),
+            roles: roles.collect(),
+            bytes: 0,
+        };
+        let all = (auth.users().map(User::bytes)).chain(auth.roles().map(Role::bytes));
+        auth.bytes = all.sum();
+        auth
+    }
+
+    pub fn users(&self) -> impl Iterator<Item = &User> {
+        self.users.values().map(|user| &**user)
+    }
+
+    pub fn roles(&self) -> impl Iterator<Item = &Role> {
+        self.roles.values().map(|reach| &reach.role)
+    }
+
+    pub fn user(&self, name: &str) -> Result<&User> {
+        (self.users.get(name).map(|user| &**user)).ok_or(Error::NO_USER)
+    }
+
+    pub fn role(&self, name: &str) -> Result<&Role> {
+        (self.reach(name).map(|reach| &reach.role)).ok_or(Error::NO_ROLE)
+    }
+
+    pub(super) fn reach(&self, role: &str) -> Option<&Reach> {
+        self.roles.get(role).map(|reach| &**reach)
+    }
+
+    /// It differs after each change.
+    pub fn stamp(&self) -> (bool, u64) {
+        (self.is_enabled, self.revision)
+    }
+
+    pub fn apply(&mut self, change: &AuthChange) -> Result<()> {
+        let has_changed = if change.enable {
+            let root = self.user(ROOT).map_err(|_| Error::NO_ROOT_USER)?;
+            Error::NO_ROOT_ROLE.unless(self.is_enabled || root.has_role(ROOT))?;
+            self.is_enabled = true;
+            false
+        } else if change.disable {
+            std::mem::take(&mut self.is_enabled)
+        } else if let Some(grant) = &change.grant_role {
+            self.grant_role(grant)?
+        } else {
+            self.change_user_or_role(change)?;
+            true
+        };
+        self.revision = self.revision.saturating_add(has_changed.into());
+        Ok(())
+    }
+
+    fn change_user_or_role(&mut self, change: &AuthChange) -> Result<()> {
+        let since = self.revision.saturating_add(1);
+        if let Some(new) = &change.add_user {
+            Error::NO_LOGIN.unless(!new.name.is_empty())?;
+            Error::USER_EXISTS.unless(self.user(&new.name).is_err())?;
+            self.put_user(User {
+                roles: Vec::new(),
+                since,
+                ..new.clone()
+            })
+        } else if let Some(Name { name }) = &change.delete_user {
+            Error::INVALID_AUTH_CHANGE.unless(!self.is_enabled || name != ROOT)?;
+            self.bytes -= self.users.remove(name).ok_or(Error::NO_USER)?.bytes();
+            Ok(())
+        } else if let Some(new) = &change.set_password {
+            let old = self.user(&new.name)?.clone();
+            let hash = match old.has_password() {
+                true => new.hash.clone(),
+                false => Bytes::new(),
+            };
+            self.put_user(User { hash, since, ..old })
+        } else if let Some(RoleRevoke { name, role }) = &change.revoke_role {
+            Error::INVALID_AUTH_CHANGE.unless(!self.is_enabled || name != ROOT || role != ROOT)?;
+            self.revoke_role(name, role)
+        } else if let Some(Name { name }) = &change.add_role {
+            Error::EMPTY_ROLE.unless(!name.is_empty())?;
+            Error::ROLE_EXISTS.unless(self.role(name).is_err())?;
+            self.put_role(Role {
+                name: name.clone(),
+                permissions: Vec::new(),
+            })
+        } else if let Some(RoleName { role }) = &change.delete_role {
+            self.delete_role(role)
+        } else if let Some(grant) = &change.grant_permission {
+            self.grant_permission(grant)
+        } else if let Some(revoke) = &change.revoke_permission {
+            self.revoke_permission(revoke)
+        } else {
+            Err(Error::INVALID_AUTH_CHANGE)
+        }
+    }
+
+    /// Returns whether the user lacked it.
+    fn grant_role(&mut self, RoleGrant { user, role }: &RoleGrant) -> Result<bool> {
+        let mut user = self.user(user)?.clone();
+        Error::NO_ROLE.unless(role == ROOT || self.role(role).is_ok())?;
+        let Err(place) = user.roles.binary_search(role) else {
+            return Ok(false);
+        };
+        user.roles.insert(place, role.clone());
+        self.put_user(user).map(|()| true)
+    }
+
+    fn revoke_role(&mut self, name: &str, role: &str) -> Result<()> {
+        let mut user = self.user(name)?.clone();
+        Error::ROLE_NOT_GRANTED.unless(user.has_role(role))?;
+        user.roles.retain(|own| own != role);
+        self.put_user(user)
+    }
+
+    fn delete_role(&mut self, role: &str) -> Result<()> {
+        Error::INVALID_AUTH_CHANGE.unless(!self.is_enabled || role != ROOT)?;
+        self.bytes -= self.roles.remove(role).ok_or(Error::NO_ROLE)?.role.bytes();
+        let holders = self.users().filter(|user| user.has_role(role));
+        for name in Vec::from_iter(holders.map(|user| user.name.clone())) {
+            self.revoke_role(&name, role)?;
+        }
+        Ok(())
+    }
+
+    fn grant_permission(&mut self, PermissionGrant { name, perm }: &PermissionGrant) -> Result<()> {
+        let new = perm.as_ref().ok_or(Error::NO_PERMISSION)?;
+        let has_keys = !new.key.is_empty() && Interval(&new.key, &new.range_end).has(&new.key);
+        Error::INVALID_AUTH_CHANGE.unless(has_keys)?;
+        let mut role = self.role(name)?.clone();
+        let all = &mut role.permissions;
+        let is_same =
+            |one: &&mut Permission| (&one.key, &one.range_end) == (&new.key, &new.range_end);
+        match all.iter_mut().find(is_same) {
+            Some(old) => old.access = new.access,
+            None => all.insert(all.partition_point(|one| one.key <= new.key), new.clone()),
+        }
+        self.put_role(role)
+    }
+
+    fn revoke_permission(&mut self, revoke: &PermissionRevoke) -> Result<()> {
+        let mut role = self.role(&revoke.role)?.clone();
+        let before = role.permissions.len();
+        (role.permissions).retain(|one| one.key != revoke.key || one.range_end != revoke.range_end);
+        Error::PERMISSION_NOT_GRANTED.unless(role.permissions.len() < before)?;
+        self.put_role(role)
+    }
+
+    fn put_user(&mut self, user: User) -> Result<()> {
+        let old = self.user(&user.name).map_or(0, User::bytes);
+        self.count(&user.name, old, user.bytes())?;
+        self.users.insert(user.name.clone(), Arc::new(user));
+        Ok(())
+    }
+
+    fn put_role(&mut self, role: Role) -> Result<()> {
+        let old = self.role(&role.name).map_or(0, Role::bytes);
+        self.count(&role.name, old, role.bytes())?;
+        self.roles.insert(role.name.clone(), Reach::of(role));
+        Ok(())
+    }
+
+    /// An item of `old` bytes gets `new` bytes. It may always shrink.
+    fn count(&mut self, name: &str, old: usize, new: usize) -> Result<()> {
+        let bytes = self.bytes - old + new;
+        Error::TOO_LARGE.unless(new <= old || name.len() <= NAME_BYTES_MAX)?;
+        Error::AUTH_FULL.unless(new <= old || bytes <= BYTES_MAX)?;
+        self.bytes = bytes;
+        Ok(())
+    }
+}

@@ -1,0 +1,151 @@
+//! What the member calls have asked for. The engine alone knows the voters, and `quorate quorum`
+//! can change them too. So the state holds only wishes, and the leader carries them out.
+
+use crate::api::error::{Error, RESOURCE_EXHAUSTED, Result};
+use crate::api::messages::MemberInfo;
+use crate::api::schema::messages;
+
+const SEATS_MAX: usize = 128;
+
+/// The values of [`Seat::wish`]. With 0, nothing is left to do.
+pub mod wish {
+    /// Stay in the list without a vote.
+    pub const LEARN: i32 = 1;
+    pub const VOTE: i32 = 2;
+    pub const LEAVE: i32 = 3;
+}
+
+messages! {
+    /// A member that a call has named. Its URLs, if any, replace those that it has announced.
+    Seat { 1 id: uint64, 2 peer_urls: many(string), 3 wish: int32 }
+    /// `removed` are the ids that may never return.
+    Roster { 1 seats: many(Seat), 2 removed: many(uint64) }
+    /// One of the first five fields is set. `settle` ends a wish, unless it has changed meanwhile.
+    RosterChange {
+        1 add: one(Seat), 2 set_wish: one(Seat), 3 set_urls: one(Seat), 4 settle: one(Seat),
+        5 remove: uint64, 6 learners_max: uint32
+    }
+}
+
+impl RosterChange {
+    pub fn wish(id: u64, wish: i32) -> Self {
+        let seat = Seat {
+            id,
+            wish,
+            ..Seat::default()
+        };
+        Self {
+            set_wish: Some(seat),
+            ..Self::default()
+        }
+    }
+}
+
+impl Roster {
+    pub fn seat(&self, id: u64) -> Option<&Seat> {
+        self.seats.iter().find(|seat| seat.id == id)
+    }
+
+    pub fn wish_of(&self, id: u64) -> i32 {
+        self.seat(id).map_or(0, |seat| seat.wish)
+    }
+
+    /// All members by their ids. One that has never run has no name.
+    pub fn list(&self, announced: &[MemberInfo], voters: &[u64]) -> Vec<MemberInfo> {
+        let ids = self.seats.iter().map(|seat| &seat.id).chain(voters);
+        let nameless = ids.map(|&id| MemberInfo {
+            id,
+            ..MemberInfo::default()
+        });
+        let mut all = Vec::from_iter(announced.iter().cloned().chain(nameless));
+        all.retain(|one| !self.removed.contains(&one.id));
+        all.sort_by_key(|one| one.id);
+        all.dedup_by_key(|one| one.id);
+        for one in &mut all {
+            one.is_learner = match self.wish_of(one.id) {
+                wish::LEARN => true,
+                wish::VOTE => false,
+                _ => one.is_learner || !voters.contains(&one.id),
+            };
+            if let Some(seat) = self.seat(one.id).filter(|seat| !seat.peer_urls.is_empty()) {
+                one.peer_urls.clone_from(&seat.peer_urls);
+            }
+        }
+        all
+    }
+
+    pub fn apply(&mut self, change: &RosterChange, announced: &mut Vec<MemberInfo>) -> Result<()> {
+        if let Some(new) = &change.add {
+            let listed = self.list(announced, &[]);
+            let is_used =
+                self.removed.contains(&new.id) || listed.iter().any(|one| one.id == new.id);
+            Error::MEMBER_EXISTS.unless(!is_used)?;
+            check_urls_are_free(new, &listed)?;
+            let learners = self.seats.iter().filter(|seat| seat.wish == wish::LEARN);
+            let has_room = learners.count() < change.learners_max as usize;
+            Error::TOO_MANY_LEARNERS.unless(new.wish != wish::LEARN || has_room)?;
+            self.seat_for(new.id)?.clone_from(new);
+        } else if let Some(new) = &change.set_wish {
+            Error::NO_MEMBER
+                .unless(self.wish_of(new.id) != wish::LEAVE || new.wish == wish::LEAVE)?;
+            self.seat_for(new.id)?.wish = new.wish;
+        } else if let Some(new) = &change.set_urls {
+            check_urls_are_free(new, &self.list(announced, &[]))?;
+            self.seat_for(new.id)?.peer_urls.clone_from(&new.peer_urls);
+        } else if let Some(done) = &change.settle {
+            let is_it = |seat: &&mut Seat| (seat.id, seat.wish) == (done.id, done.wish);
+            if let Some(seat) = self.seats.iter_mut().find(is_it) {
+                seat.wish = 0;
+            }
+        } else if !self.removed.contains(&change.remove) {
+            self.removed.push(change.remove);
+            self.seats.retain(|seat| seat.id != change.remove);
+            announced.retain(|one| one.id != change.remove);
+        }
+        Ok(())
+    }
+
+    /// A member tells its name and URLs. One that has moved is listed at its new peer URL.
+    pub fn announce(&mut self, new: &MemberInfo, announced: &mut Vec<MemberInfo>) {
+        if self.removed.contains(&new.id) {
+            return;
+        }
+        let has_moved = |old: &MemberInfo| old.id == new.id && old.peer_urls != new.peer_urls;
+        let seat = self.seats.iter_mut().find(|seat| seat.id == new.id);
+        if let Some(seat) = seat.filter(|_| announced.iter().any(has_moved))
+            && !new.peer_urls.iter().all(|url| seat.peer_urls.contains(url))
+        {
+            seat.peer_urls.clear();
+        }
+        announced.retain(|other| other.id != new.id);
+        announced.push(new.clone());
+    }
+
+    /// A member that is no voter has been silent. It stays if a call wants something of it.
+    pub fn forget(&mut self, id: u64, announced: &mut Vec<MemberInfo>) {
+        if self.wish_of(id) == 0 {
+            self.seats.retain(|seat| seat.id != id);
+            announced.retain(|member| member.id != id);
+        }
+    }
+
+    fn seat_for(&mut self, id: u64) -> Result<&mut Seat> {
+        Error::NO_MEMBER.unless(!self.removed.contains(&id))?;
+        if self.seat(id).is_none() {
+            let full = format!("a cluster has at most {SEATS_MAX} members. Remove some");
+            Error::new(RESOURCE_EXHAUSTED, full).unless(self.seats.len() < SEATS_MAX)?;
+            self.seats.push(Seat {
+                id,
+                ..Seat::default()
+            });
+        }
+        let seat = self.seats.iter_mut().find(|seat| seat.id == id);
+        Ok(seat.expect("it was just added"))
+    }
+}
+
+pub fn check_urls_are_free(new: &Seat, listed: &[MemberInfo]) -> Result<()> {
+    let others = listed.iter().filter(|one| one.id != new.id);
+    let mut used = others.flat_map(|one| &one.peer_urls);
+    Error::URL_EXISTS.unless(!used.any(|url| new.peer_urls.contains(url)))
+}

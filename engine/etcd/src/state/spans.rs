@@ -1,0 +1,53 @@
+//! A set of keys, as sorted intervals that do not overlap.
+
+use bytes::Bytes;
+
+/// The first key behind an interval.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum End {
+    Before(Bytes),
+    Never,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Spans(Vec<(Bytes, End)>);
+
+impl Spans {
+    /// The union of intervals, each given as `key` and `range_end`.
+    pub fn of<'a>(intervals: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Self {
+        let with_end = intervals.map(|(key, end)| {
+            let end = match end[..] {
+                [] => End::Before([key, &[0][..]].concat().into()),
+                [0] => End::Never,
+                _ => End::Before(end.clone()),
+            };
+            (key.clone(), end)
+        });
+        let mut all = Vec::from_iter(with_end);
+        all.sort();
+        all.dedup_by(|(key, end), (_, earlier_end)| {
+            let overlaps = earlier_end.is_after(key);
+            if overlaps && end > earlier_end {
+                std::mem::swap(end, earlier_end);
+            }
+            overlaps
+        });
+        Self(all)
+    }
+
+    /// The end of the interval that has `key`.
+    pub fn end_from(&self, key: &[u8]) -> Option<&End> {
+        let after = self.0.partition_point(|(first, _)| **first <= *key);
+        let (_, end) = self.0[..after].last()?;
+        end.is_after(key).then_some(end)
+    }
+}
+
+impl End {
+    fn is_after(&self, key: &[u8]) -> bool {
+        match self {
+            Self::Before(end) => *key < **end,
+            Self::Never => true,
+        }
+    }
+}

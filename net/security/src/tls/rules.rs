@@ -1,0 +1,106 @@
+//! Refuses certificates that their chain alone would admit: revoked ones, and those of other names.
+
+use rustls::client::verify_server_name;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, ServerName};
+use rustls::server::ParsedCertificate;
+use std::collections::BTreeSet;
+use x509_parser::{parse_x509_certificate, parse_x509_crl};
+
+/// The checks of `quorate.ssl.crl.location` and `quorate.ssl.allowed.*`, for a program's own
+/// listeners too. They come after the check of the chain, and do not replace it.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct CertificateRules {
+    revoked_serials: BTreeSet<Vec<u8>>,
+    common_names: Vec<String>,
+    host_names: Vec<ServerName<'static>>,
+}
+
+impl CertificateRules {
+    /// `crl` has revocation lists in PEM, or one in DER. A certificate needs one of `common_names`,
+    /// and must be valid for one of `host_names`. An empty list of names allows all.
+    ///
+    /// # Errors
+    /// If `crl` has no whole list, or a host name is none.
+    pub fn new(
+        crl: Option<&[u8]>,
+        common_names: &[String],
+        host_names: &[String],
+    ) -> Result<Self, String> {
+        let host = |name: &String| {
+            ServerName::try_from(name.clone()).map_err(|_| format!("{name:?} is no host name"))
+        };
+        Ok(Self {
+            revoked_serials: crl.map(revoked_serials).transpose()?.unwrap_or_default(),
+            common_names: common_names.to_vec(),
+            host_names: host_names.iter().map(host).collect::<Result<_, _>>()?,
+        })
+    }
+
+    /// Checks certificates in DER. The other side's own one comes first.
+    ///
+    /// # Errors
+    /// The reason for the refusal.
+    pub fn check(&self, chain: &[impl AsRef<[u8]>]) -> Result<(), String> {
+        self.check_revocation(chain)?;
+        if self.common_names.is_empty() && self.host_names.is_empty() {
+            return Ok(());
+        }
+        let der = chain.first().ok_or("it has no certificate")?.as_ref();
+        let (_, own) = parse_x509_certificate(der).map_err(unreadable)?;
+        let name = own.subject().iter_common_name().last();
+        let name = name.and_then(|name| name.as_str().ok()).unwrap_or_default();
+        if !self.common_names.is_empty() && !self.common_names.iter().any(|one| one == name) {
+            return Err(format!("its common name {name:?} is not allowed"));
+        }
+        let der = CertificateDer::from(der);
+        let parsed = ParsedCertificate::try_from(&der).map_err(unreadable)?;
+        let is_for = |host| verify_server_name(&parsed, host).is_ok();
+        match self.host_names.is_empty() || self.host_names.iter().any(is_for) {
+            true => Ok(()),
+            false => Err(format!("its certificate of {name:?} names no allowed host")),
+        }
+    }
+
+    /// A serial number counts whoever has signed its list, so no list is left out by mistake.
+    pub(crate) fn check_revocation(&self, chain: &[impl AsRef<[u8]>]) -> Result<(), String> {
+        for der in chain.iter().filter(|_| !self.revoked_serials.is_empty()) {
+            let (_, one) = parse_x509_certificate(der.as_ref()).map_err(unreadable)?;
+            if self.revoked_serials.contains(&one.serial.to_bytes_be()) {
+                let serial = one.raw_serial_as_string();
+                return Err(format!("its certificate {serial} is revoked"));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn has_any(&self) -> bool {
+        !(self.revoked_serials.is_empty()
+            && self.common_names.is_empty()
+            && self.host_names.is_empty())
+    }
+}
+
+fn unreadable(error: impl std::fmt::Display) -> String {
+    format!("its certificate cannot be read: {error}")
+}
+
+fn revoked_serials(file: &[u8]) -> Result<BTreeSet<Vec<u8>>, String> {
+    const DAMAGED: &str = "it has no whole revocation list in PEM or DER";
+    let text = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
+    let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(text).collect();
+    let mut lists = lists.map_err(|_| DAMAGED)?;
+    if lists.is_empty() {
+        lists.push(file.into());
+    }
+    let mut serials = BTreeSet::new();
+    for der in &lists {
+        let Ok(([], list)) = parse_x509_crl(der) else {
+            return Err(DAMAGED.to_owned());
+        };
+        let revoked = list.iter_revoked_certificates();
+        serials.extend(revoked.map(|one| one.serial().to_bytes_be()));
+    }
+    Ok(serials)
+}
