@@ -120,7 +120,7 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
         founders: cluster.founders(),
         is_forced,
     };
-    let machine = Machine::default();
+    let (machine, config) = (Machine::default(), setup.config.clone());
     let node = node::start(flags, dir, &cluster, setup, machine.clone())?;
     let member = Arc::new(Member::new(
         node.clone(),
@@ -136,7 +136,15 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
         .map(|port| Arc::clone(&server).listen(port))
         .collect();
     let serving = async {
-        member.cluster.wait().await;
+        let (id, _) = tokio::select! {
+            ids = member.cluster.wait() => *ids,
+            () = joining::look_for_other_cluster(config, &cluster) => return,
+        };
+        if cluster.first.cluster_id != Some(id)
+            && let Err(error) = directory::update(dir, |first| first.cluster_id = Some(id))
+        {
+            tracing::warn!("{error}. The next start tries again");
+        }
         news::tell_of_readiness(&member);
         news::follow_updates(&member, dir, &cluster.flagged).await;
     };

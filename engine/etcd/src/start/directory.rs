@@ -24,6 +24,9 @@ pub struct FirstFlags {
     pub moved: Option<[String; 2]>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,
+    /// That of its responses, once it has served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<u64>,
 }
 
 /// `None` before the first start.

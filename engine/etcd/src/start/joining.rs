@@ -1,4 +1,4 @@
-//! A member that joins asks the cluster for its id, before its node starts.
+//! Asks the other members about their cluster, without being a part of it.
 
 use super::cluster::Cluster;
 use crate::api::messages::MemberInfo;
@@ -17,6 +17,7 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<Option<i32>, 
     let Listing {
         members,
         is_removed,
+        ..
     } = ask(config, cluster.id).await?;
     let is_seat = |one: &&MemberInfo| {
         let mut urls = one.peer_urls.iter().filter_map(|url| url.parse().ok());
@@ -39,14 +40,39 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<Option<i32>, 
     }
 }
 
-async fn ask(config: &Config, id: i32) -> Result<Listing, String> {
+/// Tells when the other members have formed a cluster that this directory is not from. It never ends.
+pub async fn look_for_other_cluster(config: Config, cluster: &Cluster) {
+    let addresses = Vec::from_iter(cluster.others.values().map(Url::address));
+    let config = config.set("controller.quorum.bootstrap.servers", addresses.join(","));
+    let own = cluster.first.cluster_id.filter(|_| !addresses.is_empty());
+    loop {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let Some(own) = own else { continue };
+        let response = config.ask_leader(question(cluster.id)).await;
+        let listing = Listing::decode(&*response.unwrap_or_default()).unwrap_or_default();
+        if ![0, own].contains(&listing.cluster_id) {
+            // The scripts of installers look for the first words.
+            tracing::error!(
+                "\"error\":\"cluster ID mismatch\": this directory is of the cluster {own:x}, and its \
+                 peers are of {:x}. Correct their URLs, or empty the directory and add the member",
+                listing.cluster_id
+            );
+        }
+    }
+}
+
+fn question(id: i32) -> Vec<u8> {
     let question = Question {
         member: member_id(id),
         lists_members: true,
         ..Question::default()
     };
+    question.encode_to_vec()
+}
+
+async fn ask(config: &Config, id: i32) -> Result<Listing, String> {
     loop {
-        match config.ask_leader(question.encode_to_vec()).await {
+        match config.ask_leader(question(id)).await {
             Ok(response) => return Listing::decode(&*response).map_err(|error| error.to_string()),
             // A cluster whose leader runs release 0.3 has no MemberAdd.
             Err(Error::Invalid(_)) => return Ok(Listing::default()),

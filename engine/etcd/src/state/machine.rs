@@ -29,7 +29,7 @@ messages! {
         5 lists_members: bool
     }
     /// For a member that is about to join. `is_removed` says whether the asking one's id is banned.
-    Listing { 10 members: many(MemberInfo), 11 is_removed: bool }
+    Listing { 10 members: many(MemberInfo), 11 is_removed: bool, 12 cluster_id: uint64 }
     /// A leader of release 0.3.0 does not know `renewals`, and its response lacks this tag.
     Renewed { 9 ttls: many(int64) }
 }
@@ -197,6 +197,7 @@ impl StateMachine for Machine {
             let listing = Listing {
                 members: roster.list(&cluster.members, &[]),
                 is_removed: roster.removed.contains(&question.member),
+                cluster_id: cluster.id,
             };
             return listing.encode_to_vec();
         }

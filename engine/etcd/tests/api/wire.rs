@@ -38,17 +38,6 @@ fn r62_a_login_fails_and_a_token_does_no_harm() {
 }
 
 #[test]
-fn calls_for_users_and_members_name_the_way() {
-    let members = Members::new(1, "").started();
-    for (call, way) in [
-        ("Auth/AuthEnable {}", "--trusted-ca-file"),
-        ("Cluster/MemberAdd {}", "quorate quorum"),
-    ] {
-        assert_has(&members.session(0).call(call).unwrap_err().text, way);
-    }
-}
-
-#[test]
 fn r65_r66_the_same_port_serves_pages_and_json() {
     let members = Members::new(1, "").started();
     for (path, body, part) in [

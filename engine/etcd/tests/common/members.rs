@@ -3,6 +3,7 @@
 use super::script::Session;
 use super::{MEMBERS, PROGRAM, block_on, output, until};
 use quorate_client::ListenerKind;
+use quorate_etcd::api::error::Error;
 use quorate_etcd::start::cluster::node_id;
 use quorate_etcd::tls::Files;
 use quorate_etcd::transfer::client::Client;
@@ -223,17 +224,35 @@ impl Members {
         until("a member", || {
             let session =
                 Session::new(block_on(Client::connect(&self.url(member), &self.tls)).ok()?);
-            session
-                .call("get {key: a, serializable: true}")
-                .ok()
-                .map(|_| session)
+            match session.call("get {key: a, serializable: true}") {
+                Err(error) if error != Error::NO_LOGIN && error != Error::DENIED => None,
+                _ => Some(session),
+            }
         })
+    }
+
+    /// `user` is `NAME:PASSWORD`.
+    pub fn session_of(&self, member: u16, user: &str) -> Session {
+        let mut session = self.session(member);
+        block_on(session.client.log_in(user)).unwrap();
+        session
+    }
+
+    /// Waits until the member ends by itself, and returns whether its exit code is 0.
+    pub fn end_of(&mut self, member: u16) -> bool {
+        let mut process = self.running.remove(&member).unwrap();
+        MEMBERS.with_borrow_mut(|all| all.retain(|pid| *pid != Pid::from_child(&process.0)));
+        until("the member's end", || process.0.try_wait().unwrap()).success()
     }
 
     /// The leader, and the two members after it.
     pub fn roles(&self) -> [u16; 3] {
+        self.roles_as(|member| self.session(member))
+    }
+
+    pub fn roles_as(&self, session: impl Fn(u16) -> Session) -> [u16; 3] {
         let leads = |member: &u16| {
-            self.session(*member)
+            session(*member)
                 .call("status {}")
                 .is_ok_and(|status| status["leader"] == status["header"]["member_id"])
         };

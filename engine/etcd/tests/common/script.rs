@@ -3,6 +3,7 @@
 //! A line is `CALL REQUEST => PATTERN`, both in YAML, with texts for bytes. A pattern names only
 //! some fields: `~` is an absent one, `rev` is the header's revision, and a text stands for an item
 //! with that key. An error is `CODE TEXT`. `watch` sends on the one stream, and `next` reads it.
+//! The name of a user or a role is text and no bytes, so it is written `Name`.
 
 use super::{block_on, pause};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -134,6 +135,7 @@ impl Session {
     pub fn call(&self, line: &str) -> Result<Value> {
         let (name, text) = line.split_once(' ').unwrap();
         let election = format!("v3electionpb.Election/{name}");
+        let [cluster, auth] = ["Cluster", "Auth"].map(|service| format!("{service}/{name}"));
         match name {
             "put" => self.typed::<PutRequest, PutResponse>("KV/Put", text),
             "get" => self.typed::<RangeRequest, RangeResponse>("KV/Range", text),
@@ -152,6 +154,23 @@ impl Session {
             "members" => {
                 self.typed::<MemberListRequest, MemberListResponse>("Cluster/MemberList", text)
             }
+            "MemberAdd" => self.typed::<MemberAddRequest, MemberAddResponse>(&cluster, text),
+            "MemberPromote" | "MemberRemove" | "MemberUpdate" => {
+                self.typed::<MemberRequest, MemberListResponse>(&cluster, text)
+            }
+            "AuthStatus" => self.typed::<Empty, AuthStatusResponse>(&auth, text),
+            "AuthEnable" | "AuthDisable" => self.typed::<Empty, Done>(&auth, text),
+            "Authenticate" => self.typed::<LoginRequest, LoginResponse>(&auth, text),
+            "UserAdd" => self.typed::<UserAddRequest, Done>(&auth, text),
+            "UserChangePassword" => self.typed::<PasswordRequest, Done>(&auth, text),
+            "UserGet" | "RoleList" => self.typed::<Name, RolesResponse>(&auth, text),
+            "UserList" => self.typed::<Empty, UsersResponse>(&auth, text),
+            "UserDelete" | "RoleAdd" => self.typed::<Name, Done>(&auth, text),
+            "UserGrantRole" => self.typed::<RoleGrant, Done>(&auth, text),
+            "UserRevokeRole" => self.typed::<RoleRevoke, Done>(&auth, text),
+            "RoleGet" | "RoleDelete" => self.typed::<RoleName, RoleResponse>(&auth, text),
+            "RoleGrantPermission" => self.typed::<PermissionGrant, Done>(&auth, text),
+            "RoleRevokePermission" => self.typed::<PermissionRevoke, Done>(&auth, text),
             "lock" => self.typed::<Claim, LockResponse>("v3lockpb.Lock/Lock", text),
             "unlock" => self.typed::<UnlockRequest, Done>("v3lockpb.Lock/Unlock", text),
             "Campaign" => self.typed::<Claim, CampaignResponse>(&election, text),

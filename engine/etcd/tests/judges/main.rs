@@ -8,6 +8,7 @@ mod applications;
 mod clients;
 mod robustness;
 mod same_responses;
+mod same_rights;
 
 use common::members::Members;
 use std::process::Command;

@@ -1,9 +1,9 @@
 //! This release beside 0.3.0, which `build-releases` builds from the repository.
 
-use crate::common::members::Members;
+use crate::common::members::{Members, id};
 use crate::common::random::Random;
 use crate::common::script::Session;
-use crate::common::{PROGRAM, output, until};
+use crate::common::{PROGRAM, assert_has, output, until};
 use quorate_etcd::api::messages::{Done, Empty, HashResponse, SnapshotResponse};
 use quorate_etcd::state::store::Command as Change;
 use std::fs;
@@ -20,6 +20,19 @@ fn older_release() -> String {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("releases");
     output(Command::new(script).arg(&dir)).unwrap();
     dir.join("a60afe8-etcd").display().to_string()
+}
+
+/// A cluster of the older release, in which only the first member still runs it.
+fn mixed(flags: &str) -> Members {
+    let mut members = Members::new(3, flags);
+    members.program = older_release();
+    let mut members = members.started();
+    PROGRAM.clone_into(&mut members.program);
+    for member in 1..3 {
+        members.start(member);
+        members.session(member);
+    }
+    members
 }
 
 /// Restarts a member with `program` while another one takes puts. Returns their keys.
@@ -78,11 +91,7 @@ fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
 /// Members compare hashes of these bytes, and each decides alone whether a write fits the quota.
 #[test]
 fn both_releases_save_the_same_bytes_and_count_the_same_quota() {
-    let mut members = Members::new(3, "--quota-backend-bytes=40000");
-    for (member, program) in (0..).zip([&older_release(), PROGRAM, PROGRAM]) {
-        program.clone_into(&mut members.program);
-        members.start(member);
-    }
+    let members = mixed("--quota-backend-bytes=40000");
     let sessions = [0, 1].map(|member| members.session(member));
     let mut random = Random {
         seed: 5,
@@ -139,11 +148,7 @@ fn both_releases_save_the_same_bytes_and_count_the_same_quota() {
 
 #[test]
 fn leases_are_renewed_through_a_leader_of_the_older_release() {
-    let mut members = Members::new(3, "");
-    for (member, program) in (0..).zip([&older_release(), PROGRAM, PROGRAM]) {
-        program.clone_into(&mut members.program);
-        members.start(member);
-    }
+    let members = mixed("");
     let id = &members.session(0).call("status {}").unwrap()["header"]["member_id"];
     until("the older leader", || {
         let leader = members.roles()[0];
@@ -156,14 +161,70 @@ fn leases_are_renewed_through_a_leader_of_the_older_release() {
 }
 
 #[test]
+fn new_calls_wait_for_the_upgrade_which_stops_an_older_observer() {
+    let mut members = mixed("--bcrypt-cost=4");
+    let upgrade = format!("upgrade --endpoint {}", members.url(1));
+    let session = members.session(1);
+    let add = format!(
+        "MemberAdd {{peerURLs: ['{}'], isLearner: true}}",
+        members.url(104)
+    );
+    for call in [
+        "UserAdd {Name: root}",
+        "AuthEnable {}",
+        &add,
+        "alarm {action: ACTIVATE, alarm: CORRUPT}",
+    ] {
+        assert_has(
+            &session.call(call).unwrap_err().text,
+            "`quorate-etcd upgrade --endpoint URL`",
+        );
+    }
+    assert_has(&members.run(&upgrade).unwrap_err(), &id(0).to_string());
+    assert!(!Path::new(&members.path("m1.etcd/member")).exists());
+    members.start(0);
+    members.session(0).run("puts a");
+    (members.count, members.program) = (4, older_release());
+    members.flags += " --initial-cluster-state=existing";
+    members.start(3);
+    members.session(3).run("get {key: a} => {kvs: [a]}");
+    until("the upgrade", || members.run(&upgrade).ok());
+    assert!(!members.end_of(3));
+    members.session(1).run(&format!(
+        "{add}
+         UserAdd {{Name: root, password: p}}
+         UserGrantRole {{user: root, role: root}}
+         AuthEnable {{}}"
+    ));
+    members.start(3);
+    assert!(!members.end_of(3));
+    until("the sign for installers", || {
+        fs::metadata(members.path("m1.etcd/member/wal")).ok()
+    });
+}
+
+#[test]
+fn a_new_member_joins_a_leader_of_the_older_release() {
+    let mut members = Members::new(1, "");
+    members.program = older_release();
+    let mut members = members.started();
+    members.session(0).run("puts a");
+    (members.count, members.program) = (2, PROGRAM.to_owned());
+    members.flags += " --initial-cluster-state=existing";
+    members.start(1);
+    members.session(1).run("get {key: a} => {kvs: [a]}");
+}
+
+#[test]
 fn a_restored_member_goes_back_with_its_revision() {
-    let (old, mut new) = (Members::new(1, "").started(), Members::new(1, ""));
+    let (old, mut new) = (mixed(""), Members::new(1, ""));
     old.session(0).run("put {key: a, value: b}");
     let parts = old
-        .session(0)
+        .session(1)
         .download::<SnapshotResponse>("Maintenance/Snapshot", &Empty {});
     let bytes = Vec::from_iter(parts.unwrap().into_iter().flat_map(|part| part.blob));
     fs::write(new.path("backup"), bytes).unwrap();
+    output(&mut new.command(&older_release(), "restore backup --data-dir other")).unwrap();
     new.run("restore backup --data-dir m0.etcd").unwrap();
     new.start(0);
     let written = new.session(0).call("put {key: c, value: d}").unwrap();

@@ -1,0 +1,272 @@
+//! The member calls, `--force-new-cluster`, and members that change their name or URL.
+
+use crate::common::members::{Members, id};
+use crate::common::script::Session;
+use crate::common::{assert_has, until};
+use serde_json::Value;
+use std::fs;
+
+const JOINS: &str = "--initial-cluster-state=existing";
+const TOO_FEW: &str = "2 re-configuration failed due to not enough started members";
+
+/// Returns the new id.
+fn add(members: &Members, session: &Session, member: u16, is_learner: bool) -> String {
+    let url = members.url(100 + member);
+    let call = format!("MemberAdd {{peerURLs: ['{url}'], isLearner: {is_learner}}}");
+    text(&session.call(&call).unwrap()["member"]["ID"])
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap().to_owned()
+}
+
+fn own_id(members: &Members, member: u16) -> String {
+    text(&members.session(member).call("status {}").unwrap()["header"]["member_id"])
+}
+
+fn join(members: &mut Members, member: u16) {
+    members.count = members.count.max(member + 1);
+    JOINS.clone_into(&mut members.flags);
+    members.start(member);
+}
+
+fn wipe(members: &Members, member: u16) {
+    fs::remove_dir_all(members.path(&format!("m{member}.etcd"))).unwrap();
+}
+
+#[test]
+fn a_cluster_grows_to_three_and_shrinks_to_its_last_member() {
+    let mut members = Members::new(1, "--quorate quorum.fetch.timeout.ms=2000").started();
+    let mut first = members.session(0);
+    let (first_id, second) = (own_id(&members, 0), add(&members, &first, 1, false));
+    // An added voter counts only once it runs.
+    first.run(&format!(
+        "puts a
+         MemberRemove {{ID: {first_id}}} => {TOO_FEW}
+         MemberPromote {{ID: {second}}} => 9 can only promote a learner member
+         MemberAdd {{peerURLs: ['{}']}} => {TOO_FEW}",
+        members.url(102)
+    ));
+    join(&mut members, 1);
+    assert_eq!(own_id(&members, 1), second);
+    members.session(1).run("until status {} => {isLearner: ~}");
+    let third = add(&members, &first, 2, true);
+    let promote = format!("MemberPromote {{ID: {third}}}");
+    first.run(&format!(
+        "{promote} => 9 can only promote a learner member which is in sync with leader
+         MemberAdd {{peerURLs: ['{}'], isLearner: true}} => 9 too many learner members in cluster",
+        members.url(103)
+    ));
+    join(&mut members, 2);
+    members.session(2).run("status {} => {isLearner: true}");
+    first.run(&format!(
+        "{promote} => {{members: [{{isLearner: ~}}, {{isLearner: ~}}, {{isLearner: ~}}]}}"
+    ));
+    // The leader removes itself, and still responds.
+    let leader = members.roles()[0];
+    let (removal, next) = (
+        format!("MemberRemove {{ID: {}}}", own_id(&members, leader)),
+        (leader + 1) % 3,
+    );
+    (members.session(leader)).run(&format!("{removal} => {{members: [{{}}, {{}}]}}"));
+    assert!(members.end_of(leader));
+    members.start(leader);
+    assert!(members.end_of(leader));
+    let log = members.log(&format!("m{leader}"));
+    assert_eq!(
+        log.matches("has been permanently removed from the cluster")
+            .count(),
+        2
+    );
+    let (last, next_id) = ((leader + 2) % 3, own_id(&members, next));
+    members.session(last).run(&format!(
+        "{removal} => 5 member not found \n MemberRemove {{ID: {next_id}}} => {{members: [{{}}]}}"
+    ));
+    assert!(members.end_of(next));
+    members.start(last);
+    members
+        .session(last)
+        .run("puts b \n get {key: a} => {kvs: [a]}");
+}
+
+#[test]
+fn a_member_that_has_lost_its_disk_is_removed_and_added_with_a_new_id() {
+    let mut members = Members::new(3, "").started();
+    let ([old, other], mut session) = ([2, 1].map(|one| own_id(&members, one)), members.session(0));
+    members.kill(2);
+    wipe(&members, 2);
+    session.run(&format!(
+        "until puts a
+         pause 3000
+         MemberRemove {{ID: {other}}} => 14 unhealthy cluster
+         MemberRemove {{ID: {old}}} => {{members: [{{}}, {{}}]}}"
+    ));
+    join(&mut members, 2);
+    assert!(!members.end_of(2));
+    assert_has(&members.log("m2"), "Run `etcdctl member add m2");
+    let new = add(&members, &session, 2, false);
+    join(&mut members, 2);
+    assert!(own_id(&members, 2) == new && new != old);
+    members.session(2).run("until status {} => {isLearner: ~}");
+    assert_has(
+        &members.log("m2"),
+        "established TCP streaming connection with remote peer",
+    );
+    // It loses its disk again, and a promotion is enough.
+    members.kill(2);
+    wipe(&members, 2);
+    join(&mut members, 2);
+    assert_eq!(own_id(&members, 2), new);
+    session.run(&format!("until MemberPromote {{ID: {new}}}"));
+    members.kill(0);
+    members.session(2).run("until puts b");
+}
+
+#[test]
+fn a_member_that_was_removed_while_it_was_down_ends_and_serves_nothing() {
+    let mut members = Members::new(3, "").started();
+    let id = own_id(&members, 2);
+    members.kill(2);
+    fs::remove_file(members.path("m2.log")).unwrap();
+    (members.session(0)).run(&format!("until MemberRemove {{ID: {id}}}"));
+    members.start(2);
+    assert!(members.end_of(2));
+    let log = members.log("m2");
+    assert!(log.contains("permanently removed") && !log.contains("ready to serve"));
+}
+
+#[test]
+fn a_first_member_that_never_ran_is_listed_and_can_be_removed() {
+    let mut members = Members::new(3, "");
+    (0..2).for_each(|member| members.start(member));
+    let mut session = members.session(0);
+    let absent = i64::from_str_radix(&id(2).to_string(), 16).unwrap();
+    assert_has(
+        &session.call("members {}").unwrap().to_string(),
+        &members.url(102),
+    );
+    session.run(&format!(
+        "MemberAdd {{peerURLs: ['{}']}} => 9 Peer URLs already exists
+         MemberAdd {{peerURLs: [nowhere]}} => 3 given member URLs are invalid
+         MemberAdd {{}} => 3 given member URLs are invalid
+         MemberUpdate {{ID: 5, peerURLs: ['http://127.0.0.1:1']}} => 5 member not found
+         until MemberRemove {{ID: {absent}}} => {{members: [{{}}, {{}}]}}",
+        members.url(102)
+    ));
+}
+
+#[test]
+fn an_added_learner_stays_listed_while_it_is_down() {
+    let mut members = Members::new(1, "").started();
+    let mut session = members.session(0);
+    let learner = add(&members, &session, 1, true);
+    join(&mut members, 1);
+    members.session(1);
+    members.kill(1);
+    session.run(&format!(
+        "pause 11500
+         members {{}} => {{members: [{{}}, {{}}]}}
+         MemberRemove {{ID: {learner}}} => {{members: [{{name: m0}}]}}"
+    ));
+}
+
+#[test]
+fn a_member_keeps_its_id_under_a_new_name_and_takes_an_updated_url() {
+    let mut members = Members::new(3, "").started();
+    let (id, moved) = (own_id(&members, 2), members.url(110));
+    (members.session(0)).run(&format!("MemberUpdate {{ID: {id}, peerURLs: ['{moved}']}}"));
+    until("the note", || members.log("m2").find("from its next start"));
+    members.stop(2);
+    let swapped = format!(
+        "{} --data-dir=m2.etcd",
+        members.words(1).replace(&members.url(1), &members.url(2))
+    );
+    assert_has(
+        &members.run(&swapped).unwrap_err(),
+        "belongs to the member m2",
+    );
+    members.flags = format!("--name=other --data-dir=m2.etcd --listen-peer-urls={moved}");
+    members.flags += " --initial-cluster=";
+    members.start(2);
+    assert_eq!(own_id(&members, 2), id);
+    let list = members
+        .session(0)
+        .call("members {linearizable: true}")
+        .unwrap();
+    let own = list["members"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|one| one["ID"] == id);
+    assert!(own.is_some_and(|own| own["name"] == "other" && own["peerURLs"][0] == moved));
+    // The others must reach it there.
+    until("its lead", || {
+        let _ = (members.session(members.roles()[0])).call(&format!("move {{targetID: {id}}}"));
+        (members.roles()[0] == 2).then_some(())
+    });
+    members.session(0).run("puts a");
+}
+
+#[test]
+fn a_survivor_forces_a_new_cluster_once_the_others_have_stopped() {
+    let mut members = Members::new(3, "").started();
+    let id = own_id(&members, 0);
+    members.session(0).run("puts a");
+    members.running.retain(|member, _| *member == 1);
+    "--force-new-cluster".clone_into(&mut members.flags);
+    let refusal = members.run(&members.words(0)).unwrap_err();
+    assert_has(&refusal, "so --force-new-cluster could split the quorum");
+    members.kill(1);
+    members.start(0);
+    let mut session = members.session(0);
+    session.run(&format!(
+        "get {{key: a}} => {{kvs: [a]}} \n members {{}} => {{members: [{{ID: {id}}}]}}"
+    ));
+    let revision = text(&session.call("put {key: b}").unwrap()["header"]["revision"]);
+    add(&members, &session, 1, true);
+    // The flag may stay. It then drops only the learners.
+    members.start(0);
+    let mut session = members.session(0);
+    session.run(&format!(
+        "get {{key: b}} => {{rev: {revision}}} \n members {{}} => {{members: [{{}}]}}"
+    ));
+    wipe(&members, 1);
+    add(&members, &session, 1, false);
+    join(&mut members, 1);
+    (members.session(1))
+        .run("until status {} => {isLearner: ~} \n get {key: a, end: z} => {count: 2}");
+}
+
+#[test]
+fn a_member_says_so_if_its_peers_have_become_another_cluster() {
+    let mut members = Members::new(3, "").started();
+    members.running.clear();
+    for member in 0..2 {
+        wipe(&members, member);
+        members.start(member);
+    }
+    members.session(0);
+    members.start(2);
+    until("the line", || {
+        members.log("m2").find(r#""error":"cluster ID mismatch""#)
+    });
+}
+
+#[test]
+fn the_alarm_corrupt_stops_all_changes_until_it_is_disarmed() {
+    let frozen = "15 corrupt cluster";
+    Members::new(1, "").started().session(0).run(&format!(
+        "grant {{ID: 1, TTL: 2}}
+         txn {{success: [{{put: {{key: a, lease: 1}}}}, {{put: {{key: b}}}}]}}
+         alarm {{action: ACTIVATE, alarm: CORRUPT, memberID: 7}}
+         put {{key: c}} => {frozen}
+         del {{key: b}} => {frozen}
+         grant {{TTL: 9}} => {frozen}
+         revoke {{ID: 1}} => {frozen}
+         compact {{revision: 2}} => {frozen}
+         pause 2600
+         get {{key: a, end: z}} => {{kvs: [a, b]}}
+         alarm {{action: DEACTIVATE, alarm: CORRUPT, memberID: 7}}
+         until get {{key: a, end: z}} => {{kvs: [b]}}"
+    ));
+}

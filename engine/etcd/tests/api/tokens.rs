@@ -1,0 +1,133 @@
+//! Simple tokens and JWT.
+
+use crate::common::members::Members;
+use crate::common::{assert_has, output};
+use crate::users::{ann, guarded, root};
+
+const INVALID: &str = "16 invalid auth token";
+
+#[test]
+fn a_simple_token_counts_on_each_member_until_its_password_or_user_is_gone() {
+    let mut members = guarded(3, "");
+    let (mut root, first) = (root(&members, 0), ann(&members, 0));
+    let with_token = |members: &Members, member| {
+        let mut session = members.session(member);
+        session.client.metadata = first.client.metadata.clone();
+        session
+    };
+    with_token(&members, 1).run("puts a");
+    root.run("UserAdd {Name: bob, password: b} \n UserDelete {Name: bob}");
+    with_token(&members, 2).run("puts a");
+    members.start(2);
+    with_token(&members, 2).run(&format!("put {{key: a}} => {INVALID}"));
+    root.run(
+        "until UserDelete {Name: ann}
+         UserAdd {Name: ann, password: ann-secret}
+         UserGrantRole {user: ann, role: own}",
+    );
+    for member in 0..2 {
+        with_token(&members, member).run(&format!(
+            "put {{key: a}} => {INVALID} \n get {{key: a}} => {INVALID}"
+        ));
+    }
+}
+
+#[test]
+fn a_simple_token_ends_when_it_is_not_used() {
+    let members = guarded(1, "--auth-token-ttl=3");
+    ann(&members, 0).run(&format!("pause 3100 \n get {{key: a}} => {INVALID}"));
+}
+
+#[test]
+fn json_takes_a_token_with_or_without_bearer() {
+    let members = guarded(1, "");
+    let session = ann(&members, 0);
+    let token = session.client.metadata["token"].to_str().unwrap();
+    for (header, status) in [
+        (token, "200"),
+        (&format!("Bearer {token}"), "200"),
+        ("x.1", "401"),
+    ] {
+        let words = format!(
+            r#"-s --noproxy * -w %{{http_code}} -d{{"key":"YQ=="}} {}/v3/kv/put -H"#,
+            members.url(0)
+        );
+        let mut curl = members.command("curl", &words);
+        let response = output(curl.arg(format!("Authorization: {header}"))).unwrap();
+        assert!(response.ends_with(status), "{response}");
+    }
+}
+
+/// The keys are as openssl writes them.
+fn write_keys(members: &Members) {
+    for words in [
+        "genrsa -traditional -out rsa1.pem 2048",
+        "genrsa -out rsa8.pem 2048",
+        "ecparam -name prime256v1 -genkey -out ec.pem",
+        "genpkey -algorithm ed25519 -out ed.pem",
+        "pkey -in rsa8.pem -pubout -out rsa8.pub",
+    ] {
+        output(&mut members.command("openssl", words)).unwrap();
+    }
+}
+
+#[test]
+fn a_signed_token_outlasts_a_restart_but_no_change_of_users_and_no_other_key() {
+    let mut members = guarded(1, "");
+    write_keys(&members);
+    let mut older = None;
+    for keys in [
+        "priv-key=rsa1.pem,sign-method=RS256,ttl=10m",
+        "priv-key=rsa8.pem,pub-key=rsa8.pub,sign-method=PS512",
+        "priv-key=ec.pem,sign-method=ES256",
+        "priv-key=ed.pem,sign-method=EdDSA",
+        "priv-key=ed.pem,sign-method=HS256",
+    ] {
+        members.flags = format!("--auth-token=jwt,{keys}");
+        members.start(0);
+        let mut session = ann(&members, 0);
+        session.run("puts a");
+        if let Some(metadata) = older.replace(session.client.metadata.clone()) {
+            session.client.metadata = metadata;
+            session.run(&format!("get {{key: a}} => {INVALID}"));
+        }
+    }
+    members.start(0);
+    let mut session = members.session(0);
+    session.client.metadata = older.unwrap();
+    session.run("puts a \n watch {key: a}");
+    let old = "3 revision of auth store is old";
+    root(&members, 0).run("RoleAdd {Name: one} \n RoleAdd {Name: two}");
+    ann(&members, 0).run("puts a");
+    session.run(&format!(
+        "put {{key: a}} => {old} \n status {{}} \n next => {{events: [a]}}"
+    ));
+    root(&members, 0).run("UserChangePassword {Name: ann, password: new}");
+    session.run(&format!(
+        "status {{}} => {old} \n next => {{canceled: true}}"
+    ));
+}
+
+#[test]
+fn wrong_options_of_jwt_stop_the_start() {
+    let members = Members::new(1, "");
+    write_keys(&members);
+    for (options, cause) in [
+        ("jwt,priv-key=rsa1.pem", "set sign-method"),
+        ("jwt,sign-method=RS256", "needs priv-key or pub-key"),
+        ("jwt,priv-key=ec.pem,sign-method=RS256", "does not fit"),
+        ("jwt,priv-key=ec.pem,sign-method=ES384", "does not fit"),
+        (
+            "jwt,priv-key=rsa1.pem,pub-key=rsa8.pub,sign-method=RS256",
+            "does not belong",
+        ),
+        (
+            "jwt,priv-key=none.pem,sign-method=HS256",
+            "cannot read none.pem",
+        ),
+        ("signed", "use simple"),
+    ] {
+        let words = format!("{} --auth-token={options}", members.words(0));
+        assert_has(&members.run(&words).unwrap_err(), cause);
+    }
+}

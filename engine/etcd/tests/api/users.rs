@@ -1,0 +1,301 @@
+//! Users, roles and rights. Each fault of etcd's advisories has a test here or in `tls`.
+
+use crate::common::members::Members;
+use crate::common::script::Session;
+use crate::common::{assert_has, output, until};
+use quorate_etcd::api::messages::*;
+use std::fs;
+
+pub const DENIED: &str = "7 permission denied";
+/// Arguments of curl.
+const PUT: &str = r#"-s --noproxy * -w %{http_code} -d{"key":"YQ=="}"#;
+const WATCH_DENIED: &str =
+    "'rpc error: code = PermissionDenied desc = etcdserver: permission denied'";
+
+/// `ann` may read and write the keys from `a` to before `b`, write `w`, and read `r`.
+pub fn guarded(count: u16, flags: &str) -> Members {
+    let members = Members::new(count, &format!("--bcrypt-cost=4 {flags}")).started();
+    members.session(0).run(
+        "UserAdd {Name: root, password: root-secret}
+         UserGrantRole {user: root, role: root}
+         UserAdd {Name: ann, password: ann-secret}
+         RoleAdd {Name: own}
+         RoleGrantPermission {Name: own, perm: {permType: READWRITE, key: a, end: b}}
+         RoleGrantPermission {Name: own, perm: {permType: WRITE, key: w}}
+         RoleGrantPermission {Name: own, perm: {permType: READ, key: r}}
+         UserGrantRole {user: ann, role: own}
+         grant {ID: 1, TTL: 600}
+         put {key: a1, lease: 1}
+         put {key: hidden, value: secret, lease: 1}
+         AuthEnable {}",
+    );
+    members
+}
+
+pub fn root(members: &Members, member: u16) -> Session {
+    members.session_of(member, "root:root-secret")
+}
+
+pub fn ann(members: &Members, member: u16) -> Session {
+    members.session_of(member, "ann:ann-secret")
+}
+
+#[test]
+fn only_the_calls_for_anyone_work_without_a_login() {
+    let members = guarded(1, "");
+    let (nobody, ann) = (members.session(0), ann(&members, 0));
+    let for_root = "KV/Compact Cluster/MemberAdd Cluster/MemberPromote Cluster/MemberRemove \
+        Cluster/MemberUpdate Maintenance/Defragment Maintenance/Hash Maintenance/HashKV \
+        Maintenance/MoveLeader Maintenance/Snapshot quorate.Quorate/Upgrade Auth/AuthEnable \
+        Auth/AuthDisable Auth/UserAdd Auth/UserGet Auth/UserList Auth/UserDelete \
+        Auth/UserChangePassword Auth/UserGrantRole Auth/UserRevokeRole Auth/RoleAdd Auth/RoleGet \
+        Auth/RoleList Auth/RoleDelete Auth/RoleGrantPermission Auth/RoleRevokePermission";
+    let for_users = "KV/Range KV/Put KV/DeleteRange KV/RangeStream Lease/LeaseGrant \
+        Lease/LeaseRevoke Lease/LeaseKeepAlive Lease/LeaseTimeToLive Lease/LeaseLeases \
+        Cluster/MemberList Maintenance/Status Maintenance/Alarm v3lockpb.Lock/Lock \
+        v3lockpb.Lock/Unlock v3electionpb.Election/Campaign v3electionpb.Election/Proclaim \
+        v3electionpb.Election/Resign v3electionpb.Election/Leader v3electionpb.Election/Observe";
+    let refusal = |session: &Session, method| {
+        let error = session.download::<Done>(method, &Empty {}).unwrap_err();
+        error.text.into_owned()
+    };
+    for method in for_root.split(' ').chain(for_users.split(' ')) {
+        assert_has(&refusal(&nobody, method), "user name is empty");
+    }
+    for method in for_root.split(' ') {
+        assert_has(&refusal(&ann, method), "permission denied");
+    }
+    // So a new route must be added here. The seven others are Txn, Watch, two of Auth, and Health.
+    let routes = members.curl(0, "/metrics", "");
+    let named = for_root.split(' ').count() + for_users.split(' ').count();
+    assert_eq!(
+        routes.matches("\ngrpc_server_started_total").count(),
+        named + 7
+    );
+    members.session(0).run(
+        "AuthStatus {} => {enabled: true, authRevision: 9}
+         txn {} => {succeeded: true}
+         txn {compare: [{key: a}]} => 3 user name is empty
+         watch {key: a} => {canceled: true}",
+    );
+    assert_has(&members.curl(0, "/readyz", ""), "200");
+}
+
+#[test]
+fn locks_and_elections_need_the_right_to_their_keys() {
+    let members = guarded(1, "");
+    ann(&members, 0).run(&format!(
+        "lock {{name: x}} => {DENIED}
+         unlock {{key: hidden}} => {DENIED}
+         Campaign {{name: x}} => {DENIED}
+         Leader {{name: x}} => {DENIED}
+         Proclaim {{leader: {{key: hidden, rev: 3}}}} => {DENIED}
+         Resign {{leader: {{key: hidden, rev: 3}}}} => {DENIED}
+         alarm {{action: ACTIVATE, alarm: NOSPACE}} => {DENIED}
+         lock {{name: alock}}"
+    ));
+}
+
+#[test]
+fn a_txn_is_checked_in_both_branches_at_each_depth() {
+    let members = guarded(1, "");
+    let mut ann = ann(&members, 0);
+    for op in [
+        "{get: {key: hidden}}",
+        "{get: {key: a, end: c}}",
+        "{put: {key: r}}",
+        "{put: {key: w, prev_kv: true}}",
+        "{put: {key: a, lease: 1}}",
+        "{del: {key: w, prev_kv: true}}",
+        "{del: {key: a, end: \"\\0\"}}",
+        "{txn: {compare: [{key: hidden}]}}",
+    ] {
+        ann.run(&format!(
+            "txn {{success: [{op}]}} => {DENIED}
+             txn {{success: [{{put: {{key: a2}}}}], failure: [{op}]}} => {DENIED}
+             txn {{success: [{{txn: {{failure: [{{txn: {{success: [{op}]}}}}]}}}}]}} => {DENIED}"
+        ));
+    }
+    ann.run(
+        "txn {compare: [{key: r}], success: [{put: {key: w}}, {get: {key: a, end: b}}]}
+         => {rev: 4, responses: [{}, {response_range: {kvs: [a1]}}]}",
+    );
+}
+
+#[test]
+fn a_lease_shows_and_ends_no_forbidden_key() {
+    let members = guarded(1, "");
+    ann(&members, 0).run(&format!(
+        "ttl {{ID: 1}} => {{grantedTTL: 600}}
+         ttl {{ID: 1, keys: true}} => {DENIED}
+         leases {{}} => {DENIED}
+         renew {{ID: 1}} => {DENIED}
+         revoke {{ID: 1}} => {DENIED}
+         grant {{ID: 2, TTL: 60}}
+         put {{key: w, lease: 2}}
+         renew {{ID: 2}} => {{TTL: 60}}
+         ttl {{ID: 2, keys: true}} => {DENIED}
+         revoke {{ID: 2}}"
+    ));
+}
+
+#[test]
+fn roles_together_cover_an_interval_and_an_empty_permission_is_refused() {
+    let members = guarded(1, "");
+    let mut ann = ann(&members, 0);
+    ann.run(&format!(
+        "watch {{key: r, end: \"\\0\"}} => {{canceled: true, cancel_reason: {WATCH_DENIED}}}
+         watch {{key: r}} => {{canceled: ~}}
+         get {{key: a, end: c}} => {DENIED}"
+    ));
+    root(&members, 0).run(
+        "RoleAdd {Name: more}
+         RoleGrantPermission {Name: more} => 3 permission not given
+         RoleGrantPermission {Name: more, perm: {}} => 3 invalid auth management
+         RoleGrantPermission {Name: more, perm: {key: c, end: b}} => 3 invalid auth management
+         RoleGrantPermission {Name: more, perm: {key: b, end: c}}
+         UserGrantRole {user: ann, role: more}
+         UserDelete {Name: root} => 3 invalid auth management",
+    );
+    ann.run(&format!(
+        "get {{key: a, end: c}} => {{kvs: [a1]}}
+         stream {{key: a, end: d}} => {DENIED}
+         del {{key: a, end: c}} => {DENIED}
+         UserGet {{Name: ann}} => {{roles: [more, own]}}
+         RoleGet {{role: more}} => {{perm: [b]}}"
+    ));
+}
+
+#[test]
+fn a_watch_ends_when_its_right_does() {
+    let members = guarded(3, "");
+    let mut root = root(&members, 0);
+    let mut watcher = ann(&members, 1);
+    watcher.run("watch {key: r} \n watch {key: a}");
+    root.run("RoleRevokePermission {role: own, key: r} \n puts r a");
+    // The two responses may come in either order.
+    let [one, other] = [0; 2].map(|_| watcher.response().unwrap());
+    let (ended, event) = if one.canceled {
+        (one, other)
+    } else {
+        (other, one)
+    };
+    assert_has(&ended.cancel_reason, "permission denied");
+    assert!(
+        ended.watch_id == 0
+            && ended.events.is_empty()
+            && event.events[0].kv.as_ref().unwrap().key == "a"
+    );
+    root.run("UserChangePassword {Name: ann, password: new} \n puts a");
+    watcher.run("next => {watch_id: 1, canceled: true, events: ~} \n quiet");
+    root.run("AuthDisable {}");
+    let mut nobody = members.session(2);
+    nobody.run("get {key: a} \n watch {key: a} => {canceled: ~} \n AuthEnable {}");
+    self::root(&members, 0).run("puts a");
+    nobody.run("next => {canceled: true, events: ~}");
+}
+
+#[test]
+fn rights_are_the_same_after_a_restart_and_after_a_loaded_snapshot() {
+    let mut members = guarded(
+        3,
+        "--quorate metadata.log.max.record.bytes.between.snapshots=65536",
+    );
+    let [leader, away, _] = members.roles_as(|member| root(&members, member));
+    members.kill(away);
+    let mut writer = root(&members, leader);
+    writer.run("RoleRevokePermission {role: own, key: r}");
+    let first = members.path(&format!(
+        "m{leader}.etcd/__cluster_metadata-0/{:020}.log",
+        0
+    ));
+    until("a trimmed log", || {
+        writer.fill(10, 50_000);
+        fs::metadata(&first).err()
+    });
+    let check = |members: &Members, member| {
+        ann(members, member).run(&format!(
+            "get {{key: r}} => {DENIED} \n get {{key: a1}} => {{count: 1}}"
+        ));
+        (members.session(member)).run("get {key: a1, serializable: true} => 3 user name is empty");
+    };
+    members.start(away);
+    check(&members, away);
+    assert_has(&members.log(&format!("m{away}")), "loaded the snapshot");
+    members.running.clear();
+    check(&members.started(), leader);
+}
+
+#[test]
+fn no_password_or_token_reaches_a_record_or_the_log() {
+    let members = guarded(1, "--log-level=debug");
+    let mut root = root(&members, 0);
+    root.run(
+        "UserChangePassword {Name: ann, password: new-secret}
+         Authenticate {Name: ann, password: wrong-secret}
+         => 3 authentication failed, invalid user ID or password",
+    );
+    let token = root.client.metadata["token"].to_str().unwrap();
+    let find = |text: &str| output(members.command("grep", "-rlaF").args([text, "."]));
+    assert_has(&find("$2a$04$").unwrap(), "m0.etcd");
+    for secret in [
+        "root-secret",
+        "ann-secret",
+        "new-secret",
+        "wrong-secret",
+        &token[..20],
+    ] {
+        assert_eq!(find(secret), Err(String::new()));
+    }
+}
+
+#[test]
+fn a_web_page_cannot_write() {
+    let members = Members::new(1, "").started();
+    let words = format!(
+        "{PUT} -HOrigin:http://page.example {}/v3/kv/put",
+        members.url(0)
+    );
+    assert_has(
+        &output(&mut members.command("curl", &words)).unwrap(),
+        "}403",
+    );
+    members.session(0).run("get {key: a} => {kvs: ~}");
+}
+
+#[test]
+fn the_name_in_a_certificate_is_the_user_of_grpc_but_never_of_json() {
+    let members = Members::new(1, "--bcrypt-cost=4").secured().started();
+    // The name that rcgen gives each certificate.
+    let name = "'rcgen self signed cert'";
+    members.session(0).run(&format!(
+        "UserAdd {{Name: root, password: root-secret}}
+         UserGrantRole {{user: root, role: root}}
+         UserAdd {{Name: ann, password: ann-secret}}
+         AuthEnable {{}}
+         put {{key: a}} => {DENIED}"
+    ));
+    root(&members, 0).run(&format!(
+        "UserAdd {{Name: {name}, options: {{no_password: true}}}}
+         UserGrantRole {{user: {name}, role: root}}
+         Authenticate {{Name: {name}}} => 3 authentication failed, invalid user ID or password"
+    ));
+    members.session(0).run("put {key: a}");
+    ann(&members, 0).run(&format!("put {{key: a}} => {DENIED}"));
+    let words = format!(
+        "{PUT} --cacert ca.pem --cert cert.pem --key key.pem {}/v3/kv/put",
+        members.url(0)
+    );
+    assert_has(
+        &output(&mut members.command("curl", &words)).unwrap(),
+        "empty\"}400",
+    );
+    assert!(!members.log("m0").contains("anyone who reaches"));
+}
+
+#[test]
+fn an_open_peer_port_is_named_once_authentication_is_enabled() {
+    let members = guarded(1, "");
+    let warning = format!("anyone who reaches {} can read", members.url(100));
+    until("the warning", || members.log("m0").find(&warning));
+}
