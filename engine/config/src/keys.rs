@@ -203,8 +203,7 @@ keys! {
     SSL_CLIENT_KEYSTORE = "quorate.ssl.client.keystore.location",
         Kind::Text("the path of a PEM file"), Derived("that of the listener"),
         "The certificate chain and private key that this node shows when it connects to another.";
-    SSL_SERVER_VERIFIED = "quorate.ssl.server.verified", Kind::OneOf(&["true", "false"]),
-        Value("true"),
+    SSL_SERVER_VERIFIED = "quorate.ssl.server.verified", Kind::Bool, Value("true"),
         "With false, this node takes any certificate from the nodes that it connects to. The \
          traffic is then encrypted, but anyone can pose as a node.";
     SSL_PRINCIPAL_RULES = "ssl.principal.mapping.rules",

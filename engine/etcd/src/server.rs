@@ -19,6 +19,7 @@ mod locks;
 mod maintenance;
 pub mod member;
 pub mod members;
+mod memory;
 mod outlet;
 mod pages;
 pub mod passwords;

@@ -183,3 +183,53 @@ fn rules_count_for_both_names_of_a_subject() {
     let may = |operation| rules.rights_of(&user, HERE).has(Resource::Topic, operation);
     assert!(may(Operation::Read) && !may(Operation::Write));
 }
+
+#[test]
+fn rules_narrow_what_an_authority_admits() {
+    let (ours, now) = (Certificates::new("ours"), (2020, 2999));
+    let stores = |name, hosts| {
+        let (own, ca) = (ours.issue(name, hosts, now), ours.path("ca.pem"));
+        format!("ssl.keystore.location={own}\nssl.truststore.location={ca}\n")
+    };
+    let node = stores("node", &["localhost"]) + "ssl.client.auth=required\n";
+    let gate = |more| {
+        open_gate(settings(
+            ours.dir.path(),
+            Protocol::Ssl,
+            &format!("{node}{more}"),
+        ))
+    };
+    let [ann, bob] = [stores("ann", &["ann.example"]), stores("bob", &[])]
+        .map(|values| client(&format!("security.protocol=SSL\n{values}")).unwrap());
+    for (rule, refusal) in [
+        (
+            "quorate.ssl.allowed.common.names=node, ann",
+            "\"bob\" is not allowed",
+        ),
+        (
+            "quorate.ssl.allowed.host.names=localhost,ann.example",
+            "no allowed host",
+        ),
+    ] {
+        let gate = gate(rule).unwrap();
+        assert_eq!(meet(&gate, &ann, "localhost"), (Ok(()), Ok(())));
+        says(&meet(&gate, &bob, "localhost").0, refusal);
+    }
+    let no_list = format!("quorate.ssl.crl.location={}", ours.path("ca.pem"));
+    for (wrong, cause) in [
+        (&*no_list, "no whole revocation list"),
+        (
+            "quorate.ssl.cipher.suites=TLS_RSA_WITH_RC4_128_SHA",
+            "is not allowed",
+        ),
+        (
+            "quorate.ssl.allowed.common.names=ann\nssl.client.auth=requested",
+            "guard nothing",
+        ),
+    ] {
+        says(
+            &gate(wrong).map(drop).map_err(|error| error.to_string()),
+            cause,
+        );
+    }
+}

@@ -1,9 +1,8 @@
 //! The work that no client asks for. Each function runs as long as the member.
 
 use super::member::{Condition, Member, member_id};
-use super::{presence, renewals, voters};
+use super::{memory, presence, renewals, voters};
 use crate::api::messages::Revision;
-use crate::state::machine::Machine;
 use crate::state::store::Command;
 use quorate_engine::Fault;
 use std::collections::VecDeque;
@@ -35,7 +34,7 @@ pub fn start(member: &Arc<Member>, retention: Option<Retention>) {
     tokio::spawn(mind_users(Arc::clone(member)));
     tokio::spawn(follow_leader(Arc::clone(member)));
     tokio::spawn(expire(Arc::clone(member)));
-    tokio::spawn(sweep(Arc::clone(member)));
+    tokio::spawn(memory::keep_tidy(Arc::clone(member)));
     for member in std::iter::repeat_n(Arc::clone(member), renewals::ASKERS) {
         tokio::spawn(async move { renewals::keep_asking(&member).await });
     }
@@ -95,17 +94,6 @@ async fn follow_leader(member: Arc<Member>) {
             };
             std::mem::replace(known, now) != now
         });
-        sleep(TICK).await;
-    }
-}
-
-/// Frees what Compact has given up. Calls and commands run between the slices. These run on the
-/// state's thread: the allocator returns pages to the system only from the thread that took them.
-async fn sweep(member: Arc<Member>) {
-    loop {
-        if member.machine.lock().store.keys.unswept() > 0 {
-            while let Ok(true) = member.node.read_stale(Machine::sweep).await {}
-        }
         sleep(TICK).await;
     }
 }

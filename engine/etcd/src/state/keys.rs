@@ -439,6 +439,40 @@ impl Keys {
             }
         }
     }
+
+    /// The bytes of all versions that any Compact has given up.
+    pub fn given_up_bytes(&self) -> i64 {
+        self.waste.bytes
+    }
+
+    /// Copies keys from `from` on into new memory, until they have about `bytes`. So the few keys
+    /// that are left on a page of the allocator no longer hold it. Returns where to go on.
+    pub fn repack(&mut self, from: &[u8], mut bytes: i64) -> Option<Vec<u8>> {
+        let (mut old, mut next) = (Vec::new(), None);
+        self.latest.walk(Interval(from, &[0]), |met| match met {
+            Met::Group(_) => Then::Enter,
+            Met::Key(entry) if bytes <= 0 => {
+                next = Some(entry.key().to_vec());
+                Then::Stop
+            }
+            Met::Key(entry) => {
+                bytes -= entry.bytes();
+                // The history points to the others.
+                if entry.is_live() && entry.mod_revision() < self.history_from {
+                    old.push(entry.clone());
+                }
+                Then::Enter
+            }
+        });
+        for entry in old {
+            let copy = Entry::new(entry.fields(), entry.number());
+            let (_, copy) = self.latest.write(entry.key(), |_| copy);
+            if self.leased.remove(&Leased(entry)).is_some() {
+                self.leased.insert(Leased(copy));
+            }
+        }
+        next
+    }
 }
 
 /// Whether it is a tombstone that Compact has given up.

@@ -79,3 +79,34 @@ fn r39_a_watch_that_is_behind_gets_no_progress() {
         [-1]
     );
 }
+
+#[test]
+fn repacking_moves_each_compacted_key_and_changes_nothing_else() {
+    let (mut store, mut random) = (
+        filled(200),
+        Random {
+            seed: 3,
+            revision: 1,
+        },
+    );
+    store.keys.compact(150);
+    for _ in 0..30 {
+        for _ in 0..20 {
+            random.revision = store.keys.revision;
+            let command = Command {
+                quota: i64::MAX,
+                ..random.command()
+            };
+            let _ = store.apply(&command);
+        }
+        let (before, mut next) = (store.clone(), Some(Vec::new()));
+        while let Some(from) = next {
+            next = store.keys.repack(&from, 2000);
+        }
+        assert!(store == before && store.bytes() == before.bytes());
+        for (new, old) in store.keys.all().zip(before.keys.all()) {
+            assert_eq!(new.is(old), old.mod_revision() >= before.keys.history_from);
+            assert!(new.lease() == 0 || store.keys.of_lease(new.lease()).any(|one| one.is(new)));
+        }
+    }
+}
