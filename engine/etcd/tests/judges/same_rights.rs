@@ -114,7 +114,7 @@ impl Pair {
                 )
             }
             21..23 => format!("RoleRevokePermission {{role: {role}, {keys}}}"),
-            23..25 => format!("UserGet {{Name: {user}}}"),
+            23..25 => format!("UserGet {{Name: {}}}", self.pick(&CALLERS[1..])),
             25..27 => format!("RoleGet {{role: {role}}}"),
             _ => format!(
                 "{} {{}}",
