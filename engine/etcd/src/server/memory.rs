@@ -1,0 +1,52 @@
+//! Frees what Compact has given up, in slices. Calls and commands run between them.
+//!
+//! The slices run on the state's thread: the allocator returns pages to the system only from the
+//! thread that took them.
+
+use super::member::Member;
+use crate::state::machine::Machine;
+use std::sync::Arc;
+use std::time::Duration;
+
+const TICK: Duration = Duration::from_millis(100);
+/// The memory of a member beside its store.
+const BASE_BYTES: i64 = 256 << 20;
+const REPACK_SLICE_BYTES: i64 = 128 << 10;
+
+/// It runs as long as the member.
+pub async fn keep_tidy(member: Arc<Member>) {
+    // The bytes that had been given up at the last repacking.
+    let mut repacked_at = 0;
+    loop {
+        tokio::time::sleep(TICK).await;
+        if member.machine.lock().store.keys.unswept() == 0 {
+            continue;
+        }
+        while let Ok(true) = member.node.read_stale(Machine::sweep).await {}
+        let (bytes, given_up) = {
+            let keys = &member.machine.lock().store.keys;
+            (keys.bytes, keys.given_up_bytes())
+        };
+        // It costs no more than the writes that have left the gaps.
+        let is_earned = given_up.abs_diff(repacked_at) >= bytes.unsigned_abs();
+        if is_earned && resident_bytes().is_some_and(|used| used > 2 * bytes + BASE_BYTES) {
+            repacked_at = given_up;
+            repack(&member).await;
+        }
+    }
+}
+
+async fn repack(member: &Member) {
+    let mut next = Some(Vec::new());
+    while let Some(from) = next {
+        let slice =
+            move |machine: &Machine| machine.lock().store.keys.repack(&from, REPACK_SLICE_BYTES);
+        next = member.node.read_stale(slice).await.unwrap_or_default();
+    }
+}
+
+fn resident_bytes() -> Option<i64> {
+    let counts = std::fs::read_to_string("/proc/self/statm").ok()?;
+    let pages: i64 = counts.split(' ').nth(1)?.parse().ok()?;
+    Some(pages * rustix::param::page_size() as i64)
+}
