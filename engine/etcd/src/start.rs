@@ -1,27 +1,28 @@
 //! Starts a member from etcd's flags, and runs it until a signal.
 
 pub mod cluster;
+mod config_file;
 pub mod directory;
 pub mod flags;
 mod node;
+mod peer_tls;
+mod ports;
+mod self_signed;
 mod settings;
+mod tls_flags;
+mod yaml;
 
 use crate::api::messages::MemberInfo;
 use crate::server::chores;
-use crate::server::listener::{Offer, Port, Server};
+use crate::server::listener::Server;
 use crate::server::member::{Member, member_id};
 use crate::state::machine::Machine;
-use crate::tls::Acceptor;
-use crate::url::Url;
 use flags::Flags;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use settings::Settings;
-use std::collections::BTreeSet;
 use std::error::Error;
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
-use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
@@ -45,6 +46,12 @@ pub fn run(flags: &Flags) -> Result<(), Box<dyn Error>> {
         tracing::warn!(
             "these settings have no effect here: {}",
             flags.ignored.join(", ")
+        );
+    }
+    if !flags.overridden.is_empty() {
+        tracing::warn!(
+            "the config file overrides these flags or variables: {}",
+            flags.overridden.join(", ")
         );
     }
     // The engine needs the other CPUs.
@@ -71,12 +78,12 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
     let connections_max =
         (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 2).min(CONNECTIONS_MAX);
     let cluster = cluster::Cluster::of(flags, directory::first_flags(&settings.dir)?)?;
-    let ports = open_ports(
-        &settings.ports,
-        settings.tls.map(Acceptor::new).transpose()?,
-    )?;
+    let (ports, _socket_files) = ports::open(&settings).await?;
     let machine = Machine::default();
     let node = node::start(flags, &settings.dir, &cluster, machine.clone())?;
+    if let Some(own) = &settings.self_signed {
+        own.save();
+    }
     let (mut terminate, mut interrupt) = (
         signal(SignalKind::terminate())?,
         signal(SignalKind::interrupt())?,
@@ -113,49 +120,4 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
     listeners.abort_all();
     server.stop().await;
     Ok(node.stop().await?)
-}
-
-fn open_ports(wanted: &[(Url, Offer)], tls: Option<Arc<Acceptor>>) -> Result<Vec<Port>, String> {
-    let mut ports = Vec::new();
-    for (url, offer) in wanted {
-        let sockets = bind(url).map_err(|error| {
-            format!("cannot listen on {url}: {error}. Free it, or name another URL")
-        })?;
-        let chosen = sockets.iter().filter(|_| url.port == 0);
-        for address in chosen.filter_map(|socket| socket.local_addr().ok()) {
-            tracing::info!(%address, "{url} has taken a free port");
-        }
-        ports.extend(sockets.into_iter().map(|socket| Port {
-            socket,
-            tls: tls.clone().filter(|_| url.is_tls),
-            offer: *offer,
-        }));
-    }
-    Ok(ports)
-}
-
-/// A name such as `localhost` means each of its addresses that this machine has.
-fn bind(url: &Url) -> io::Result<Vec<TcpListener>> {
-    let open = |address: SocketAddr| {
-        let socket = if address.is_ipv4() {
-            TcpSocket::new_v4()
-        } else {
-            TcpSocket::new_v6()
-        }?;
-        socket.set_reuseaddr(true)?;
-        socket.bind(address)?;
-        socket.listen(4096)
-    };
-    let mut all: Vec<_> = BTreeSet::from_iter(url.address().to_socket_addrs()?)
-        .into_iter()
-        .map(open)
-        .collect();
-    if all.iter().any(Result::is_ok) {
-        all.retain(|one| {
-            one.as_ref()
-                .err()
-                .is_none_or(|error| error.kind() == io::ErrorKind::AddrInUse)
-        });
-    }
-    all.into_iter().collect()
 }

@@ -1,26 +1,29 @@
 //! Certificates and keys in the files that etcd takes.
 
-use parking_lot::Mutex;
+use quorate_engine::CertificateRules;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, RootCertStore, SupportedCipherSuite, SupportedProtocolVersion};
+use std::fs;
 use std::sync::Arc;
-use std::{fs, io};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
+use x509_parser::extensions::ExtendedKeyUsage;
 
-/// Paths. An empty one is not given.
+/// Paths, and the limits of a listener. An empty one is not given.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Files {
     pub cert: String,
     pub key: String,
     /// With it, the other side needs a certificate of this authority.
     pub authority: String,
+    /// A certificate revocation list.
+    pub revoked: String,
+    pub allowed_common_names: Vec<String>,
+    pub allowed_host_names: Vec<String>,
     pub versions: Vec<&'static SupportedProtocolVersion>,
+    /// The cipher suites of TLS 1.2.
+    pub suites: Vec<SupportedCipherSuite>,
 }
 
 pub fn read(path: &str) -> Result<Vec<u8>, String> {
@@ -44,7 +47,7 @@ impl Files {
             .map_err(|_| format!("{} has no unencrypted private key in PEM", self.key))
     }
 
-    fn roots(&self) -> Result<RootCertStore, String> {
+    pub fn roots(&self) -> Result<RootCertStore, String> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(match &*self.authority {
             "" => rustls_native_certs::load_native_certs().certs,
@@ -59,6 +62,19 @@ impl Files {
 
     /// The certificate of a server with its key, if clients could accept it.
     pub fn identity(&self) -> Result<Arc<CertifiedKey>, String> {
+        self.identity_for("serverAuth", |usage| usage.server_auth)
+    }
+
+    /// The certificate of a client with its key, if servers could accept it.
+    pub fn client_identity(&self) -> Result<Arc<CertifiedKey>, String> {
+        self.identity_for("clientAuth", |usage| usage.client_auth)
+    }
+
+    fn identity_for(
+        &self,
+        purpose: &str,
+        allows: fn(&ExtendedKeyUsage<'_>) -> bool,
+    ) -> Result<Arc<CertifiedKey>, String> {
         let (chain, path) = (certificates(&self.cert)?, &self.cert);
         let (_, own) = x509_parser::parse_x509_certificate(&chain[0])
             .map_err(|error| format!("{path}: {error}"))?;
@@ -69,32 +85,26 @@ impl Files {
         if end < x509_parser::time::ASN1Time::now() {
             return Err(format!("{path} has expired on {end}. Renew it"));
         }
-        if usage.is_some_and(|usage| !usage.value.server_auth && !usage.value.any) {
-            return Err(format!("{path} lacks the usage serverAuth. Make it again"));
+        if usage.is_some_and(|usage| !allows(usage.value) && !usage.value.any) {
+            return Err(format!("{path} lacks the usage {purpose}. Make it again"));
         }
         CertifiedKey::from_der(chain, self.private_key()?, &default_provider())
             .map(Arc::new)
             .map_err(|error| self.misfit(error))
     }
 
-    fn for_server(&self, identity: &Arc<CertifiedKey>) -> Result<ServerConfig, String> {
-        let verifier = match &*self.authority {
-            "" => WebPkiClientVerifier::no_client_auth(),
-            path => WebPkiClientVerifier::builder_with_provider(
-                self.roots()?.into(),
-                default_provider().into(),
-            )
-            .build()
-            .map_err(|error| format!("cannot use {path}: {error}"))?,
-        };
-        let builder = ServerConfig::builder_with_provider(default_provider().into())
-            .with_protocol_versions(&self.versions)
-            .map_err(|error| error.to_string())?
-            .with_client_cert_verifier(verifier);
-        let mut config =
-            builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(identity))));
-        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(config)
+    /// The revocation list and the allowed names.
+    pub fn rules(&self) -> Result<CertificateRules, String> {
+        let list = (!self.revoked.is_empty()).then(|| read(&self.revoked));
+        CertificateRules::new(
+            list.transpose()?.as_deref(),
+            &self.allowed_common_names,
+            &self.allowed_host_names,
+        )
+        .map_err(|error| match &*self.revoked {
+            "" => error,
+            path => format!("cannot use {path}: {error}"),
+        })
     }
 
     pub fn for_client(&self) -> Result<ClientConfig, String> {
@@ -117,8 +127,9 @@ impl Files {
         self,
         mut load: impl FnMut(&Self) -> Result<(), String> + Send + 'static,
     ) -> Result<(), String> {
-        let contents =
-            |files: &Self| [&files.cert, &files.key, &files.authority].map(|path| read(path));
+        let contents = |files: &Self| {
+            [&files.cert, &files.key, &files.authority, &files.revoked].map(|path| read(path))
+        };
         let mut known = contents(&self);
         load(&self)?;
         std::thread::spawn(move || {
@@ -132,28 +143,5 @@ impl Files {
             }
         });
         Ok(())
-    }
-}
-
-/// Shakes hands with the newest sound contents of its files.
-pub struct Acceptor(Mutex<Arc<ServerConfig>>);
-
-impl Acceptor {
-    pub fn new(files: Files) -> Result<Arc<Self>, String> {
-        let mut identity = files.identity()?;
-        let acceptor = Arc::new(Self(Mutex::new(files.for_server(&identity)?.into())));
-        let own = Arc::clone(&acceptor);
-        files.follow(move |files| {
-            // A removed authority must go also while the own certificate is wrong.
-            let renewed = files.identity().map(|new| identity = new);
-            *own.0.lock() = files.for_server(&identity)?.into();
-            renewed
-        })?;
-        Ok(acceptor)
-    }
-
-    pub async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        let config = Arc::clone(&self.0.lock());
-        TlsAcceptor::from(config).accept(stream).await
     }
 }

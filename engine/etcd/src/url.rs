@@ -34,6 +34,12 @@ impl FromStr for Url {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        if socket_path(text).is_some() {
+            return Err(format!(
+                "{text:?} is a Unix socket, and a member has those only for its clients. Use \
+                 http://HOST:PORT or https://HOST:PORT"
+            ));
+        }
         let parse = || {
             let uri: hyper::Uri = text.trim().parse().ok()?;
             let scheme = uri
@@ -59,5 +65,67 @@ impl fmt::Display for Url {
             if self.is_tls { "https" } else { "http" },
             self.address()
         )
+    }
+}
+
+/// A place where a member serves clients.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ClientUrl {
+    Tcp(Url),
+    Unix { is_tls: bool, path: String },
+}
+
+/// Whether the URL has TLS, and its file. As in etcd, `unix://host:1` means the file `host:1`.
+fn socket_path(text: &str) -> Option<(bool, &str)> {
+    match text.trim().split_once("://")? {
+        ("unix", path) => Some((false, path)),
+        ("unixs", path) => Some((true, path)),
+        _ => None,
+    }
+}
+
+impl ClientUrl {
+    pub fn is_tls(&self) -> bool {
+        match self {
+            Self::Tcp(Url { is_tls, .. }) | Self::Unix { is_tls, .. } => *is_tls,
+        }
+    }
+
+    pub fn tcp(&self) -> Option<&Url> {
+        match self {
+            Self::Tcp(url) => Some(url),
+            Self::Unix { .. } => None,
+        }
+    }
+
+    /// The URL under which this machine reaches a listener.
+    pub fn reachable(&self) -> Self {
+        (self.tcp()).map_or_else(|| self.clone(), |url| Self::Tcp(url.reachable()))
+    }
+}
+
+impl FromStr for ClientUrl {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match socket_path(text) {
+            Some((_, "")) => Err(format!("{text:?} names no file. Write unix:///PATH")),
+            Some((is_tls, path)) => Ok(Self::Unix {
+                is_tls,
+                path: path.to_owned(),
+            }),
+            None => (text.parse().map(Self::Tcp)).map_err(|error| error + " nor unix:///PATH"),
+        }
+    }
+}
+
+impl fmt::Display for ClientUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tcp(url) => url.fmt(f),
+            Self::Unix { is_tls, path } => {
+                write!(f, "{}://{path}", if *is_tls { "unixs" } else { "unix" })
+            }
+        }
     }
 }

@@ -1,29 +1,38 @@
 //! Accepts connections. One port serves HTTP/1.1 and HTTP/2.
 
 use super::budget::{Budget, STALL};
+use super::handshake::Acceptor;
 use super::member::Member;
+use super::port::{Accepted, Listening};
 use super::routes::Connection;
 pub use super::routes::Offer;
 use super::socket::{PREFACE, Socket, Stream};
 use super::{http1, http2};
 use crate::hits::Limit;
-use crate::tls::Acceptor;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 /// A connection must begin its first request within this time. Clients of gRPC connect again.
 const FIRST_REQUEST: Duration = Duration::from_secs(60);
 
+/// The first byte of a handshake of TLS. No request of HTTP begins with it.
+const TLS_HANDSHAKE: u8 = 22;
+
 pub struct Port {
-    pub socket: TcpListener,
-    pub tls: Option<Arc<Acceptor>>,
-    pub offer: Offer,
+    pub socket: Listening,
+    pub schemes: Schemes,
+}
+
+/// The calls that a port serves without TLS, and with it.
+#[derive(Clone, Default)]
+pub struct Schemes {
+    pub plain: Option<Offer>,
+    pub tls: Option<(Arc<Acceptor>, Offer)>,
 }
 
 /// All ports share this.
@@ -51,9 +60,9 @@ impl Server {
                 Arc::clone(&self.connections).try_acquire_owned(),
             ) {
                 (Ok((stream, client)), Ok(place)) => {
-                    let (server, tls) = (Arc::clone(&self), port.tls.clone());
+                    let (server, schemes) = (Arc::clone(&self), port.schemes.clone());
                     tokio::spawn(async move {
-                        server.greet(stream, client, tls, port.offer).await;
+                        server.greet(stream, client, schemes).await;
                         drop(place);
                     });
                 }
@@ -76,28 +85,30 @@ impl Server {
         .await;
     }
 
-    async fn greet(
-        &self,
-        stream: TcpStream,
-        client: SocketAddr,
-        tls: Option<Arc<Acceptor>>,
-        offer: Offer,
-    ) {
-        let _ = stream.set_nodelay(true);
-        let _ = rustix::net::sockopt::set_socket_keepalive(&stream, true);
-        let Some(tls) = tls else {
-            return self.serve(Box::new(stream), client, offer).await;
-        };
-        match timeout(STALL, tls.accept(stream)).await {
-            Ok(Ok(stream)) => self.serve(Box::new(stream), client, offer).await,
-            Ok(Err(error)) if error.kind() == std::io::ErrorKind::InvalidData => {
-                tracing::warn!(%client, %error, "a handshake of TLS has failed")
+    async fn greet(&self, stream: Accepted, client: SocketAddr, mut schemes: Schemes) {
+        if schemes.plain.is_some() && schemes.tls.is_some() {
+            match timeout(FIRST_REQUEST, stream.first_byte()).await {
+                Ok(Some(TLS_HANDSHAKE)) => schemes.plain = None,
+                Ok(Some(_)) => {}
+                _ => return,
             }
-            _ => {}
+        }
+        if let Some(offer) = schemes.plain {
+            self.serve(stream.boxed(), client, offer, None).await;
+        } else if let Some((tls, offer)) = schemes.tls
+            && let Some((stream, name)) = tls.accept(stream.boxed(), client).await
+        {
+            self.serve(stream, client, offer, name).await;
         }
     }
 
-    async fn serve(&self, mut stream: Box<dyn Stream>, client: SocketAddr, offer: Offer) {
+    async fn serve(
+        &self,
+        mut stream: Box<dyn Stream>,
+        client: SocketAddr,
+        offer: Offer,
+        certificate_name: Option<Arc<str>>,
+    ) {
         let connection = Arc::new(Connection {
             member: Arc::clone(&self.member),
             account: self.budget.open(client),

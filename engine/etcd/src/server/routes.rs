@@ -26,7 +26,7 @@ const NO_USERS: &str = "quorate-etcd has no users and roles. Restrict clients by
 const OVERHEAD_BYTES: usize = 512 << 10;
 
 /// The calls that a port serves beside the pages.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub struct Offer {
     pub grpc: bool,
     pub json: bool,

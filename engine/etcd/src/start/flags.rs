@@ -1,9 +1,9 @@
 //! Collects etcd's settings from arguments, variables and its YAML file, with Go's syntax.
 
+use super::config_file::{self, Entry};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
-use yaml_rust2::Yaml;
 
 /// It is also the list of the flags that count.
 pub const USAGE: &str = include_str!("usage.txt");
@@ -14,7 +14,7 @@ const TUNING: &str = "snapshot-count heartbeat-interval election-timeout max-sna
     backend-batch-limit max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval \
     grpc-keepalive-timeout socket-reuse-port socket-reuse-address raft-read-timeout wal-dir \
     raft-write-timeout feature-gates strict-reconfig-check pre-vote v2-deprecation enable-v2 \
-    self-signed-cert-validity bcrypt-cost auth-token-ttl enable-pprof metrics logger log-outputs \
+    bcrypt-cost auth-token-ttl enable-pprof metrics logger log-outputs \
     enable-log-rotation log-rotation-config-json warning-unary-request-duration unsafe-no-fsync \
     corrupt-check-time compact-hash-check-time compact-hash-check-enabled initial-corrupt-check \
     compaction-batch-limit compaction-sleep-interval warning-apply-duration max-learners \
@@ -23,15 +23,26 @@ const TUNING: &str = "snapshot-count heartbeat-interval election-timeout max-sna
     enable-distributed-tracing distributed-tracing-address distributed-tracing-service-name \
     distributed-tracing-instance-id distributed-tracing-sampling-rate \
     client-cert-file client-key-file discovery-fallback discovery-proxy proxy-failure-wait \
-    proxy-refresh-interval proxy-dial-timeout proxy-write-timeout proxy-read-timeout";
+    proxy-refresh-interval proxy-dial-timeout proxy-write-timeout proxy-read-timeout \
+    discovery-dial-timeout discovery-request-timeout discovery-keepalive-time discovery-cert \
+    discovery-keepalive-timeout discovery-insecure-transport discovery-insecure-skip-tls-verify \
+    discovery-key discovery-cacert discovery-user discovery-password debug log-package-levels \
+    log-output enable-v2v3 next-cluster-version-compatible txn-mode-write-with-shared-buffer \
+    stop-grpc-service-on-defrag set-member-localaddr snapshot-catch-up-entries \
+    skip-client-san-verification";
+
+/// Variables of the scripts in Bitnami's image. Those scripts also copy each `ETCD_CFG_*` into the
+/// config file.
+const BITNAMI: &str = "CONF_FILE CONF_DIR DEFAULT_CONF_DIR BASE_DIR VOLUME_DIR BIN_DIR TMP_DIR \
+    SNAPSHOTS_DIR SNAPSHOT_HISTORY_LIMIT INIT_SNAPSHOTS_DIR INIT_SNAPSHOT_FILENAME ON_K8S \
+    NEW_MEMBERS_ENV_FILE DAEMON_USER DAEMON_GROUP ROOT_PASSWORD CLUSTER_DOMAIN ACTIVE_ENDPOINTS \
+    START_FROM_SNAPSHOT DISASTER_RECOVERY PREUPGRADE_START_DELAY EXTRA_AUTH_FLAGS PID_FILE \
+    DISABLE_STORE_MEMBER_ID DISABLE_PRESTOP";
 
 /// Flags that stop the start unless they are empty or have the value after `=`.
 const REFUSED: [(&str, &str); 3] = [
     (
-        "auto-tls=false peer-auto-tls=false client-crl-file peer-crl-file cipher-suites cors=* \
-         host-whitelist=* client-cert-allowed-hostname peer-cert-allowed-cn ca-file peer-ca-file \
-         peer-cert-allowed-hostname peer-client-cert-file peer-client-key-file auth-token=simple \
-         root-password crl-file",
+        "cors=* host-whitelist=* ca-file peer-ca-file crl-file auth-token=simple",
         "Ignoring it would weaken security. Remove it if you can do without it",
     ),
     (
@@ -47,6 +58,36 @@ pub struct Flags {
     /// The values of `--quorate`.
     pub engine: Vec<String>,
     pub ignored: Vec<String>,
+    /// The flags for which the config file has another value.
+    pub overridden: Vec<String>,
+}
+
+fn is_of_bitnami(variable: &str) -> bool {
+    let name = variable.strip_prefix("ETCD_");
+    BITNAMI.split(' ').any(|known| Some(known) == name)
+}
+
+/// A boolean of Go or of YAML.
+fn boolean(text: &str) -> Option<bool> {
+    match &*text.to_lowercase() {
+        "true" | "t" | "1" | "yes" | "y" | "on" => Some(true),
+        "false" | "f" | "0" | "no" | "n" | "off" => Some(false),
+        _ => None,
+    }
+}
+
+/// The digits of a whole number that Go or YAML writes in another way, such as `8.5e+09`.
+fn in_digits(text: &str) -> Option<String> {
+    let text = text.replace('_', "").to_lowercase();
+    let radix = [("0x", 16), ("0o", 8), ("0b", 2)]
+        .into_iter()
+        .find_map(|(prefix, radix)| Some((text.strip_prefix(prefix)?, radix)));
+    match radix {
+        Some((digits, radix)) => Some(u64::from_str_radix(digits, radix).ok()?.to_string()),
+        None => (text.parse::<f64>().ok())
+            .filter(|number| number.fract() == 0.0)
+            .map(|number| number.to_string()),
+    }
 }
 
 fn counted() -> impl Iterator<Item = &'static str> {
@@ -79,6 +120,9 @@ impl Flags {
     ) -> Result<Self, String> {
         let (mut flags, mut arguments) = (Self::default(), arguments.iter().peekable());
         while let Some(argument) = arguments.next() {
+            if argument == "--" && arguments.peek().is_none() {
+                break;
+            }
             let flag = argument
                 .strip_prefix('-')
                 .ok_or_else(|| format!("{argument:?} is no flag and no command. See --help"))?;
@@ -98,11 +142,11 @@ impl Flags {
                 .or((!needs_value).then_some("true"))
                 .ok_or_else(|| format!("--{name} needs a value"))?;
             // The last of two arguments counts.
-            flags.values.remove(name);
+            flags.values.remove(name.trim_start_matches("experimental-"));
             flags.set(&format!("--{name}"), name, value, true)?;
         }
         for (variable, value) in variables.filter(|(_, value)| !value.is_empty()) {
-            if variable.starts_with("etcd_") {
+            if variable.starts_with("etcd_") || is_of_bitnami(&variable) {
                 flags.ignored.push(variable);
             } else if let Some(name) = variable.strip_prefix("ETCD_") {
                 // Other programs set such variables, too.
@@ -115,24 +159,28 @@ impl Flags {
             }
         }
         if let Some(path) = flags.get::<String>("config-file")? {
-            let text = String::from_utf8(crate::tls::read(&path)?)
-                .map_err(|_| format!("{path} is not in UTF-8"))?;
-            let documents = yaml_rust2::YamlLoader::load_from_str(&text)
-                .map_err(|error| format!("{path}: {error}"))?;
-            documents
-                .iter()
-                .try_for_each(|one| flags.set_all(one, ""))
+            let bytes = crate::tls::read(&path)?;
+            flags
+                .set_from_file(&bytes)
                 .map_err(|error| format!("{path}: {error}"))?;
         }
         flags.check_ignored().map(|()| flags)
     }
 
+    /// Bitnami's scripts are to turn authentication on.
+    pub fn has_root_password(&self) -> bool {
+        self.ignored.iter().any(|name| name == "ETCD_ROOT_PASSWORD")
+    }
+
     /// An unknown variable may be meant as the missing file, or as the authority that TLS lacks.
     fn check_ignored(&self) -> Result<(), String> {
+        let has_file = !self.text("config-file").is_empty();
+        let unknown = || {
+            let is_in_file = |name: &str| has_file && name.starts_with("ETCD_CFG_");
+            (self.ignored.iter()).filter(move |name| !is_of_bitnami(name) && !is_in_file(name))
+        };
         let is_file = |name: &&String| name.to_uppercase().starts_with("ETCD_CONF");
-        if let Some(name) = self.ignored.iter().find(is_file)
-            && self.text("config-file").is_empty()
-        {
+        if let Some(name) = unknown().find(is_file).filter(|_| !has_file) {
             return Err(format!("{name} is unknown. Did you mean ETCD_CONFIG_FILE?"));
         }
         let is_guard = |name: &&String| {
@@ -152,11 +200,10 @@ impl Flags {
         for side in ["", "peer-"] {
             let [cert, authority] =
                 ["cert-file", "trusted-ca-file"].map(|name| self.text(&format!("{side}{name}")));
-            if let Some(name) = self
-                .ignored
-                .iter()
+            let is_auto = self.switch(&format!("{side}auto-tls"))? == Some(true);
+            if let Some(name) = unknown()
                 .find(is_guard)
-                .filter(|_| !cert.is_empty() && authority.is_empty())
+                .filter(|_| (!cert.is_empty() || is_auto) && authority.is_empty())
             {
                 return Err(format!(
                     "{name} is unknown. Did you mean --{side}trusted-ca-file?"
@@ -166,31 +213,43 @@ impl Flags {
         Ok(())
     }
 
-    fn set_all(&mut self, section: &Yaml, prefix: &str) -> Result<(), String> {
-        fn text(value: &Yaml) -> Result<String, String> {
-            Ok(match value {
-                Yaml::String(text) | Yaml::Real(text) => text.clone(),
-                Yaml::Integer(number) => number.to_string(),
-                Yaml::Boolean(is_set) => is_set.to_string(),
-                Yaml::Array(all) => all
-                    .iter()
-                    .map(text)
-                    .collect::<Result<Vec<_>, _>>()?
-                    .join(","),
-                Yaml::Null => String::new(),
-                _ => return Err("expected a value, and no section".to_owned()),
-            })
+    /// The file wins over flags and variables, as in etcd.
+    fn set_from_file(&mut self, bytes: &[u8]) -> Result<(), String> {
+        let before = self.values.clone();
+        for entry in config_file::entries(bytes)? {
+            self.set_entry(entry)?;
         }
-        for (key, value) in section.as_hash().ok_or("expected lines of `name: value`")? {
-            match &*text(key)? {
-                _ if value.is_null() => {}
-                "socket-options" => self.set_all(value, "socket-")?,
-                "client-transport-security" => self.set_all(value, "")?,
-                "peer-transport-security" => self.set_all(value, "peer-")?,
-                key => {
-                    let value = text(value).map_err(|error| format!("{key}: {error}"))?;
-                    self.set(key, &format!("{prefix}{key}"), &value, !value.is_empty())?;
-                }
+        let differs = |(name, old): &(String, String)| {
+            let new = &self.values[name];
+            !old.is_empty() && new != old && (boolean(new).is_none() || boolean(new) != boolean(old))
+        };
+        let names = before.into_iter().filter(differs);
+        self.overridden = names.map(|(name, _)| format!("--{name}")).collect();
+        Ok(())
+    }
+
+    fn set_entry(&mut self, entry: Entry) -> Result<(), String> {
+        let (key, name) = (&entry.key, entry.flag.trim_start_matches("experimental-"));
+        let matters = counted().any(|known| known == name)
+            || refused().any(|((known, _), _)| known == name);
+        let items = match entry.items {
+            Some(items) => items,
+            None if matters => return Err(format!("{key} needs a value, and no section")),
+            None => Vec::new(),
+        };
+        let is_unclear = |item: &String| item.is_empty() || item.contains(',');
+        match name {
+            "config-file" => self.ignored.push(entry.key),
+            "quorate" => self.engine.extend(items),
+            // The flag separates its names by commas, so it would allow other names.
+            _ if name.contains("cert-allowed") && entry.is_list && items.iter().any(is_unclear) => {
+                return Err(format!("{key} has an empty name, or one with a comma"));
+            }
+            _ => {
+                let value = items.join(",");
+                self.values.remove(name);
+                let must_be_known = entry.is_about_tls && boolean(&value) != Some(false);
+                self.set(key, name, &value, must_be_known)?;
             }
         }
         Ok(())
@@ -219,7 +278,8 @@ impl Flags {
         } else if let Some(((_, harmless), advice)) =
             refused().find(|((known, _), _)| *known == name)
         {
-            if !value.is_empty() && !value.eq_ignore_ascii_case(harmless) {
+            let is_off = [value, harmless].map(boolean) == [Some(false); 2];
+            if !value.is_empty() && !value.eq_ignore_ascii_case(harmless) && !is_off {
                 return Err(format!("{shown} is not supported. {advice}"));
             }
         } else {
@@ -243,11 +303,11 @@ impl Flags {
     pub fn parse<T, E: Display>(
         &self,
         name: &str,
-        parse: impl FnOnce(&str) -> Result<T, E>,
+        parse: impl Fn(&str) -> Result<T, E>,
     ) -> Result<Option<T>, String> {
         let text = self.text(name);
         (!text.is_empty())
-            .then(|| parse(text))
+            .then(|| parse(text).or_else(|error| parse(&in_digits(text).ok_or(error)?)))
             .transpose()
             .map_err(|error| format!("--{name}={text}: {error}"))
     }
@@ -275,9 +335,6 @@ impl Flags {
     }
 
     pub fn switch(&self, name: &str) -> Result<Option<bool>, String> {
-        self.choice(
-            name,
-            &[("true", true), ("false", false), ("1", true), ("0", false)],
-        )
+        self.parse(name, |text| boolean(text).ok_or("use true or false"))
     }
 }

@@ -2,14 +2,10 @@
 
 use super::cluster::Cluster;
 use super::flags::Flags;
-use super::{directory, settings};
+use super::{directory, peer_tls, ports};
 use crate::state::machine::Machine;
-use crate::tls::{self, Files};
 use quorate_engine::{Config, Node};
-use rustix::fs::{MemfdFlags, memfd_create};
 use std::error::Error;
-use std::fs::{self, File};
-use std::os::fd::AsRawFd;
 use std::path::Path;
 
 const ANY_FILE_SYSTEM: &str = "log.dirs.any.file.system";
@@ -40,7 +36,7 @@ pub fn start(
     // etcd starts on each file system.
     let mut config = config.set(ANY_FILE_SYSTEM, true);
     if !cluster.takes_free_port() {
-        let listener = cluster.listener.address();
+        let listener = ports::peer_address(&cluster.listener);
         config = config
             .set("listeners", format!("CONTROLLER://{listener}"))
             .set("advertised.listeners", format!("CONTROLLER://{own}"));
@@ -50,24 +46,7 @@ pub fn start(
         "" | "etcd-cluster" => {}
         token => config = config.name(token),
     }
-    let mut key_store = None;
-    if let Some(files) = settings::tls_files(flags, "peer-", cluster.listener.is_tls)? {
-        config = with_tls(
-            config,
-            &files,
-            key_store.insert(join_in_memory(files.clone())?),
-        );
-    }
-    if flags.text("peer-trusted-ca-file").is_empty() && !flags.text("trusted-ca-file").is_empty() {
-        match flags.text("listen-peer-urls").is_empty() && cluster.members.len() == 1 {
-            true => config = closed_to_others(config)?,
-            false => tracing::warn!(
-                "any client can read all keys at {}, without a certificate. Use https and \
-                 --peer-trusted-ca-file",
-                cluster.listener
-            ),
-        }
-    }
+    let (mut config, peers) = peer_tls::configure(config, flags, dir, cluster)?;
     // The store has the same bytes again, so the log keeps the least in memory.
     config = config.set("log.tail.bytes", 16 << 20);
     for setting in &flags.engine {
@@ -88,12 +67,9 @@ pub fn start(
         }
     };
     directory::create(dir)?;
-    let node = Node::start(config, machine).map_err(|error| {
-        let text = in_words_of_etcd(&error.to_string());
-        key_store.map_or(text.clone(), |path| {
-            text.replace(&path, flags.text("peer-cert-file"))
-        })
-    })?;
+    let node = Node::start(config, machine)
+        .map_err(|error| peers.with_real_paths(in_words_of_etcd(&error.to_string())))?;
+    peers.save_certificate();
     if cluster.is_first_start {
         directory::note_start(dir, &cluster.first)?;
     }
@@ -108,53 +84,4 @@ fn in_words_of_etcd(message: &str) -> String {
         .map(|part| part.replace("log.dirs", "--data-dir"))
         .collect();
     parts.join(&format!("--quorate {ANY_FILE_SYSTEM}"))
-}
-
-/// The operator wants certificates, and has asked for no peers. Only this process has the key.
-fn closed_to_others(config: Config) -> Result<Config, rcgen::Error> {
-    let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
-    Ok(config
-        .set("listener.security.protocol.map", "CONTROLLER:SSL")
-        .set("ssl.client.auth", "required")
-        .set("ssl.keystore.certificate.chain", own.cert.pem())
-        .set("ssl.keystore.key", own.signing_key.serialize_pem())
-        .set("ssl.truststore.certificates", own.cert.pem()))
-}
-
-fn with_tls(config: Config, files: &Files, key_store: &str) -> Config {
-    let versions: Vec<_> = files
-        .versions
-        .iter()
-        .map(|one| {
-            if *one == &rustls::version::TLS12 {
-                "TLSv1.2"
-            } else {
-                "TLSv1.3"
-            }
-        })
-        .collect();
-    let config = config
-        .set("listener.security.protocol.map", "CONTROLLER:SSL")
-        .set("ssl.keystore.location", key_store)
-        .set("ssl.enabled.protocols", versions.join(","));
-    match &*files.authority {
-        "" => config,
-        path => config
-            .set("ssl.truststore.location", path)
-            .set("ssl.client.auth", "required"),
-    }
-}
-
-/// The engine follows one file with certificate and key. This one never reaches a disk.
-fn join_in_memory(files: Files) -> Result<String, Box<dyn Error>> {
-    let file = File::from(memfd_create("peer certificate", MemfdFlags::CLOEXEC)?);
-    let path = move || format!("/proc/self/fd/{}", file.as_raw_fd());
-    let joined = path();
-    files.follow(move |files| {
-        files.identity()?;
-        let mut parts = vec![tls::read(&files.cert)?, tls::read(&files.key)?];
-        parts.dedup();
-        fs::write(path(), parts.join(&b'\n')).map_err(|error| format!("{}: {error}", path()))
-    })?;
-    Ok(joined)
 }

@@ -1,12 +1,13 @@
 //! The meaning of the flags, apart from those for the cluster.
 
 use super::flags::Flags;
+use super::self_signed::SelfSigned;
+use super::tls_flags;
 use crate::server::chores::Retention;
 use crate::server::listener::Offer;
 use crate::server::member::Limits;
 use crate::tls::Files;
-use crate::url::Url;
-use rustls::version::{TLS12, TLS13};
+use crate::url::ClientUrl;
 use std::path::PathBuf;
 use std::time::Duration;
 use tracing::Level;
@@ -14,25 +15,33 @@ use tracing::Level;
 /// A command must fit into a proposal.
 const REQUEST_BYTES_MAX: usize = 7 << 20;
 
+/// It has etcd's words, because scripts look for them.
+const NO_CERTIFICATE_FOR_METRICS: &str = "client TLS key/cert (--cert-file, --key-file) must be \
+    provided for metrics secure url. Add them, or use http in --listen-metrics-urls";
+
 pub struct Settings {
     pub dir: PathBuf,
-    pub ports: Vec<(Url, Offer)>,
+    pub ports: Vec<(ClientUrl, Offer)>,
     pub advertised: Vec<String>,
     pub tls: Option<Files>,
+    /// It takes the place of the certificate and the key of `tls`.
+    pub self_signed: Option<SelfSigned>,
+    /// The common name of a client's certificate is its user.
+    pub certificates_name_users: bool,
     pub limits: Limits,
     pub retention: Option<Retention>,
 }
 
 impl Settings {
     pub fn of(flags: &Flags) -> Result<Self, String> {
-        let clients: Vec<Url> = flags
+        let clients: Vec<ClientUrl> = flags
             .list("listen-client-urls")?
             .unwrap_or(vec!["http://127.0.0.1:2379".parse()?]);
-        let advertised = flags
+        let advertised: Vec<ClientUrl> = flags
             .list("advertise-client-urls")?
-            .unwrap_or_else(|| clients.iter().map(Url::reachable).collect());
+            .unwrap_or_else(|| clients.iter().map(ClientUrl::reachable).collect());
         let [http, metrics] = ["listen-client-http-urls", "listen-metrics-urls"]
-            .map(|name| flags.list::<Url>(name).map(Option::unwrap_or_default));
+            .map(|name| flags.list::<ClientUrl>(name).map(Option::unwrap_or_default));
         let json = flags.switch("enable-grpc-gateway")?.unwrap_or(true);
         let kinds = [
             (clients, true, json),
@@ -45,21 +54,36 @@ impl Settings {
                 urls.into_iter().map(move |url| (url, Offer { grpc, json }))
             })
             .collect();
-        let tls = tls_files(flags, "", ports.iter().any(|(url, _)| url.is_tls))?;
+        let serves_keys = |offer: &Offer| offer.grpc || offer.json;
+        let secure: Vec<_> = ports.iter().filter(|(url, _)| url.is_tls()).collect();
+        let tls = tls_flags::files(flags, "", !secure.is_empty()).map_err(|error| {
+            let is_for_metrics = secure.iter().all(|(_, offer)| !serves_keys(offer));
+            match error == tls_flags::no_certificate("") && is_for_metrics {
+                true => NO_CERTIFICATE_FOR_METRICS.to_owned(),
+                false => error,
+            }
+        })?;
         for (url, _) in ports
             .iter()
-            .filter(|(url, offer)| tls.is_some() && !url.is_tls && (offer.grpc || offer.json))
+            .filter(|(url, offer)| tls.is_some() && !url.is_tls() && serves_keys(offer))
         {
             tracing::warn!("{url} serves all keys without TLS and without certificates");
         }
         let name = flags.get("name")?.unwrap_or("default".to_owned());
+        let dir: PathBuf = flags
+            .get("data-dir")?
+            .unwrap_or(format!("{name}.etcd").into());
+        let urls = ports.iter().map(|(url, _)| url).chain(&advertised);
+        let self_signed = (tls.as_ref().filter(|files| files.cert.is_empty()))
+            .map(|_| SelfSigned::new(flags, &dir, "client", urls.filter_map(ClientUrl::tcp)))
+            .transpose()?;
         Ok(Self {
-            dir: flags
-                .get("data-dir")?
-                .unwrap_or(format!("{name}.etcd").into()),
-            advertised: advertised.iter().map(Url::to_string).collect(),
+            dir,
+            advertised: advertised.iter().map(ClientUrl::to_string).collect(),
             ports,
             tls,
+            self_signed,
+            certificates_name_users: flags.switch("client-cert-auth")? == Some(true),
             limits: limits(flags)?,
             retention: retention(flags)?,
         })
@@ -73,38 +97,6 @@ pub fn log_level(flags: &Flags) -> Result<Level, String> {
     }
 }
 
-/// `side` is empty or `peer-`. `is_used`: one of its URLs has https.
-pub fn tls_files(flags: &Flags, side: &str, is_used: bool) -> Result<Option<Files>, String> {
-    let [cert, key, authority] = ["cert-file", "key-file", "trusted-ca-file"]
-        .map(|name| flags.text(&format!("{side}{name}")).to_owned());
-    let [min, max] = ["tls-min-version", "tls-max-version"]
-        .map(|name| flags.choice(name, &[("TLS1.2", 0), ("TLS1.3", 1)]));
-    let versions = [&TLS12, &TLS13][min?.unwrap_or(0)..max?.unwrap_or(1) + 1].to_vec();
-    if flags.switch(&format!("{side}client-cert-auth"))? == Some(true) && authority.is_empty() {
-        Err(format!(
-            "--{side}client-cert-auth needs --{side}trusted-ca-file"
-        ))
-    } else if versions.is_empty() {
-        Err("--tls-min-version is above --tls-max-version".to_owned())
-    } else if is_used && (cert.is_empty() || key.is_empty()) {
-        Err(format!(
-            "a URL with https needs --{side}cert-file and --{side}key-file"
-        ))
-    } else if !is_used && [&cert, &key, &authority] != [""; 3] {
-        Err(format!(
-            "--{side}cert-file and the flags beside it would have no effect, because their \
-             listeners have http. Use https, or remove them"
-        ))
-    } else {
-        Ok(is_used.then_some(Files {
-            cert,
-            key,
-            authority,
-            versions,
-        }))
-    }
-}
-
 /// A time as Go writes it, or a number of `unit`.
 fn duration(text: &str, unit: &str) -> Result<Duration, humantime::DurationError> {
     let unit = if text.parse::<u64>().is_ok() {
@@ -112,7 +104,10 @@ fn duration(text: &str, unit: &str) -> Result<Duration, humantime::DurationError
     } else {
         ""
     };
-    humantime::parse_duration(&format!("{text}{unit}"))
+    // Go also takes a plus, two signs for micro, and a fraction without its zero.
+    let text = text.trim_start_matches('+').replace(['\u{b5}', '\u{3bc}'], "u");
+    let zero = if text.starts_with('.') { "0" } else { "" };
+    humantime::parse_duration(&format!("{zero}{text}{unit}"))
         .map(|time| time.min(Duration::from_secs(1 << 32)))
 }
 

@@ -16,13 +16,16 @@ macro_rules! scripts {
 }
 
 mod cluster;
+mod config_file;
 mod growth;
 mod grpc;
 mod keys;
 mod leases;
+mod listeners;
 mod model;
 mod moving;
 mod starts;
 mod state;
+mod tls;
 mod watches;
 mod wire;

@@ -12,9 +12,24 @@ use std::fs;
 fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
     let members = Members::new(1, "");
     for (flag, cause) in [
-        ("--auto-tls", "weaken"),
-        ("--client-crl-file x", "weaken"),
-        ("-peer-cert-allowed-cn=x", "weaken"),
+        ("--host-whitelist x", "weaken"),
+        ("--client-crl-file x", "needs --trusted-ca-file"),
+        ("--client-cert-allowed-hostname x", "needs --trusted-ca-file"),
+        ("-peer-cert-allowed-cn=x", "needs --peer-trusted-ca-file"),
+        ("--peer-cert-allowed-hostname=,", "a name is empty"),
+        ("--peer-crl-file=x", "needs --peer-trusted-ca-file"),
+        ("--peer-auto-tls --peer-trusted-ca-file=x", "no CA signs"),
+        ("--peer-auto-tls --peer-cert-allowed-cn=x", "no CA signs"),
+        ("--peer-client-cert-file=x", "need each other"),
+        ("--peer-client-cert-file=x --peer-client-key-file=x", "https"),
+        ("--cipher-suites=TLS_NONE", "unknown suite TLS_NONE"),
+        (
+            "--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA --tls-max-version=TLS1.2",
+            "no supported suite",
+        ),
+        ("--listen-peer-urls=unix://peer:1", "only for its clients"),
+        ("--listen-metrics-urls=unixs://a", "for metrics secure url"),
+        ("--auto-tls --listen-metrics-urls=unixs://a --quorate=x", "KEY=VALUE"),
         ("--client-cert-auth", "--trusted-ca-file"),
         ("--trusted-ca-file=x", "https"),
         ("--peer-key-file=x", "https"),
@@ -34,7 +49,8 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
     }
     assert_eq!(members.dir.path().read_dir().unwrap().count(), 0);
     for name in [
-        "ETCD_CIPHER_SUITES",
+        "ETCD_CIPHER_SUITE",
+        "ETCD_CFG_TRUSTED_CA_FILE",
         "ETCD_TRUSTED_CA_FLIE",
         "ETCD_TRUSTED_CA",
         "ETCD_CLIENT_AUTH",
@@ -221,4 +237,31 @@ fn a_member_takes_the_peer_url_of_its_entry_in_any_spelling() {
     let flags = Flags::read(&words.map(String::from), std::iter::empty()).unwrap();
     let cluster = quorate_etcd::start::cluster::Cluster::of(&flags, None).unwrap();
     assert_eq!(cluster.listener.address(), "[::1]:1");
+}
+
+#[test]
+fn the_variables_of_bitnami_start_a_member_and_their_values_stay_out_of_the_log() {
+    let mut members = Members::new(1, "").secured();
+    // Without a CA, an unknown variable with AUTH in its name would stop the start.
+    members.flags = "--cert-file cert.pem --key-file key.pem --peer-auto-tls".to_owned();
+    let names = "CONF_FILE CONF_DIR DEFAULT_CONF_DIR ROOT_PASSWORD EXTRA_AUTH_FLAGS ON_K8S \
+        INIT_SNAPSHOT_FILENAME INIT_SNAPSHOTS_DIR BASE_DIR DAEMON_USER CFG_LOG_LEVEL";
+    let variables = || (names.split(' ')).map(|name| (format!("ETCD_{name}"), "hidden".to_owned()));
+    let mut command = members.command(PROGRAM, &members.words(0));
+    let _process = members.spawn("own", command.envs(variables()));
+    members.session(0).run("puts a");
+    until("the warning", || members.log("own").find("ETCD_CONF_FILE"));
+    assert!(!members.log("own").contains("hidden"));
+    assert!(Flags::read(&[], variables()).unwrap().has_root_password());
+    assert!(!Flags::default().has_root_password());
+}
+
+#[test]
+fn the_flags_of_older_releases_and_the_values_of_go_start_a_member() {
+    let flags = "--debug=F --log-package-levels= --experimental-enable-v2v3= --auto-tls=F \
+        --experimental-txn-mode-write-with-shared-buffer --discovery-dial-timeout 2s --proxy off \
+        --enable-grpc-gateway=t --max-txn-ops=0x80 --auto-compaction-retention=.5h \
+        --experimental-watch-progress-notify-interval=1m1.5s \
+        --experimental-watch-progress-notify-interval=500000\u{b5}s --";
+    Members::new(1, flags).started().session(0).run("puts a");
 }

@@ -1,0 +1,251 @@
+//! The handshake of TLS with a client, and the cause of its failure for the log.
+
+use super::socket::Stream;
+use crate::tls::Files;
+use parking_lot::Mutex;
+use quorate_engine::CertificateRules;
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError,
+    PeerIncompatible, ServerConfig, SignatureScheme,
+};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{fmt, io};
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use x509_parser::parse_x509_certificate;
+use x509_parser::x509::X509Version;
+
+/// As in etcd.
+const DEADLINE: Duration = Duration::from_secs(10);
+
+/// In each period, the log gets one line for each cause, and at most `CAUSES_MAX` lines.
+const LOG_PERIOD: Duration = Duration::from_secs(10);
+const CAUSES_MAX: usize = 16;
+
+/// Shakes hands with the newest sound contents of its files.
+pub struct Acceptor {
+    config: Mutex<Arc<ServerConfig>>,
+    tells_names: bool,
+    rejections: Mutex<Rejections>,
+}
+
+#[derive(Default)]
+struct Rejections {
+    total: u64,
+    logged: Vec<(String, Instant)>,
+}
+
+impl Acceptor {
+    /// `own` takes the place of the certificate in `files`. With `tells_names`, a handshake gives
+    /// the common name of the client's certificate.
+    pub fn new(
+        files: Files,
+        own: Option<Arc<CertifiedKey>>,
+        tells_names: bool,
+    ) -> Result<Arc<Self>, String> {
+        let read_identity = move |files: &Files| own.clone().map_or_else(|| files.identity(), Ok);
+        let mut identity = read_identity(&files)?;
+        let mut verifier = Verifier {
+            chains: chain_verifier(&files)?,
+            rules: files.rules()?.into(),
+        };
+        let acceptor = Arc::new(Self {
+            config: Mutex::new(config(&files, &identity, &verifier)?),
+            tells_names,
+            rejections: Mutex::default(),
+        });
+        let followed = Arc::clone(&acceptor);
+        files.follow(move |files| {
+            // One damaged file must not keep a removed CA or a revoked certificate in use.
+            let results = [
+                read_identity(files).map(|new| identity = new),
+                chain_verifier(files).map(|new| verifier.chains = new),
+                files.rules().map(|new| verifier.rules = new.into()),
+            ];
+            *followed.config.lock() = config(files, &identity, &verifier)?;
+            results.into_iter().collect()
+        })?;
+        Ok(acceptor)
+    }
+
+    /// The stream inside TLS, and the name of the client. `None`: the handshake has failed.
+    pub(super) async fn accept(
+        &self,
+        stream: Box<dyn Stream>,
+        client: SocketAddr,
+    ) -> Option<(Box<dyn Stream>, Option<Arc<str>>)> {
+        let config = Arc::clone(&self.config.lock());
+        let cause = match timeout(DEADLINE, TlsAcceptor::from(config).accept(stream)).await {
+            Ok(Ok(stream)) => {
+                let chain = stream.get_ref().1.peer_certificates();
+                let name = chain.filter(|_| self.tells_names).and_then(common_name);
+                return Some((Box::new(stream), name));
+            }
+            // Probes connect and leave. They get no line.
+            Ok(Err(error)) => explain(error.get_ref()?.downcast_ref()?),
+            Err(_) => format!("the handshake of TLS took more than {DEADLINE:?}"),
+        };
+        self.log(client, cause);
+        None
+    }
+
+    fn log(&self, client: SocketAddr, cause: String) {
+        let Rejections { total, logged } = &mut *self.rejections.lock();
+        *total += 1;
+        logged.retain(|(_, time)| time.elapsed() < LOG_PERIOD);
+        if logged.len() < CAUSES_MAX && logged.iter().all(|(known, _)| *known != cause) {
+            let (error, total) = (cause.as_str(), *total);
+            tracing::warn!(%client, error, total, "rejected connection on client endpoint");
+            logged.push((cause, Instant::now()));
+        }
+    }
+}
+
+/// Each config has its own store of sessions. So no client resumes a session that earlier files
+/// have allowed.
+fn config(
+    files: &Files,
+    identity: &Arc<CertifiedKey>,
+    verifier: &Verifier,
+) -> Result<Arc<ServerConfig>, String> {
+    let mut provider = default_provider();
+    provider.cipher_suites.retain(|suite| {
+        suite.tls13().is_some() || files.suites.is_empty() || files.suites.contains(suite)
+    });
+    let mut config = ServerConfig::builder_with_provider(provider.into())
+        .with_protocol_versions(&files.versions)
+        .map_err(|error| error.to_string())?
+        .with_client_cert_verifier(Arc::new(verifier.clone()))
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(identity))));
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    Ok(config.into())
+}
+
+fn chain_verifier(files: &Files) -> Result<Arc<dyn ClientCertVerifier>, String> {
+    match &*files.authority {
+        "" => Ok(WebPkiClientVerifier::no_client_auth()),
+        path => WebPkiClientVerifier::builder_with_provider(
+            files.roots()?.into(),
+            default_provider().into(),
+        )
+        .build()
+        .map_err(|error| format!("cannot use {path}: {error}")),
+    }
+}
+
+/// As in Go, the last of several common names counts.
+fn common_name(chain: &[CertificateDer<'_>]) -> Option<Arc<str>> {
+    let (_, own) = parse_x509_certificate(chain.first()?).ok()?;
+    let name = own.subject().iter_common_name().last()?.as_str().ok()?;
+    (!name.is_empty()).then(|| name.into())
+}
+
+fn explain(error: &Error) -> String {
+    use CertificateError::*;
+    let cause = match error {
+        Error::NoCertificatesPresented => "the client has sent no certificate",
+        Error::InvalidCertificate(Other(cause)) => return cause.to_string(),
+        Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
+            "the client's certificate is from an unknown CA. See --trusted-ca-file"
+        }
+        Error::InvalidCertificate(Expired | ExpiredContext { .. }) => {
+            "the client's certificate has expired"
+        }
+        Error::InvalidCertificate(NotValidYet | NotValidYetContext { .. }) => {
+            "the client's certificate is not valid yet"
+        }
+        Error::InvalidCertificate(InvalidPurpose | InvalidPurposeContext { .. }) => {
+            "the client's certificate lacks the usage clientAuth"
+        }
+        Error::InvalidMessage(_) => "the client does not speak TLS. Let it use https",
+        Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
+            "the client offers no allowed cipher suite. See --cipher-suites"
+        }
+        Error::AlertReceived(alert) => {
+            return format!("the client has ended the handshake with the alert {alert:?}");
+        }
+        other => return other.to_string(),
+    };
+    cause.to_owned()
+}
+
+/// Checks the chain of a client's certificate, and then the revocation list and the names.
+#[derive(Clone)]
+struct Verifier {
+    chains: Arc<dyn ClientCertVerifier>,
+    rules: Arc<CertificateRules>,
+}
+
+impl fmt::Debug for Verifier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.chains.fmt(f)
+    }
+}
+
+fn refusal(cause: impl Into<String>) -> Error {
+    CertificateError::Other(OtherError(Arc::new(io::Error::other(cause.into())))).into()
+}
+
+/// The faults for which Go accepts a certificate and rustls does not.
+fn fault_of_form(certificate: &CertificateDer<'_>) -> Option<&'static str> {
+    let (_, own) = parse_x509_certificate(certificate).ok()?;
+    if own.version() == X509Version::V1 {
+        Some("the client's certificate has X.509 version 1. Make it again with an extension")
+    } else {
+        own.is_ca()
+            .then_some("the client's certificate has CA:TRUE. Make one with CA:FALSE")
+    }
+}
+
+impl ClientCertVerifier for Verifier {
+    fn verify_client_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let verified = (self.chains.verify_client_cert(own, intermediates, now))
+            .map_err(|error| fault_of_form(own).map_or(error, refusal))?;
+        let chain: Vec<_> = [own].into_iter().chain(intermediates).collect();
+        self.rules.check(&chain).map_err(refusal)?;
+        Ok(verified)
+    }
+
+    fn offer_client_auth(&self) -> bool {
+        self.chains.offer_client_auth()
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.chains.root_hint_subjects()
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chains.verify_tls12_signature(message, own, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chains.verify_tls13_signature(message, own, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.chains.supported_verify_schemes()
+    }
+}

@@ -1,0 +1,155 @@
+//! Turns the flags for TLS between peers into settings of the engine.
+
+use super::cluster::Cluster;
+use super::flags::Flags;
+use super::self_signed::SelfSigned;
+use super::tls_flags;
+use crate::tls::{self, Files};
+use quorate_engine::Config;
+use rustix::fs::{MemfdFlags, memfd_create};
+use rustls::sign::CertifiedKey;
+use std::error::Error;
+use std::fs::{self, File};
+use std::os::fd::AsRawFd;
+use std::path::Path;
+use std::sync::Arc;
+
+#[derive(Default)]
+pub struct Peers {
+    /// The peer port lets in nobody without a certificate.
+    pub need_certificate: bool,
+    self_signed: Option<SelfSigned>,
+    /// Each file in memory, with the certificate that it holds.
+    key_stores: Vec<(String, String)>,
+}
+
+/// Checks the flags and their files, and writes nothing.
+pub fn configure(
+    mut config: Config,
+    flags: &Flags,
+    dir: &Path,
+    cluster: &Cluster,
+) -> Result<(Config, Peers), Box<dyn Error>> {
+    let mut peers = Peers::default();
+    let files = tls_flags::files(flags, "peer-", cluster.listener.is_tls)?;
+    let caller = caller_files(flags, files.as_ref())?;
+    if let Some(files) = files {
+        files.rules()?;
+        peers.need_certificate = !files.authority.is_empty();
+        config = with_limits(config, &files);
+        if files.cert.is_empty() {
+            let urls = [&cluster.listener, &cluster.advertised].into_iter();
+            let own = SelfSigned::new(flags, dir, "peer", urls)?;
+            config = config
+                .set("ssl.keystore.certificate.chain", &own.cert)
+                .set("ssl.keystore.key", &own.key)
+                .set("quorate.ssl.server.verified", false);
+            peers.self_signed = Some(own);
+        } else {
+            let path = peers.join_in_memory(files, Files::identity)?;
+            config = config.set("ssl.keystore.location", path);
+        }
+    }
+    if let Some(files) = caller {
+        let path = peers.join_in_memory(files, Files::client_identity)?;
+        config = config.set("quorate.ssl.client.keystore.location", path);
+    }
+    if !peers.need_certificate && !flags.text("trusted-ca-file").is_empty() {
+        if flags.text("listen-peer-urls").is_empty() && cluster.members.len() == 1 {
+            config = closed_to_others(config)?;
+            peers.need_certificate = true;
+        } else {
+            tracing::warn!(
+                "any client can read all keys at {}, without a certificate. Use https and \
+                 --peer-trusted-ca-file",
+                cluster.listener
+            );
+        }
+    }
+    Ok((config, peers))
+}
+
+impl Peers {
+    /// Call it once the node has started.
+    pub fn save_certificate(&self) {
+        self.self_signed.iter().for_each(SelfSigned::save);
+    }
+
+    /// Names the operator's files where a message of the engine names those in memory.
+    pub fn with_real_paths(&self, message: String) -> String {
+        // The later path may begin with the earlier one.
+        let stores = self.key_stores.iter().rev();
+        stores.fold(message, |text, (joined, real)| text.replace(joined, real))
+    }
+
+    /// The engine follows one file with certificate and key. This one never reaches a disk.
+    fn join_in_memory(
+        &mut self,
+        files: Files,
+        check: fn(&Files) -> Result<Arc<CertifiedKey>, String>,
+    ) -> Result<String, Box<dyn Error>> {
+        let file = File::from(memfd_create("peer certificate", MemfdFlags::CLOEXEC)?);
+        let path = move || format!("/proc/self/fd/{}", file.as_raw_fd());
+        let joined = path();
+        self.key_stores.push((joined.clone(), files.cert.clone()));
+        files.follow(move |files| {
+            check(files)?;
+            let mut parts = vec![tls::read(&files.cert)?, tls::read(&files.key)?];
+            parts.dedup();
+            fs::write(path(), parts.join(&b'\n')).map_err(|error| format!("{}: {error}", path()))
+        })?;
+        Ok(joined)
+    }
+}
+
+/// The separate certificate for calling peers.
+fn caller_files(flags: &Flags, own: Option<&Files>) -> Result<Option<Files>, &'static str> {
+    match ["peer-client-cert-file", "peer-client-key-file"].map(|name| flags.text(name)) {
+        ["", ""] => Ok(None),
+        ["", _] | [_, ""] => {
+            Err("--peer-client-cert-file and --peer-client-key-file need each other")
+        }
+        _ if own.is_none_or(|files| files.cert.is_empty()) => {
+            Err("--peer-client-cert-file needs peer URLs with https, and --peer-cert-file")
+        }
+        [cert, key] => Ok(Some(Files {
+            cert: cert.to_owned(),
+            key: key.to_owned(),
+            ..Files::default()
+        })),
+    }
+}
+
+/// The operator wants certificates, and has asked for no peers. Only this process has the key.
+fn closed_to_others(config: Config) -> Result<Config, rcgen::Error> {
+    let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
+    Ok(config
+        .set("listener.security.protocol.map", "CONTROLLER:SSL")
+        .set("ssl.client.auth", "required")
+        .set("ssl.keystore.certificate.chain", own.cert.pem())
+        .set("ssl.keystore.key", own.signing_key.serialize_pem())
+        .set("ssl.truststore.certificates", own.cert.pem()))
+}
+
+/// Turns TLS on, with all settings but the own certificate.
+fn with_limits(config: Config, files: &Files) -> Config {
+    let versions = files.versions.iter().map(|one| match one.version {
+        rustls::ProtocolVersion::TLSv1_2 => "TLSv1.2",
+        _ => "TLSv1.3",
+    });
+    let suites = files.suites.iter().filter_map(|one| one.suite().as_str());
+    let client_auth = if files.authority.is_empty() { "" } else { "required" };
+    [
+        ("listener.security.protocol.map", "CONTROLLER:SSL"),
+        ("ssl.enabled.protocols", &Vec::from_iter(versions).join(",")),
+        ("ssl.truststore.location", &files.authority),
+        ("ssl.client.auth", client_auth),
+        ("quorate.ssl.cipher.suites", &Vec::from_iter(suites).join(",")),
+        ("quorate.ssl.crl.location", &files.revoked),
+        ("quorate.ssl.allowed.common.names", &files.allowed_common_names.join(",")),
+        ("quorate.ssl.allowed.host.names", &files.allowed_host_names.join(",")),
+    ]
+    .into_iter()
+    .filter(|(_, value)| !value.is_empty())
+    .fold(config, |config, (key, value)| config.set(key, value))
+}

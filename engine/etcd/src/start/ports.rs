@@ -1,0 +1,206 @@
+//! Opens the sockets of the URLs that a member listens on.
+
+use super::settings::Settings;
+use crate::server::handshake::Acceptor;
+use crate::server::listener::{Offer, Port, Schemes};
+use crate::server::port::Listening;
+use crate::url::{ClientUrl, Url};
+use rustix::net::sockopt;
+use std::collections::BTreeSet;
+use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::sync::Arc;
+use std::{fs, io};
+use tokio::net::{TcpListener, TcpSocket, UnixListener, UnixStream};
+
+/// The file of a Unix socket. It is removed with this value.
+pub struct SocketFile {
+    path: String,
+    /// A later file can have the same inode, so its time counts too.
+    identity: (u64, i64, i64),
+}
+
+fn identity_of(path: &str) -> io::Result<(u64, i64, i64)> {
+    fs::symlink_metadata(path).map(|file| (file.ino(), file.mtime(), file.mtime_nsec()))
+}
+
+impl Drop for SocketFile {
+    fn drop(&mut self) {
+        // The next member may already listen there.
+        if identity_of(&self.path).is_ok_and(|now| now == self.identity) {
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+#[derive(PartialEq)]
+enum Place {
+    /// A name such as `localhost` means each of its addresses that this machine has.
+    Tcp(BTreeSet<SocketAddr>),
+    Unix(String),
+}
+
+/// A place, with the first URL that names it.
+struct Wanted<'a> {
+    url: &'a ClientUrl,
+    place: Place,
+    schemes: Schemes,
+}
+
+fn cannot_listen(url: &ClientUrl, error: io::Error) -> String {
+    format!("cannot listen on {url}: {error}. Free it, or name another URL")
+}
+
+/// Opens the ports for clients and for metrics.
+pub async fn open(settings: &Settings) -> Result<(Vec<Port>, Vec<SocketFile>), String> {
+    let own = (settings.self_signed.as_ref()).map(|own| Arc::clone(&own.identity));
+    let tls = (settings.tls.clone())
+        .map(|files| Acceptor::new(files, own, settings.certificates_name_users))
+        .transpose()?;
+    let wanted = places(&settings.ports, tls.as_ref())?;
+    let named: Vec<SocketAddr> = (wanted.iter())
+        .flat_map(|one| match &one.place {
+            Place::Tcp(addresses) => Vec::from_iter(addresses.iter().copied()),
+            Place::Unix(_) => Vec::new(),
+        })
+        .collect();
+    let (mut ports, mut files) = (Vec::new(), Vec::new());
+    for one in wanted {
+        let failed = |error| cannot_listen(one.url, error);
+        let sockets = match one.place {
+            Place::Tcp(addresses) => bind_all(one.url, addresses, &named).map_err(failed)?,
+            Place::Unix(path) => {
+                let socket = bind_unix(&path).await.map_err(failed)?;
+                let identity = identity_of(&path).map_err(failed)?;
+                files.push(SocketFile { path, identity });
+                vec![Listening::Unix(socket)]
+            }
+        };
+        ports.extend(sockets.into_iter().map(|socket| Port {
+            socket,
+            schemes: one.schemes.clone(),
+        }));
+    }
+    Ok((ports, files))
+}
+
+/// A URL with TLS and one without it can share a place.
+fn places<'a>(
+    urls: &'a [(ClientUrl, Offer)],
+    tls: Option<&Arc<Acceptor>>,
+) -> Result<Vec<Wanted<'a>>, String> {
+    let mut all: Vec<Wanted<'_>> = Vec::new();
+    for (url, offer) in urls {
+        let place = match url {
+            ClientUrl::Tcp(tcp) => {
+                let addresses = tcp.address().to_socket_addrs();
+                Place::Tcp(addresses.map_err(|e| cannot_listen(url, e))?.collect())
+            }
+            ClientUrl::Unix { path, .. } => Place::Unix(path.clone()),
+        };
+        let is_fixed = url.tcp().is_none_or(|tcp| tcp.port != 0);
+        let known = all.iter().position(|one| is_fixed && one.place == place);
+        let index = known.unwrap_or_else(|| {
+            let schemes = Schemes::default();
+            all.push(Wanted {
+                url,
+                place,
+                schemes,
+            });
+            all.len() - 1
+        });
+        let schemes = &mut all[index].schemes;
+        let earlier = match url.is_tls() {
+            true => {
+                let tls = Arc::clone(tls.ok_or_else(|| format!("{url} needs a certificate"))?);
+                schemes.tls.replace((tls, *offer)).map(|(_, offer)| offer)
+            }
+            false => schemes.plain.replace(*offer),
+        };
+        if earlier.is_some_and(|earlier| earlier != *offer) {
+            return Err(format!(
+                "two of the --listen flags have {url}. Give each flag its own port"
+            ));
+        }
+    }
+    Ok(all)
+}
+
+/// `named` are the addresses of all URLs.
+fn bind_all(
+    url: &ClientUrl,
+    addresses: BTreeSet<SocketAddr>,
+    named: &[SocketAddr],
+) -> io::Result<Vec<Listening>> {
+    let has_other_family = |own: SocketAddr| {
+        (named.iter()).any(|one| one.port() == own.port() && one.is_ipv4() != own.is_ipv4())
+    };
+    let bind_one = |own: SocketAddr| bind(own, own.port() != 0 && has_other_family(own));
+    let mut all: Vec<_> = addresses.into_iter().map(bind_one).collect();
+    if all.iter().any(Result::is_ok) {
+        all.retain(|one| {
+            one.as_ref()
+                .err()
+                .is_none_or(|error| error.kind() == io::ErrorKind::AddrInUse)
+        });
+    }
+    let mut sockets = Vec::new();
+    for socket in all {
+        let socket = socket?;
+        let address = socket.local_addr()?;
+        if url.tcp().is_some_and(|tcp| tcp.port == 0) {
+            tracing::info!(%address, "{url} has taken a free port");
+        }
+        sockets.push(socket);
+        // As in Go, 0.0.0.0 means IPv6 too, unless another URL chooses the addresses of IPv6.
+        if address.is_ipv4() && address.ip().is_unspecified() && !has_other_family(address) {
+            match bind((Ipv6Addr::UNSPECIFIED, address.port()).into(), true) {
+                Ok(socket) => sockets.push(socket),
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+                    tracing::warn!("{url} serves only IPv4, because its port of IPv6 is in use");
+                }
+                // This machine has no IPv6.
+                Err(_) => {}
+            }
+        }
+    }
+    Ok(sockets.into_iter().map(Listening::Tcp).collect())
+}
+
+/// Without `is_one_family`, `[::]` also takes the port of IPv4.
+fn bind(address: SocketAddr, is_one_family: bool) -> io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    if address.is_ipv6() {
+        sockopt::set_ipv6_v6only(&socket, is_one_family)?;
+    }
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(4096)
+}
+
+/// Replaces the socket that a killed process has left, and no other file.
+async fn bind_unix(path: &str) -> io::Result<UnixListener> {
+    if let Ok(file) = fs::symlink_metadata(path) {
+        if !file.file_type().is_socket() {
+            return Err(io::Error::other("this file exists, and is no socket"));
+        }
+        let refused = UnixStream::connect(path).await.err();
+        if refused.is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+            fs::remove_file(path)?;
+        }
+    }
+    UnixListener::bind(path)
+}
+
+/// The address on which the engine listens for peers. `[::]` takes the place of 0.0.0.0 where it
+/// serves IPv4 too.
+pub fn peer_address(url: &Url) -> String {
+    let has_both = || TcpSocket::new_v6().is_ok_and(|one| sockopt::ipv6_v6only(&one) == Ok(false));
+    match url.host == "0.0.0.0" && has_both() {
+        true => format!("[::]:{}", url.port),
+        false => url.address(),
+    }
+}

@@ -1,0 +1,109 @@
+//! The certificates of `--auto-tls` and `--peer-auto-tls`, in the files where etcd has them.
+
+use super::directory;
+use super::flags::Flags;
+use crate::url::Url;
+use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+use std::collections::BTreeSet;
+use std::fs::{self, Permissions};
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use x509_parser::time::ASN1Time;
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+/// A date in a certificate has four digits for its year.
+const YEARS_MAX: u32 = 5000;
+
+pub struct SelfSigned {
+    /// In PEM.
+    pub cert: String,
+    pub key: String,
+    pub identity: Arc<CertifiedKey>,
+    dir: PathBuf,
+    is_new: bool,
+}
+
+impl SelfSigned {
+    /// The stored certificate while it is valid, or a new one for `urls`. This writes nothing,
+    /// because a wrong flag may still stop the start. `side` is `client` or `peer`.
+    pub fn new<'a>(
+        flags: &Flags,
+        data_dir: &Path,
+        side: &str,
+        urls: impl Iterator<Item = &'a Url>,
+    ) -> Result<Self, String> {
+        let years = flags.get("self-signed-cert-validity")?.unwrap_or(1_u32);
+        let dir = data_dir.join("fixtures").join(side);
+        let read = |name| fs::read_to_string(dir.join(name)).ok();
+        let stored = read("cert.pem").zip(read("key.pem"));
+        if let Some(stored) = stored.and_then(|pair| Self::if_valid(pair, &dir, false)) {
+            return Ok(stored);
+        }
+        let failed = |cause| format!("cannot make a certificate for {}: {cause}", dir.display());
+        let pair = generate(urls, years.clamp(1, YEARS_MAX));
+        let pair = pair.map_err(|error| failed(error.to_string()))?;
+        Self::if_valid(pair, &dir, true).ok_or_else(|| failed("check the clock".to_owned()))
+    }
+
+    fn if_valid((cert, key): (String, String), dir: &Path, is_new: bool) -> Option<Self> {
+        let der = CertificateDer::from_pem_slice(cert.as_bytes()).ok()?;
+        let (_, details) = x509_parser::parse_x509_certificate(&der).ok()?;
+        if !details.validity().is_valid() {
+            return None;
+        }
+        let private = PrivateKeyDer::from_pem_slice(key.as_bytes()).ok()?;
+        let identity = CertifiedKey::from_der(vec![der.clone()], private, &default_provider());
+        Some(Self {
+            cert,
+            key,
+            identity: identity.ok()?.into(),
+            dir: dir.to_owned(),
+            is_new,
+        })
+    }
+
+    /// A failure only warns, so that a member with a full disk still starts.
+    pub fn save(&self) {
+        let write = |name, text: &str, mode| {
+            directory::write_whole(&self.dir.join(name), |mut file| {
+                file.set_permissions(Permissions::from_mode(mode))?;
+                file.write_all(text.as_bytes())
+            })
+        };
+        let write_all = || {
+            directory::create(&self.dir)?;
+            write("key.pem", &self.key, 0o600)?;
+            write("cert.pem", &self.cert, 0o644)
+        };
+        match self.is_new.then(write_all) {
+            None => {}
+            Some(Ok(())) => {
+                tracing::info!("made a self-signed certificate in {}", self.dir.display());
+            }
+            Some(Err(error)) => tracing::warn!("{error}. The next start makes a new certificate"),
+        }
+    }
+}
+
+/// A certificate and its key.
+fn generate<'a>(
+    urls: impl Iterator<Item = &'a Url>,
+    years: u32,
+) -> Result<(String, String), rcgen::Error> {
+    let hosts = urls.map(|url| url.reachable().host.replace(['[', ']'], ""));
+    let mut params = CertificateParams::new(Vec::from_iter(BTreeSet::from_iter(hosts)))?;
+    params.distinguished_name = DistinguishedName::new();
+    (params.distinguished_name).push(DnType::OrganizationName, "etcd");
+    let now = ASN1Time::now().to_datetime();
+    // The clock of a client may lag.
+    (params.not_before, params.not_after) = (now - DAY, now + DAY * 365 * years);
+    let key = KeyPair::generate()?;
+    Ok((params.self_signed(&key)?.pem(), key.serialize_pem()))
+}

@@ -1,0 +1,179 @@
+//! Reads the first document of a YAML file by the rules of Go's library, in bounded time.
+
+use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
+use std::str::Chars;
+use yaml_rust2::parser::{Event, Parser};
+use yaml_rust2::scanner::TScalarStyle;
+use yaml_rust2::Yaml;
+
+const DEPTH_MAX: usize = 64;
+/// The bytes and values that aliases may add to a document.
+const EXPANSION_MAX: usize = 1 << 20;
+
+/// Of two equal keys the last one stays. The keys are in the order in which etcd applies them.
+pub type Section = BTreeMap<String, Rc<Node>>;
+
+pub enum Node {
+    /// A null is an empty text.
+    Text(String),
+    List(Vec<Rc<Node>>),
+    Section(Section),
+}
+
+impl Node {
+    pub fn is_empty(&self) -> bool {
+        match self {
+            Self::Text(text) => text.is_empty(),
+            Self::List(all) => all.is_empty(),
+            Self::Section(all) => all.is_empty(),
+        }
+    }
+}
+
+/// A node, with the size and the depth that it has once its aliases are expanded.
+#[derive(Clone)]
+struct Measured {
+    node: Rc<Node>,
+    size: usize,
+    depth: usize,
+}
+
+struct Reader<'a> {
+    parser: Parser<Chars<'a>>,
+    anchors: HashMap<usize, Measured>,
+    expansion: usize,
+    line: usize,
+}
+
+/// The document, and whether another one follows.
+pub fn first_document(bytes: &[u8]) -> Result<(Rc<Node>, bool), String> {
+    let text = decode(bytes).ok_or("it is neither in UTF-8 nor in UTF-16")?;
+    let mut reader = Reader {
+        parser: Parser::new_from_str(&text),
+        anchors: HashMap::new(),
+        expansion: 0,
+        line: 1,
+    };
+    let first = reader.document()?;
+    let has_more = (reader.document()).map_or(true, |next| !next.is_empty());
+    Ok((first, has_more))
+}
+
+fn decode(bytes: &[u8]) -> Option<String> {
+    let (unit, rest): (fn([u8; 2]) -> u16, _) = match bytes {
+        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
+        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
+        _ => return String::from_utf8(bytes.to_vec()).ok(),
+    };
+    let units = rest.chunks(2).map(|pair| pair.try_into().ok().map(unit));
+    String::from_utf16(&units.collect::<Option<Vec<_>>>()?).ok()
+}
+
+/// The text of a value without quotes.
+fn plain(text: String) -> String {
+    match Yaml::from_str(&text) {
+        _ if ["", "~", "null", "Null", "NULL"].contains(&&*text) => String::new(),
+        Yaml::Integer(number) => number.to_string(),
+        Yaml::Boolean(is_set) => is_set.to_string(),
+        _ => text,
+    }
+}
+
+impl Reader<'_> {
+    fn event(&mut self) -> Result<Event, String> {
+        let (event, place) = self.parser.next_token().map_err(|e| e.to_string())?;
+        self.line = place.line();
+        Ok(event)
+    }
+
+    fn fault(&self, cause: &str) -> String {
+        format!("line {}: {cause}", self.line)
+    }
+
+    /// It is empty at the end of the file.
+    fn document(&mut self) -> Result<Rc<Node>, String> {
+        let value = loop {
+            match self.event()? {
+                Event::DocumentStart => break self.value(0)?,
+                Event::StreamEnd => break None,
+                _ => {}
+            }
+        };
+        if value.is_some() {
+            // This finds text that belongs to no value.
+            self.event()?;
+        }
+        Ok(value.map_or_else(|| Node::Text(String::new()).into(), |value| value.node))
+    }
+
+    /// `None` at the end of a list or a section.
+    fn value(&mut self, level: usize) -> Result<Option<Measured>, String> {
+        if level > DEPTH_MAX {
+            return Err(self.fault("the values are nested too deeply"));
+        }
+        let (mut size, mut depth) = (1, 0);
+        let mut children = |reader: &mut Self| {
+            let mut all = Vec::new();
+            while let Some(child) = reader.value(level + 1)? {
+                (size, depth) = (size + child.size, depth.max(child.depth + 1));
+                all.push(child.node);
+            }
+            Ok::<_, String>(all)
+        };
+        let (node, anchor) = match self.event()? {
+            Event::Alias(anchor) => return self.alias(anchor, level).map(Some),
+            Event::SequenceStart(anchor, _) => (Node::List(children(self)?), anchor),
+            Event::MappingStart(anchor, _) => {
+                let section = section(&children(self)?).map_err(|cause| self.fault(cause))?;
+                (Node::Section(section), anchor)
+            }
+            Event::Scalar(text, style, anchor, tag) => {
+                size += text.len();
+                let is_plain =
+                    style == TScalarStyle::Plain && tag.is_none_or(|tag| tag.suffix != "str");
+                (Node::Text(if is_plain { plain(text) } else { text }), anchor)
+            }
+            _ => return Ok(None),
+        };
+        let node = Rc::new(node);
+        let value = Measured { node, size, depth };
+        self.anchors.insert(anchor, value.clone());
+        Ok(Some(value))
+    }
+
+    fn alias(&mut self, anchor: usize, level: usize) -> Result<Measured, String> {
+        let value = self.anchors.get(&anchor).cloned();
+        let value = value.ok_or_else(|| self.fault("an anchor contains itself"))?;
+        self.expansion += value.size;
+        if self.expansion > EXPANSION_MAX || level + value.depth > DEPTH_MAX {
+            return Err(self.fault("the aliases expand too far"));
+        }
+        Ok(value)
+    }
+}
+
+/// `children` are keys and values in turn. As in Go, `<<` also replaces the keys above it.
+fn section(children: &[Rc<Node>]) -> Result<Section, &'static str> {
+    let mut section = Section::new();
+    for pair in children.chunks_exact(2) {
+        let Node::Text(key) = &*pair[0] else {
+            return Err("a key is no text");
+        };
+        if key != "<<" {
+            section.insert(key.clone(), Rc::clone(&pair[1]));
+            continue;
+        }
+        let sources = match &*pair[1] {
+            Node::List(all) => all,
+            _ => &pair[1..],
+        };
+        for source in sources.iter().rev() {
+            match &**source {
+                Node::Section(keys) => section.extend(keys.clone()),
+                _ => return Err("`<<` needs a section, or a list of sections"),
+            }
+        }
+    }
+    Ok(section)
+}

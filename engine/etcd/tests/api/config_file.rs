@@ -1,0 +1,110 @@
+//! etcd's config file.
+
+use crate::common::members::Members;
+use crate::common::{PROGRAM, assert_has, until};
+use quorate_etcd::start::flags::Flags;
+use std::fs;
+
+fn read(text: impl AsRef<[u8]>, words: &str) -> Result<Flags, String> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, text).unwrap();
+    let mut words = Vec::from_iter(words.split_whitespace().map(String::from));
+    words.push(format!("--config-file={}", file.path().display()));
+    Flags::read(&words, std::iter::empty())
+}
+
+#[test]
+fn each_form_of_yaml_gives_the_value_that_etcd_takes() {
+    for text in [
+        "name: a",
+        "NAME: 'a'",
+        "name: b\nname: a",
+        "name: a\nName: b",
+        "\u{feff}---\r\nname: a # note\r\n...\r\n",
+        "name: a\n---\nname: b\n",
+        "name: a\n---\n[",
+        "{\n\t\"name\": \"a\",\n\t\"log-outputs\": [\n\t\t\"stderr\"\n\t]\n}\n",
+        "x: &x a\nname: *x",
+        "x: &x {name: b}\n<<: *x\nname: a",
+        "x: &x {name: a}\nname: b\n<<: *x",
+        "x: &x {name: a}\nz: &z {name: b}\n<<: [*x, *z]",
+        "name: !!str a\nmine: {deep: [{er: 1}]}",
+        "name: >-\n  a\n",
+        "name: a\nlog-outputs: [\n  stderr,\n  stdout\n]\n",
+        "name: a\ncors: ''\nproxy: off\nauto-tls: No\ncipher-suites: []\nwal-dir: NULL",
+        "name: a\ndiscovery-config: {token: '', client: {endpoints: [], dial-timeout: 2000}}",
+        "name: a\npeer-transport-security: {peer-client-cert-auth: no, ca-file: , other: ''}",
+    ] {
+        let flags = read(text, "").unwrap_or_else(|error| panic!("{text}: {error}"));
+        assert_eq!(flags.text("name"), "a", "{text}");
+    }
+    let wide = "\u{feff}name: a".encode_utf16().flat_map(u16::to_le_bytes);
+    assert_eq!(read(Vec::from_iter(wide), "").unwrap().text("name"), "a");
+    assert_eq!(read("# nothing", "--name a").unwrap().text("name"), "a");
+    for number in ["8.589934592e+09", "8_589_934_592", "0x200000000"] {
+        let flags = read(format!("quota-backend-bytes: {number}"), "").unwrap();
+        assert_eq!(flags.get("quota-backend-bytes"), Ok(Some(8_i64 << 30)));
+    }
+}
+
+#[test]
+fn the_sections_of_tls_set_the_flags_of_their_side() {
+    let text = "client-transport-security: &both\n  Client-Cert-Auth: on\n  allowed-cn: [a, b]\n\
+                peer-transport-security:\n  <<: *both\n  allowed-hostname: c\n  \
+                client-cert-file: d\nClientTLSInfo: {CRLFile: e}";
+    let flags = read(text, "").unwrap();
+    assert_eq!(flags.switch("peer-client-cert-auth"), Ok(Some(true)));
+    for (name, value) in [
+        ("client-cert-allowed-cn", "a,b"),
+        ("peer-cert-allowed-cn", "a,b"),
+        ("peer-cert-allowed-hostname", "c"),
+        ("peer-client-cert-file", "d"),
+        ("client-crl-file", "e"),
+    ] {
+        assert_eq!(flags.text(name), value);
+    }
+}
+
+#[test]
+fn a_file_that_may_mean_a_guard_or_has_no_end_is_refused() {
+    let level = |n: u8| format!("a{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(9));
+    let bomb = format!("a0: &a0 x\n{}", String::from_iter((1..40).map(level)));
+    for (text, cause) in [
+        ("trusted-ca-flie: x", "--trusted-ca-file"),
+        ("client_transport_security: {a: b}", "client-transport-security"),
+        ("client-transport-security: {ca: x}", "security.ca is unknown"),
+        ("peer-transport-security: x", "needs lines"),
+        ("peer-transport-security: {allowed-cn: ['']}", "empty name"),
+        ("peer-transport-security: {allowed-cn: ['a,b']}", "comma"),
+        ("trusted-ca-file: {path: x}", "no section"),
+        ("discovery-config: {client: {endpoints: [a]}}", "not supported"),
+        ("- name", "name: value"),
+        ("name: a\nb: [", "line"),
+        ("a: &a [*a]", "contains itself"),
+        (&"- ".repeat(100_000), "too deeply"),
+        (&bomb, "expand too far"),
+    ] {
+        assert_has(&read(text, "").err().expect(text), cause);
+    }
+}
+
+#[test]
+fn the_file_wins_over_flags_and_variables_unless_its_value_is_empty() {
+    let members = Members::new(1, "");
+    let file = format!(
+        "name: file\ndata-dir: ''\nlisten-client-urls: {}\nenable-grpc-gateway: yes\n\
+         watch-progress-notify-interval: 5000000000\nown-notes: {{a: b}}\n",
+        members.url(0)
+    );
+    fs::write(members.path("etcd.yml"), file).unwrap();
+    let words = "--config-file etcd.yml --name flag --data-dir kept --enable-grpc-gateway=1 \
+                 --listen-peer-urls http://127.0.0.1:0";
+    let mut command = members.command(PROGRAM, words);
+    command.env("ETCD_LISTEN_CLIENT_URLS", members.url(1));
+    let _process = members.spawn("own", &mut command);
+    (members.session(0)).run("members {} => {members: [{name: file}]}");
+    assert!(fs::exists(members.path("kept")).unwrap());
+    let warning = "overrides these flags or variables: --listen-client-urls, --name\n";
+    until("the warning", || members.log("own").find(warning));
+    assert_has(&members.log("own"), "no effect here: own-notes\n");
+}

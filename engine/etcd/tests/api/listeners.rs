@@ -1,0 +1,80 @@
+//! Unix sockets, IPv6, and two schemes on one port.
+
+use crate::common::members::Members;
+use crate::common::{assert_has, output, until};
+use std::fs;
+use std::net::{TcpListener, TcpStream};
+
+fn curl(members: &Members, words: &str) -> Result<String, String> {
+    output(&mut members.command("curl", &format!("-fsSgk -m 30 --noproxy * {words}")))
+}
+
+#[test]
+fn unix_sockets_serve_after_a_kill_and_are_removed_at_the_end() {
+    let mut members = Members::new(1, "");
+    // The path of a socket has at most 107 bytes.
+    let short = tempfile::tempdir().unwrap();
+    let metrics = short.path().join("metrics").display().to_string();
+    members.flags = format!(
+        "--listen-client-urls {},unix://host:1,unixs://host:1 --auto-tls \
+         --advertise-client-urls unix://host:1 --listen-metrics-urls unix://{metrics}",
+        members.url(0)
+    );
+    members.start(0);
+    members.session(0).run("puts a");
+    members.start(0);
+    members.session(0);
+    for scheme in ["http", "https"] {
+        let words = format!("--unix-socket host:1 {scheme}://localhost/v3/cluster/member/list");
+        let list = curl(&members, &format!("{words} -d {{}}")).unwrap();
+        assert_has(&list, "\"unix://host:1\"");
+    }
+    let words = format!("--unix-socket {metrics} http://localhost");
+    curl(&members, &format!("{words}/metrics")).unwrap();
+    curl(&members, &format!("{words}/v3/cluster/member/list -d {{}}")).unwrap_err();
+
+    fs::write(members.path("notes"), "kept").unwrap();
+    for (file, cause) in [("host:1", "in use"), ("notes", "is no socket")] {
+        let second = format!("--listen-client-urls unix://{file} --name second");
+        let second = second + " --listen-peer-urls http://127.0.0.1:0";
+        assert_has(&members.run(&second).unwrap_err(), cause);
+    }
+    curl(&members, "--unix-socket host:1 http://localhost/version").unwrap();
+    members.stop(0);
+    let exists = [members.path("host:1"), metrics, members.path("notes")].map(fs::exists);
+    assert_eq!(exists.map(Result::unwrap), [false, false, true]);
+}
+
+#[test]
+fn one_port_serves_http_and_https() {
+    let mut members = Members::new(1, "").secured();
+    let (secure, plain) = (members.url(0), members.url(0).replace("https", "http"));
+    members.flags += &format!(" --listen-client-urls {secure},{plain}");
+    members.start(0);
+    members.session(0).run("puts a");
+    curl(&members, &format!("{plain}/v3/maintenance/status -d {{}}")).unwrap();
+    // The guard of https stays.
+    curl(&members, &format!("{secure}/version")).unwrap_err();
+}
+
+#[test]
+fn the_address_0_0_0_0_also_serves_ipv6_and_leaves_room_for_named_addresses() {
+    if TcpListener::bind("[::1]:0").is_err() {
+        return eprintln!("this machine has no IPv6");
+    }
+    let mut members = Members::new(1, "");
+    let [client, named, any, peer] = [0, 1, 2, 100].map(|number| members.port(number));
+    members.flags = format!(
+        "--listen-client-urls http://0.0.0.0:{client} --listen-peer-urls http://0.0.0.0:{peer} \
+         --listen-metrics-urls http://0.0.0.0:{named},http://[::1]:{named},\
+         http://[::]:{any},http://0.0.0.0:{any}"
+    );
+    members.start(0);
+    members.session(0).run("puts a");
+    for host in ["127.0.0.1", "[::1]"] {
+        for port in [client, named, any] {
+            curl(&members, &format!("http://{host}:{port}/version")).unwrap();
+        }
+        until("the peer port", || TcpStream::connect(format!("{host}:{peer}")).ok());
+    }
+}

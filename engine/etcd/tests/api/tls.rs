@@ -1,0 +1,252 @@
+//! Cipher suites, self-signed certificates, revocation lists and allowed names.
+
+use crate::common::members::Members;
+use crate::common::{assert_has, output, until};
+use quorate_etcd::tls::Files;
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
+    IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
+};
+use rustls::{ClientConfig, ClientConnection, HandshakeKind, StreamOwned};
+use std::fs;
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// The CA of a cluster. It writes into the cluster's directory.
+struct Authority(CertifiedIssuer<'static, KeyPair>, PathBuf);
+
+impl Authority {
+    /// The members' certificate has the serial number 1, and the common name `cert`.
+    fn of(members: &Members) -> Self {
+        let mut own = CertificateParams::default();
+        own.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let issuer = CertifiedIssuer::self_signed(own, KeyPair::generate().unwrap()).unwrap();
+        let authority = Self(issuer, members.dir.path().to_owned());
+        fs::write(members.path("ca.pem"), authority.0.pem()).unwrap();
+        let own = authority.sign("cert", 1, "127.0.0.1", |_| {});
+        fs::copy(own.key, members.path("key.pem")).unwrap();
+        authority.revoke(&[]);
+        authority
+    }
+
+    /// Writes NAME.pem and NAME.key.
+    fn sign(&self, name: &str, serial: u64, host: &str, edit: fn(&mut CertificateParams)) -> Files {
+        let mut params = CertificateParams::new([host.to_owned()]).unwrap();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.serial_number = Some(serial.into());
+        edit(&mut params);
+        let pair = KeyPair::generate().unwrap();
+        let [cert, key, authority] = [&format!("{name}.pem"), &format!("{name}.key"), "ca.pem"]
+            .map(|file| self.1.join(file).display().to_string());
+        fs::write(&cert, params.signed_by(&pair, &self.0).unwrap().pem()).unwrap();
+        fs::write(&key, pair.serialize_pem()).unwrap();
+        Files {
+            cert,
+            key,
+            authority,
+            ..Files::default()
+        }
+    }
+
+    fn revoke(&self, serials: &[u64]) {
+        let revoked = serials.iter().map(|serial| RevokedCertParams {
+            serial_number: (*serial).into(),
+            revocation_time: date_time_ymd(2020, 1, 1),
+            reason_code: None,
+            invalidity_date: None,
+        });
+        let list = CertificateRevocationListParams {
+            this_update: date_time_ymd(2020, 1, 1),
+            next_update: date_time_ymd(2200, 1, 1),
+            crl_number: 1_u64.into(),
+            issuing_distribution_point: None,
+            revoked_certs: revoked.collect(),
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        let list = list.signed_by(&self.0).unwrap();
+        fs::write(self.1.join("crl"), list.der()).unwrap();
+    }
+}
+
+fn client(files: &Files) -> Arc<ClientConfig> {
+    files.for_client().unwrap().into()
+}
+
+fn connect(port: u16, client: &Arc<ClientConfig>) -> io::Result<(ClientConnection, TcpStream)> {
+    let name = "127.0.0.1".try_into().unwrap();
+    let connection = ClientConnection::new(Arc::clone(client), name).unwrap();
+    Ok((connection, TcpStream::connect(("127.0.0.1", port))?))
+}
+
+/// Asks for a page. A later call with the same `client` resumes its session if it may.
+fn visit(port: u16, client: &Arc<ClientConfig>) -> io::Result<HandshakeKind> {
+    let (connection, socket) = connect(port, client)?;
+    let mut stream = StreamOwned::new(connection, socket);
+    stream.write_all(b"GET /health HTTP/1.1\r\nhost: a\r\n\r\n")?;
+    stream.read_exact(&mut [0; 8])?;
+    Ok(stream.conn.handshake_kind().unwrap())
+}
+
+/// Whether a port shakes hands with a client that offers only this suite.
+fn takes_suite(members: &Members, port: u16, suite: &str) -> bool {
+    let mut provider = rustls::crypto::aws_lc_rs::default_provider();
+    (provider.cipher_suites).retain(|one| one.suite().as_str() == Some(suite));
+    let config = ClientConfig::builder_with_provider(provider.into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(members.tls.roots().unwrap())
+        .with_client_cert_resolver(Arc::new(rustls::sign::SingleCertAndKey::from(
+            members.tls.identity().unwrap(),
+        )));
+    let (mut connection, mut socket) = connect(members.port(port), &config.into()).unwrap();
+    connection.complete_io(&mut socket).is_ok()
+}
+
+#[test]
+fn cipher_suites_limit_tls_1_2_for_clients_and_peers() {
+    let chacha = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305";
+    for (allowed, takes_chacha) in [(chacha, true), ("TLS_AES_256_GCM_SHA384", false)] {
+        let flags = format!("--cipher-suites {allowed},TLS_RSA_WITH_AES_128_CBC_SHA");
+        let members = Members::new(1, &flags).secured().started();
+        for port in [0, 100] {
+            let takes = |suite: &str| takes_suite(&members, port, suite);
+            assert_eq!(takes(&format!("{chacha}_SHA256")), takes_chacha);
+            assert!(!takes("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"));
+            assert!(takes("TLS13_AES_128_GCM_SHA256"));
+        }
+        let warning = "left out: TLS_RSA_WITH_AES_128_CBC_SHA";
+        until("the warning", || members.log("m0").find(warning));
+    }
+}
+
+#[test]
+fn self_signed_certificates_form_a_cluster_and_stay_until_they_expire() {
+    let mut members = Members::new(2, "").secured();
+    members.flags = "--auto-tls --peer-auto-tls --self-signed-cert-validity 3".to_owned();
+    let file = |side: &str, name: &str| format!("m0.etcd/fixtures/{side}/{name}.pem");
+    let paths = ["client", "peer"].map(|side| members.path(&file(side, "cert")));
+    members.tls.authority = paths[0].clone();
+    let certificates = || paths.clone().map(|path| fs::read(path).unwrap());
+    members.start(0);
+    members.start(1);
+    members.session(0).run("puts a");
+    let first = certificates();
+    let (_, pem) = x509_parser::pem::parse_x509_pem(&first[0]).unwrap();
+    let left = pem.parse_x509().unwrap().validity().time_to_expiration();
+    assert_eq!(left.unwrap().whole_weeks(), 3 * 52);
+    for side in ["client", "peer"] {
+        let key = fs::metadata(members.path(&file(side, "key"))).unwrap();
+        assert_eq!(key.permissions().mode() & 0o777, 0o600);
+    }
+
+    let (mut expired, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    expired.not_after = date_time_ymd(2001, 1, 1);
+    let expired = expired.self_signed(&key).unwrap().pem();
+    fs::write(&paths[1], &expired).unwrap();
+    fs::write(members.path(&file("peer", "key")), key.serialize_pem()).unwrap();
+    members.start(0);
+    members.session(0).run("get {key: a} => {kvs: [a]}");
+    let second = certificates();
+    assert!(second[0] == first[0] && second[1] != expired.as_bytes());
+}
+
+#[test]
+fn given_certificates_win_over_self_signed_ones() {
+    let members = Members::new(1, "--auto-tls --peer-auto-tls");
+    let members = members.secured().started();
+    assert!(!fs::exists(members.path("m0.etcd/fixtures")).unwrap());
+}
+
+#[test]
+fn a_revoked_certificate_opens_no_port_also_with_an_old_session_or_a_damaged_list() {
+    let mut members = Members::new(1, "").secured();
+    let (http, metrics) = (members.url(1), members.url(2));
+    members.flags += &format!(" --listen-client-http-urls {http} --listen-metrics-urls {metrics}");
+    let authority = Authority::of(&members);
+    for side in ["client", "peer"] {
+        for (file, cause) in [("none", "cannot read none"), ("key.pem", "cannot use key.pem")] {
+            let words = format!("{} --{side}-crl-file {file}", members.words(0));
+            assert_has(&members.run(&words).unwrap_err(), cause);
+        }
+    }
+    assert!(!fs::exists(members.path("m0.etcd")).unwrap());
+    members.flags += " --client-crl-file crl";
+    let members = members.started();
+    let user = client(&authority.sign("user", 2, "user", |_| {}));
+    visit(members.port(0), &user).unwrap();
+    assert_eq!(visit(members.port(0), &user).unwrap(), HandshakeKind::Resumed);
+
+    authority.revoke(&[2]);
+    until("the refusal", || visit(members.port(0), &user).err());
+    until("the cause", || members.log("m0").find("revoked"));
+    fs::write(members.path("crl"), "damaged").unwrap();
+    until("the warning", || members.log("m0").find("cannot use crl"));
+    for port in [0, 1, 2].map(|number| members.port(number)) {
+        visit(port, &user).unwrap_err();
+        visit(port, &client(&members.tls)).unwrap();
+    }
+}
+
+#[test]
+fn the_log_names_each_cause_of_a_rejected_connection() {
+    let flags = "--client-cert-allowed-hostname friend.example,127.0.0.1";
+    let members = Members::new(1, flags).secured();
+    let authority = Authority::of(&members);
+    let (members, strangers) = (members.started(), Members::new(1, "").secured());
+    let sign = |name, edit| authority.sign(name, 2, "friend.example", edit);
+    visit(members.port(0), &client(&sign("friend", |_| {}))).unwrap();
+    let trusting = |files: Files| Files {
+        authority: members.path("ca.pem"),
+        ..files
+    };
+    for (files, cause) in [
+        (authority.sign("a", 3, "other.example", |_| {}), "allowed"),
+        (trusting(Files::default()), "no certificate"),
+        (trusting(strangers.tls.clone()), "unknown CA"),
+        (
+            sign("b", |own| own.is_ca = IsCa::Ca(BasicConstraints::Unconstrained)),
+            "CA:TRUE",
+        ),
+        (sign("c", |own| own.not_after = date_time_ymd(2001, 1, 1)), "expired"),
+        (sign("d", |own| own.extended_key_usages = vec![ServerAuth]), "clientAuth"),
+    ] {
+        visit(members.port(0), &client(&files)).unwrap_err();
+        until(cause, || {
+            let log = members.log("m0");
+            let mut lines = log.lines().filter(|line| line.contains(cause));
+            (lines.any(|line| line.contains("rejected connection on client endpoint")))
+                .then_some(())
+        });
+    }
+    let plain = format!("-s -m 30 --noproxy * {}", members.url(0).replace("https", "http"));
+    output(&mut members.command("curl", &plain)).unwrap_err();
+    until("the cause", || members.log("m0").find("does not speak TLS"));
+}
+
+#[test]
+fn peers_call_with_their_own_certificate_and_refuse_other_names_and_revoked_ones() {
+    let mut members = Members::new(2, "").secured();
+    let authority = Authority::of(&members);
+    authority.sign("caller", 2, "caller", |own| own.extended_key_usages = vec![ClientAuth]);
+    authority.revoke(&[3]);
+    // The certificate of the listeners has a name that is not allowed.
+    members.flags += " --peer-client-cert-file caller.pem --peer-client-key-file caller.key \
+                      --peer-cert-allowed-cn caller,friend --peer-crl-file crl";
+    let members = members.started();
+    members.session(1).run("puts a");
+    for (name, serial, is_taken) in [("friend", 4, true), ("friend", 3, false), ("a", 5, false)] {
+        let files = authority.sign(name, serial, "a", |_| {});
+        // With TLS 1.2, the client learns of a refusal within the handshake.
+        let config = ClientConfig::builder_with_protocol_versions(&[&rustls::version::TLS12])
+            .with_root_certificates(files.roots().unwrap())
+            .with_client_cert_resolver(Arc::new(rustls::sign::SingleCertAndKey::from(
+                files.client_identity().unwrap(),
+            )));
+        let (mut connection, mut socket) = connect(members.port(100), &config.into()).unwrap();
+        assert_eq!(connection.complete_io(&mut socket).is_ok(), is_taken);
+    }
+}
