@@ -11,7 +11,7 @@ use super::{http1, http2};
 use crate::hits::Limit;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::sync::Semaphore;
@@ -109,12 +109,8 @@ impl Server {
         offer: Offer,
         certificate_name: Option<Arc<str>>,
     ) {
-        let connection = Arc::new(Connection {
-            member: Arc::clone(&self.member),
-            account: self.budget.open(client),
-            offer,
-            is_used: AtomicBool::new(false),
-        });
+        let (member, account) = (Arc::clone(&self.member), self.budget.open(client));
+        let connection = Arc::new(Connection::new(member, account, offer, certificate_name));
         let ending = || async {
             let mut condition = self.member.condition.subscribe();
             let _ = timeout(FIRST_REQUEST, condition.wait_for(|now| now.is_stopping)).await;

@@ -13,11 +13,11 @@ const TUNING: &str = "snapshot-count heartbeat-interval election-timeout max-sna
     initial-election-tick-advance memory-mlock backend-bbolt-freelist-type backend-batch-interval \
     backend-batch-limit max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval \
     grpc-keepalive-timeout socket-reuse-port socket-reuse-address raft-read-timeout wal-dir \
-    raft-write-timeout feature-gates strict-reconfig-check pre-vote v2-deprecation enable-v2 \
-    bcrypt-cost auth-token-ttl enable-pprof metrics logger log-outputs \
+    raft-write-timeout feature-gates pre-vote v2-deprecation enable-v2 \
+    enable-pprof metrics logger log-outputs \
     enable-log-rotation log-rotation-config-json warning-unary-request-duration unsafe-no-fsync \
     corrupt-check-time compact-hash-check-time compact-hash-check-enabled initial-corrupt-check \
-    compaction-batch-limit compaction-sleep-interval warning-apply-duration max-learners \
+    compaction-batch-limit compaction-sleep-interval warning-apply-duration \
     bootstrap-defrag-threshold-megabytes downgrade-check-time snapshot-catchup-entries \
     peer-skip-client-san-verification enable-lease-checkpoint enable-lease-checkpoint-persist \
     enable-distributed-tracing distributed-tracing-address distributed-tracing-service-name \
@@ -40,16 +40,15 @@ const BITNAMI: &str = "CONF_FILE CONF_DIR DEFAULT_CONF_DIR BASE_DIR VOLUME_DIR B
     DISABLE_STORE_MEMBER_ID DISABLE_PRESTOP";
 
 /// Flags that stop the start unless they are empty or have the value after `=`.
-const REFUSED: [(&str, &str); 3] = [
+const REFUSED: [(&str, &str); 2] = [
     (
-        "cors=* host-whitelist=* ca-file peer-ca-file crl-file auth-token=simple",
+        "cors=* host-whitelist=* ca-file peer-ca-file crl-file",
         "Ignoring it would weaken security. Remove it if you can do without it",
     ),
     (
         "discovery discovery-token discovery-endpoints discovery-srv discovery-srv-name proxy=off",
         "Name the members in --initial-cluster",
     ),
-    ("force-new-cluster=false", "Use `quorate recover`"),
 ];
 
 #[derive(Default)]
@@ -142,7 +141,9 @@ impl Flags {
                 .or((!needs_value).then_some("true"))
                 .ok_or_else(|| format!("--{name} needs a value"))?;
             // The last of two arguments counts.
-            flags.values.remove(name.trim_start_matches("experimental-"));
+            flags
+                .values
+                .remove(name.trim_start_matches("experimental-"));
             flags.set(&format!("--{name}"), name, value, true)?;
         }
         for (variable, value) in variables.filter(|(_, value)| !value.is_empty()) {
@@ -221,7 +222,9 @@ impl Flags {
         }
         let differs = |(name, old): &(String, String)| {
             let new = &self.values[name];
-            !old.is_empty() && new != old && (boolean(new).is_none() || boolean(new) != boolean(old))
+            !old.is_empty()
+                && new != old
+                && (boolean(new).is_none() || boolean(new) != boolean(old))
         };
         let names = before.into_iter().filter(differs);
         self.overridden = names.map(|(name, _)| format!("--{name}")).collect();
@@ -230,8 +233,8 @@ impl Flags {
 
     fn set_entry(&mut self, entry: Entry) -> Result<(), String> {
         let (key, name) = (&entry.key, entry.flag.trim_start_matches("experimental-"));
-        let matters = counted().any(|known| known == name)
-            || refused().any(|((known, _), _)| known == name);
+        let matters =
+            counted().any(|known| known == name) || refused().any(|((known, _), _)| known == name);
         let items = match entry.items {
             Some(items) => items,
             None if matters => return Err(format!("{key} needs a value, and no section")),

@@ -10,21 +10,15 @@ use std::path::Path;
 
 const ANY_FILE_SYSTEM: &str = "log.dirs.any.file.system";
 
-pub fn start(
-    flags: &Flags,
-    dir: &Path,
-    cluster: &Cluster,
-    machine: Machine,
-) -> Result<Node<Machine>, Box<dyn Error>> {
+/// The configuration without the choice for an empty directory.
+pub struct Setup {
+    pub config: Config,
+    pub peers: peer_tls::Peers,
+}
+
+pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, Box<dyn Error>> {
     let (own, joins) = (cluster.advertised.address(), cluster.first.joins);
-    let listed = cluster
-        .members
-        .iter()
-        .filter(|(id, _)| !joins || **id != cluster.id);
-    let listed = listed
-        .map(|(id, url)| format!("{id}@{}", url.address()))
-        .collect::<Vec<_>>()
-        .join(",");
+    let listed = cluster.listed();
     let config = match joins {
         _ if cluster.takes_free_port() => {
             let own = cluster.listener.reachable().address();
@@ -53,7 +47,21 @@ pub fn start(
         let (key, value) = setting.split_once('=').ok_or("--quorate needs KEY=VALUE")?;
         config = config.set(key, value);
     }
-    let backup = dir.join(directory::BACKUP);
+    if flags.switch("force-new-cluster")? == Some(true) {
+        config = config.recover_alone();
+    }
+    Ok(Setup { config, peers })
+}
+
+pub fn start(
+    flags: &Flags,
+    dir: &Path,
+    cluster: &Cluster,
+    Setup { mut config, peers }: Setup,
+    machine: Machine,
+) -> Result<Node<Machine>, Box<dyn Error>> {
+    let (backup, joins) = (dir.join(directory::BACKUP), cluster.first.joins);
+    config = config.set("node.id", cluster.id);
     config = match (cluster.is_first_start, backup.exists()) {
         (true, false) => config.format_if_empty(),
         (false, false) => config,
@@ -72,6 +80,8 @@ pub fn start(
     peers.save_certificate();
     if cluster.is_first_start {
         directory::note_start(dir, &cluster.first)?;
+    } else if cluster.first.is_removed {
+        directory::update(dir, |first| first.is_removed = false)?;
     }
     Ok(node)
 }
@@ -79,6 +89,7 @@ pub fn start(
 /// Names etcd's flags where a message of the engine names its own settings.
 fn in_words_of_etcd(message: &str) -> String {
     let message = message.replace("Config::format_if_empty", "an empty directory");
+    let message = message.replace("Config::recover_alone", "--force-new-cluster");
     let parts = message.split(ANY_FILE_SYSTEM);
     let parts: Vec<_> = parts
         .map(|part| part.replace("log.dirs", "--data-dir"))

@@ -55,7 +55,7 @@ pub fn configure(
         config = config.set("quorate.ssl.client.keystore.location", path);
     }
     if !peers.need_certificate && !flags.text("trusted-ca-file").is_empty() {
-        if flags.text("listen-peer-urls").is_empty() && cluster.members.len() == 1 {
+        if flags.text("listen-peer-urls").is_empty() && cluster.others.is_empty() {
             config = closed_to_others(config)?;
             peers.need_certificate = true;
         } else {
@@ -138,16 +138,29 @@ fn with_limits(config: Config, files: &Files) -> Config {
         _ => "TLSv1.3",
     });
     let suites = files.suites.iter().filter_map(|one| one.suite().as_str());
-    let client_auth = if files.authority.is_empty() { "" } else { "required" };
+    let client_auth = if files.authority.is_empty() {
+        ""
+    } else {
+        "required"
+    };
     [
         ("listener.security.protocol.map", "CONTROLLER:SSL"),
         ("ssl.enabled.protocols", &Vec::from_iter(versions).join(",")),
         ("ssl.truststore.location", &files.authority),
         ("ssl.client.auth", client_auth),
-        ("quorate.ssl.cipher.suites", &Vec::from_iter(suites).join(",")),
+        (
+            "quorate.ssl.cipher.suites",
+            &Vec::from_iter(suites).join(","),
+        ),
         ("quorate.ssl.crl.location", &files.revoked),
-        ("quorate.ssl.allowed.common.names", &files.allowed_common_names.join(",")),
-        ("quorate.ssl.allowed.host.names", &files.allowed_host_names.join(",")),
+        (
+            "quorate.ssl.allowed.common.names",
+            &files.allowed_common_names.join(","),
+        ),
+        (
+            "quorate.ssl.allowed.host.names",
+            &files.allowed_host_names.join(","),
+        ),
     ]
     .into_iter()
     .filter(|(_, value)| !value.is_empty())

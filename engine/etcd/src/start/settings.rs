@@ -105,7 +105,9 @@ fn duration(text: &str, unit: &str) -> Result<Duration, humantime::DurationError
         ""
     };
     // Go also takes a plus, two signs for micro, and a fraction without its zero.
-    let text = text.trim_start_matches('+').replace(['\u{b5}', '\u{3bc}'], "u");
+    let text = text
+        .trim_start_matches('+')
+        .replace(['\u{b5}', '\u{3bc}'], "u");
     let zero = if text.starts_with('.') { "0" } else { "" };
     humantime::parse_duration(&format!("{zero}{text}{unit}"))
         .map(|time| time.min(Duration::from_secs(1 << 32)))

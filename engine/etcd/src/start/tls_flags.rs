@@ -117,9 +117,11 @@ fn limit_protocols(flags: &Flags, files: &mut Files, warns: bool) -> Result<(), 
     if !names.is_empty() && files.suites.is_empty() && files.versions[0] == &TLS12 {
         files.versions.remove(0);
         if files.versions.is_empty() {
-            return Err("--cipher-suites has no supported suite of TLS 1.2. Add one with ECDHE \
+            return Err(
+                "--cipher-suites has no supported suite of TLS 1.2. Add one with ECDHE \
                         and GCM, or remove --tls-max-version"
-                .to_owned());
+                    .to_owned(),
+            );
         } else if warns {
             tracing::warn!("--cipher-suites has no supported suite of TLS 1.2, so TLS 1.2 is off");
         }
@@ -129,7 +131,11 @@ fn limit_protocols(flags: &Flags, files: &mut Files, warns: bool) -> Result<(), 
 
 /// A suite of TLS 1.2. Go also knows those with ChaCha20 without their hash.
 fn suite(name: &str) -> Option<SupportedCipherSuite> {
-    let hash = if name.ends_with("_POLY1305") { "_SHA256" } else { "" };
+    let hash = if name.ends_with("_POLY1305") {
+        "_SHA256"
+    } else {
+        ""
+    };
     let name = format!("{name}{hash}");
     (ALL_CIPHER_SUITES.iter().copied())
         .find(|suite| suite.tls13().is_none() && suite.suite().as_str() == Some(&name))

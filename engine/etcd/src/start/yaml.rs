@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::str::Chars;
+use yaml_rust2::Yaml;
 use yaml_rust2::parser::{Event, Parser};
 use yaml_rust2::scanner::TScalarStyle;
-use yaml_rust2::Yaml;
 
 const DEPTH_MAX: usize = 64;
 /// The bytes and values that aliases may add to a document.
@@ -132,7 +132,10 @@ impl Reader<'_> {
                 size += text.len();
                 let is_plain =
                     style == TScalarStyle::Plain && tag.is_none_or(|tag| tag.suffix != "str");
-                (Node::Text(if is_plain { plain(text) } else { text }), anchor)
+                (
+                    Node::Text(if is_plain { plain(text) } else { text }),
+                    anchor,
+                )
             }
             _ => return Ok(None),
         };

@@ -71,13 +71,22 @@ fn a_file_that_may_mean_a_guard_or_has_no_end_is_refused() {
     let bomb = format!("a0: &a0 x\n{}", String::from_iter((1..40).map(level)));
     for (text, cause) in [
         ("trusted-ca-flie: x", "--trusted-ca-file"),
-        ("client_transport_security: {a: b}", "client-transport-security"),
-        ("client-transport-security: {ca: x}", "security.ca is unknown"),
+        (
+            "client_transport_security: {a: b}",
+            "client-transport-security",
+        ),
+        (
+            "client-transport-security: {ca: x}",
+            "security.ca is unknown",
+        ),
         ("peer-transport-security: x", "needs lines"),
         ("peer-transport-security: {allowed-cn: ['']}", "empty name"),
         ("peer-transport-security: {allowed-cn: ['a,b']}", "comma"),
         ("trusted-ca-file: {path: x}", "no section"),
-        ("discovery-config: {client: {endpoints: [a]}}", "not supported"),
+        (
+            "discovery-config: {client: {endpoints: [a]}}",
+            "not supported",
+        ),
         ("- name", "name: value"),
         ("name: a\nb: [", "line"),
         ("a: &a [*a]", "contains itself"),

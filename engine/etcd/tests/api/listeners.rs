@@ -75,6 +75,8 @@ fn the_address_0_0_0_0_also_serves_ipv6_and_leaves_room_for_named_addresses() {
         for port in [client, named, any] {
             curl(&members, &format!("http://{host}:{port}/version")).unwrap();
         }
-        until("the peer port", || TcpStream::connect(format!("{host}:{peer}")).ok());
+        until("the peer port", || {
+            TcpStream::connect(format!("{host}:{peer}")).ok()
+        });
     }
 }

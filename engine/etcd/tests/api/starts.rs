@@ -14,14 +14,20 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
     for (flag, cause) in [
         ("--host-whitelist x", "weaken"),
         ("--client-crl-file x", "needs --trusted-ca-file"),
-        ("--client-cert-allowed-hostname x", "needs --trusted-ca-file"),
+        (
+            "--client-cert-allowed-hostname x",
+            "needs --trusted-ca-file",
+        ),
         ("-peer-cert-allowed-cn=x", "needs --peer-trusted-ca-file"),
         ("--peer-cert-allowed-hostname=,", "a name is empty"),
         ("--peer-crl-file=x", "needs --peer-trusted-ca-file"),
         ("--peer-auto-tls --peer-trusted-ca-file=x", "no CA signs"),
         ("--peer-auto-tls --peer-cert-allowed-cn=x", "no CA signs"),
         ("--peer-client-cert-file=x", "need each other"),
-        ("--peer-client-cert-file=x --peer-client-key-file=x", "https"),
+        (
+            "--peer-client-cert-file=x --peer-client-key-file=x",
+            "https",
+        ),
         ("--cipher-suites=TLS_NONE", "unknown suite TLS_NONE"),
         (
             "--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA --tls-max-version=TLS1.2",
@@ -29,7 +35,10 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
         ),
         ("--listen-peer-urls=unix://peer:1", "only for its clients"),
         ("--listen-metrics-urls=unixs://a", "for metrics secure url"),
-        ("--auto-tls --listen-metrics-urls=unixs://a --quorate=x", "KEY=VALUE"),
+        (
+            "--auto-tls --listen-metrics-urls=unixs://a --quorate=x",
+            "KEY=VALUE",
+        ),
         ("--client-cert-auth", "--trusted-ca-file"),
         ("--trusted-ca-file=x", "https"),
         ("--peer-key-file=x", "https"),

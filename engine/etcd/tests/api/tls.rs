@@ -168,7 +168,10 @@ fn a_revoked_certificate_opens_no_port_also_with_an_old_session_or_a_damaged_lis
     members.flags += &format!(" --listen-client-http-urls {http} --listen-metrics-urls {metrics}");
     let authority = Authority::of(&members);
     for side in ["client", "peer"] {
-        for (file, cause) in [("none", "cannot read none"), ("key.pem", "cannot use key.pem")] {
+        for (file, cause) in [
+            ("none", "cannot read none"),
+            ("key.pem", "cannot use key.pem"),
+        ] {
             let words = format!("{} --{side}-crl-file {file}", members.words(0));
             assert_has(&members.run(&words).unwrap_err(), cause);
         }
@@ -178,7 +181,10 @@ fn a_revoked_certificate_opens_no_port_also_with_an_old_session_or_a_damaged_lis
     let members = members.started();
     let user = client(&authority.sign("user", 2, "user", |_| {}));
     visit(members.port(0), &user).unwrap();
-    assert_eq!(visit(members.port(0), &user).unwrap(), HandshakeKind::Resumed);
+    assert_eq!(
+        visit(members.port(0), &user).unwrap(),
+        HandshakeKind::Resumed
+    );
 
     authority.revoke(&[2]);
     until("the refusal", || visit(members.port(0), &user).err());
@@ -208,11 +214,19 @@ fn the_log_names_each_cause_of_a_rejected_connection() {
         (trusting(Files::default()), "no certificate"),
         (trusting(strangers.tls.clone()), "unknown CA"),
         (
-            sign("b", |own| own.is_ca = IsCa::Ca(BasicConstraints::Unconstrained)),
+            sign("b", |own| {
+                own.is_ca = IsCa::Ca(BasicConstraints::Unconstrained)
+            }),
             "CA:TRUE",
         ),
-        (sign("c", |own| own.not_after = date_time_ymd(2001, 1, 1)), "expired"),
-        (sign("d", |own| own.extended_key_usages = vec![ServerAuth]), "clientAuth"),
+        (
+            sign("c", |own| own.not_after = date_time_ymd(2001, 1, 1)),
+            "expired",
+        ),
+        (
+            sign("d", |own| own.extended_key_usages = vec![ServerAuth]),
+            "clientAuth",
+        ),
     ] {
         visit(members.port(0), &client(&files)).unwrap_err();
         until(cause, || {
@@ -222,7 +236,10 @@ fn the_log_names_each_cause_of_a_rejected_connection() {
                 .then_some(())
         });
     }
-    let plain = format!("-s -m 30 --noproxy * {}", members.url(0).replace("https", "http"));
+    let plain = format!(
+        "-s -m 30 --noproxy * {}",
+        members.url(0).replace("https", "http")
+    );
     output(&mut members.command("curl", &plain)).unwrap_err();
     until("the cause", || members.log("m0").find("does not speak TLS"));
 }
@@ -231,7 +248,9 @@ fn the_log_names_each_cause_of_a_rejected_connection() {
 fn peers_call_with_their_own_certificate_and_refuse_other_names_and_revoked_ones() {
     let mut members = Members::new(2, "").secured();
     let authority = Authority::of(&members);
-    authority.sign("caller", 2, "caller", |own| own.extended_key_usages = vec![ClientAuth]);
+    authority.sign("caller", 2, "caller", |own| {
+        own.extended_key_usages = vec![ClientAuth]
+    });
     authority.revoke(&[3]);
     // The certificate of the listeners has a name that is not allowed.
     members.flags += " --peer-client-cert-file caller.pem --peer-client-key-file caller.key \
