@@ -125,7 +125,7 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
         is_forced,
     };
     let machine = Machine::default();
-    let node = node::start(flags, dir, &cluster, setup, machine.clone())?;
+    let node = node::start(dir, &cluster, setup, machine.clone())?;
     if let Some(own) = &settings.self_signed {
         own.save();
     }

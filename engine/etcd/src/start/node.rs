@@ -54,7 +54,6 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
 }
 
 pub fn start(
-    flags: &Flags,
     dir: &Path,
     cluster: &Cluster,
     Setup { mut config, peers }: Setup,

@@ -5,11 +5,13 @@ use std::rc::Rc;
 use std::str::Chars;
 use yaml_rust2::Yaml;
 use yaml_rust2::parser::{Event, Parser};
-use yaml_rust2::scanner::TScalarStyle;
+use yaml_rust2::scanner::{ScanError, Scanner, TScalarStyle};
 
 const DEPTH_MAX: usize = 64;
 /// The bytes and values that aliases may add to a document.
 const EXPANSION_MAX: usize = 1 << 20;
+/// Each repair reads the text again. All of them together read at most so many bytes.
+const REPAIR_BYTES_MAX: usize = 4 << 20;
 
 /// Of two equal keys the last one stays. The keys are in the order in which etcd applies them.
 pub type Section = BTreeMap<String, Rc<Node>>;
@@ -49,6 +51,7 @@ struct Reader<'a> {
 /// The document, and whether another one follows.
 pub fn first_document(bytes: &[u8]) -> Result<(Rc<Node>, bool), String> {
     let text = decode(bytes).ok_or("it is neither in UTF-8 nor in UTF-16")?;
+    let text = with_strict_spaces(text.replace("\r\n", "\n").replace('\r', "\n"));
     let mut reader = Reader {
         parser: Parser::new_from_str(&text),
         anchors: HashMap::new(),
@@ -68,6 +71,55 @@ fn decode(bytes: &[u8]) -> Option<String> {
     };
     let units = rest.chunks(2).map(|pair| pair.try_into().ok().map(unit));
     String::from_utf16(&units.collect::<Option<Vec<_>>>()?).ok()
+}
+
+/// Go's library needs fewer spaces than YAML does. This adds them, and keeps values and lines.
+fn with_strict_spaces(mut text: String) -> String {
+    let mut read = 0;
+    while read < REPAIR_BYTES_MAX {
+        let mut scanner = Scanner::new(text.chars());
+        scanner.by_ref().for_each(drop);
+        match scanner.get_error().and_then(|error| repair(&text, &error)) {
+            Some(repaired) => text = repaired,
+            None => break,
+        }
+        read += text.len();
+    }
+    text
+}
+
+/// `None`: spaces do not help.
+fn repair(text: &str, error: &ScanError) -> Option<String> {
+    let lines = text.split_inclusive('\n').take(error.marker().line() - 1);
+    let line: usize = lines.map(str::len).sum();
+    let (column, _) = text[line..].char_indices().nth(error.marker().col())?;
+    let (before, rest) = text.split_at(line + column);
+    let indent = " ".repeat(16);
+    let rest = match error.info() {
+        "invalid indentation" | "invalid indentation in flow construct" => indent + rest,
+        "invalid indentation in quoted scalar" => {
+            let (quoted, rest) = rest.split_at(closing_quote(rest)?);
+            quoted.replace('\n', &format!("\n{indent}")) + rest
+        }
+        "comments must be separated from other tokens by whitespace" => format!(" {rest}"),
+        "':' must be followed by a valid YAML whitespace" => {
+            return Some(format!("{} {rest}", before.trim_end_matches('\t')));
+        }
+        _ => return None,
+    };
+    Some(format!("{before}{rest}"))
+}
+
+/// `text` begins with the opening quote.
+fn closing_quote(text: &str) -> Option<usize> {
+    let (bytes, mut at) = (text.as_bytes(), 1);
+    loop {
+        match (bytes[0], bytes.get(at..)?) {
+            (b'"', [b'\\', ..]) | (b'\'', [b'\'', b'\'', ..]) => at += 2,
+            (quote, [byte, ..]) if quote == *byte => return Some(at),
+            _ => at += 1,
+        }
+    }
 }
 
 /// The text of a value without quotes.

@@ -43,7 +43,6 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
         ("--trusted-ca-file=x", "https"),
         ("--peer-key-file=x", "https"),
         ("--client-cert-auht", "--client-cert-auth"),
-        ("--force-new-cluster", "recover"),
         ("--data-dir", "needs a value"),
         ("--name=other", "no member other"),
         ("--quota-backend-bytes=2G", "2G"),

@@ -8,6 +8,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
 };
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, StreamOwned};
 use std::fs;
 use std::io::{self, Read, Write};
@@ -93,7 +94,7 @@ fn visit(port: u16, client: &Arc<ClientConfig>) -> io::Result<HandshakeKind> {
 
 /// Whether a port shakes hands with a client that offers only this suite.
 fn takes_suite(members: &Members, port: u16, suite: &str) -> bool {
-    let mut provider = rustls::crypto::aws_lc_rs::default_provider();
+    let mut provider = default_provider();
     (provider.cipher_suites).retain(|one| one.suite().as_str() == Some(suite));
     let config = ClientConfig::builder_with_provider(provider.into())
         .with_safe_default_protocol_versions()
@@ -260,7 +261,9 @@ fn peers_call_with_their_own_certificate_and_refuse_other_names_and_revoked_ones
     for (name, serial, is_taken) in [("friend", 4, true), ("friend", 3, false), ("a", 5, false)] {
         let files = authority.sign(name, serial, "a", |_| {});
         // With TLS 1.2, the client learns of a refusal within the handshake.
-        let config = ClientConfig::builder_with_protocol_versions(&[&rustls::version::TLS12])
+        let config = ClientConfig::builder_with_provider(default_provider().into())
+            .with_protocol_versions(&[&rustls::version::TLS12])
+            .unwrap()
             .with_root_certificates(files.roots().unwrap())
             .with_client_cert_resolver(Arc::new(rustls::sign::SingleCertAndKey::from(
                 files.client_identity().unwrap(),
