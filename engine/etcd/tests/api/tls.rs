@@ -272,3 +272,17 @@ fn peers_call_with_their_own_certificate_and_refuse_other_names_and_revoked_ones
         assert_eq!(connection.complete_io(&mut socket).is_ok(), is_taken);
     }
 }
+
+#[test]
+fn without_client_cert_auth_the_name_in_a_certificate_is_no_user() {
+    let mut members = Members::new(1, "--bcrypt-cost=4").secured();
+    members.flags += " --client-cert-auth=false";
+    let root = Authority::of(&members).sign("root", 2, "a", |_| {});
+    members.tls = root;
+    members.started().session(0).run(
+        "UserAdd {Name: root, password: secret}
+         UserGrantRole {user: root, role: root}
+         AuthEnable {}
+         put {key: a} => 3 user name is empty",
+    );
+}
