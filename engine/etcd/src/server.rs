@@ -20,6 +20,7 @@ mod locks;
 mod maintenance;
 pub mod member;
 pub mod members;
+mod memory;
 mod outlet;
 mod pages;
 pub mod passwords;
