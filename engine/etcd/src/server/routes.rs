@@ -31,7 +31,7 @@ const JSON_KEYS: [&str; 2] = ["grpc-metadata-hasleader", "grpc-metadata-token"];
 const OVERHEAD_BYTES: usize = 512 << 10;
 
 /// The calls that a port serves beside the pages.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub struct Offer {
     pub grpc: bool,
     pub json: bool,

@@ -2,14 +2,10 @@
 
 use super::cluster::Cluster;
 use super::flags::Flags;
-use super::{directory, settings};
+use super::{directory, peer_tls, ports};
 use crate::state::machine::Machine;
-use crate::tls::{self, Files};
 use quorate_engine::{Config, Node};
-use rustix::fs::{MemfdFlags, memfd_create};
 use std::error::Error;
-use std::fs::{self, File};
-use std::os::fd::AsRawFd;
 use std::path::Path;
 
 const ANY_FILE_SYSTEM: &str = "log.dirs.any.file.system";
@@ -17,9 +13,7 @@ const ANY_FILE_SYSTEM: &str = "log.dirs.any.file.system";
 /// The configuration without the choice for an empty directory.
 pub struct Setup {
     pub config: Config,
-    /// The file in memory that has the peer certificate.
-    key_store: Option<String>,
-    pub needs_certificates: bool,
+    pub peers: peer_tls::Peers,
 }
 
 pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, Box<dyn Error>> {
@@ -36,7 +30,7 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
     // etcd starts on each file system.
     let mut config = config.set(ANY_FILE_SYSTEM, true);
     if !cluster.takes_free_port() {
-        let listener = cluster.listener.address();
+        let listener = ports::peer_address(&cluster.listener);
         config = config
             .set("listeners", format!("CONTROLLER://{listener}"))
             .set("advertised.listeners", format!("CONTROLLER://{own}"));
@@ -46,25 +40,7 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
         "" | "etcd-cluster" => {}
         token => config = config.name(token),
     }
-    let mut key_store = None;
-    if let Some(files) = settings::tls_files(flags, "peer-", cluster.listener.is_tls)? {
-        config = with_tls(
-            config,
-            &files,
-            key_store.insert(join_in_memory(files.clone())?),
-        );
-    }
-    let mut needs_certificates = !flags.text("peer-trusted-ca-file").is_empty();
-    if !needs_certificates && !flags.text("trusted-ca-file").is_empty() {
-        match flags.text("listen-peer-urls").is_empty() && cluster.others.is_empty() {
-            true => (config, needs_certificates) = (closed_to_others(config)?, true),
-            false => tracing::warn!(
-                "any client can read all keys at {}, without a certificate. Use https and \
-                 --peer-trusted-ca-file",
-                cluster.listener
-            ),
-        }
-    }
+    let (mut config, peers) = peer_tls::configure(config, flags, dir, cluster)?;
     // The store has the same bytes again, so the log keeps the least in memory.
     config = config.set("log.tail.bytes", 16 << 20);
     for setting in &flags.engine {
@@ -74,22 +50,13 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
     if flags.switch("force-new-cluster")? == Some(true) {
         config = config.recover_alone();
     }
-    Ok(Setup {
-        config,
-        key_store,
-        needs_certificates,
-    })
+    Ok(Setup { config, peers })
 }
 
 pub fn start(
-    flags: &Flags,
     dir: &Path,
     cluster: &Cluster,
-    Setup {
-        mut config,
-        key_store,
-        ..
-    }: Setup,
+    Setup { mut config, peers }: Setup,
     machine: Machine,
 ) -> Result<Node<Machine>, Box<dyn Error>> {
     let (backup, joins) = (dir.join(directory::BACKUP), cluster.first.joins);
@@ -107,12 +74,9 @@ pub fn start(
         }
     };
     directory::create(dir)?;
-    let node = Node::start(config, machine).map_err(|error| {
-        let text = in_words_of_etcd(&error.to_string());
-        key_store.map_or(text.clone(), |path| {
-            text.replace(&path, flags.text("peer-cert-file"))
-        })
-    })?;
+    let node = Node::start(config, machine)
+        .map_err(|error| peers.with_real_paths(in_words_of_etcd(&error.to_string())))?;
+    peers.save_certificate();
     if cluster.is_first_start {
         directory::note_start(dir, &cluster.first)?;
     } else if cluster.first.is_removed {
@@ -130,53 +94,4 @@ fn in_words_of_etcd(message: &str) -> String {
         .map(|part| part.replace("log.dirs", "--data-dir"))
         .collect();
     parts.join(&format!("--quorate {ANY_FILE_SYSTEM}"))
-}
-
-/// The operator wants certificates, and has asked for no peers. Only this process has the key.
-fn closed_to_others(config: Config) -> Result<Config, rcgen::Error> {
-    let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
-    Ok(config
-        .set("listener.security.protocol.map", "CONTROLLER:SSL")
-        .set("ssl.client.auth", "required")
-        .set("ssl.keystore.certificate.chain", own.cert.pem())
-        .set("ssl.keystore.key", own.signing_key.serialize_pem())
-        .set("ssl.truststore.certificates", own.cert.pem()))
-}
-
-fn with_tls(config: Config, files: &Files, key_store: &str) -> Config {
-    let versions: Vec<_> = files
-        .versions
-        .iter()
-        .map(|one| {
-            if *one == &rustls::version::TLS12 {
-                "TLSv1.2"
-            } else {
-                "TLSv1.3"
-            }
-        })
-        .collect();
-    let config = config
-        .set("listener.security.protocol.map", "CONTROLLER:SSL")
-        .set("ssl.keystore.location", key_store)
-        .set("ssl.enabled.protocols", versions.join(","));
-    match &*files.authority {
-        "" => config,
-        path => config
-            .set("ssl.truststore.location", path)
-            .set("ssl.client.auth", "required"),
-    }
-}
-
-/// The engine follows one file with certificate and key. This one never reaches a disk.
-fn join_in_memory(files: Files) -> Result<String, Box<dyn Error>> {
-    let file = File::from(memfd_create("peer certificate", MemfdFlags::CLOEXEC)?);
-    let path = move || format!("/proc/self/fd/{}", file.as_raw_fd());
-    let joined = path();
-    files.follow(move |files| {
-        files.identity()?;
-        let mut parts = vec![tls::read(&files.cert)?, tls::read(&files.key)?];
-        parts.dedup();
-        fs::write(path(), parts.join(&b'\n')).map_err(|error| format!("{}: {error}", path()))
-    })?;
-    Ok(joined)
 }

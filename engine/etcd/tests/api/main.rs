@@ -16,15 +16,18 @@ macro_rules! scripts {
 }
 
 mod cluster;
+mod config_file;
 mod growth;
 mod grpc;
 mod keys;
 mod leases;
+mod listeners;
 mod membership;
 mod model;
 mod moving;
 mod starts;
 mod state;
+mod tls;
 mod tokens;
 mod users;
 mod watches;
