@@ -2,6 +2,7 @@
 
 use crate::common::members::{Members, Process};
 use crate::common::{output, pause, until};
+use crate::kubernetes::Kubernetes;
 use rustix::process::{Signal, getuid};
 use serde_json::json;
 use std::fs;
@@ -17,39 +18,10 @@ fn clusters() -> impl Iterator<Item = Members> {
 #[test]
 fn kubernetes_creates_lists_and_watches() {
     for mut members in clusters() {
-        let (port, tls) = (members.port(10), &members.tls);
-        fs::write(
-            members.path("sign.pem"),
-            rcgen::KeyPair::generate().unwrap().serialize_pem(),
-        )
-        .unwrap();
-        fs::write(members.path("tokens"), "secret,tester,1,system:masters\n").unwrap();
-        output(&mut members.command("openssl", "pkey -in sign.pem -pubout -out public.pem"))
-            .unwrap();
-        let words = format!(
-            "--etcd-servers={} --etcd-cafile={} --etcd-certfile={} --etcd-keyfile={} \
-             --etcd-compaction-interval=3s --secure-port={port} --cert-dir=. \
-             --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --token-auth-file=tokens \
-             --endpoint-reconciler-type=none --service-cluster-ip-range=127.9.0.0/24 \
-             --service-account-issuer=tests --service-account-key-file=public.pem \
-             --service-account-signing-key-file=sign.pem",
-            members.urls(),
-            tls.authority,
-            tls.cert,
-            tls.key
-        );
-        let _server = members.spawn("apiserver", &mut members.command("kube-apiserver", &words));
-        let login = "--certificate-authority=apiserver.crt --token=secret --cache-dir=cache";
-        let kubectl = |members: &Members, words: &str| {
-            members.command(
-                "kubectl",
-                &format!("-s https://127.0.0.1:{port} {login} {words}"),
-            )
-        };
-        until("the API server", || {
-            output(&mut kubectl(&members, "create configmap c0")).ok()
-        });
-        let _watch = members.spawn("watch", &mut kubectl(&members, "get configmaps -o name -w"));
+        let kubernetes = Kubernetes::start(&members);
+        kubernetes.run("create configmap c0").unwrap();
+        let mut watch = kubernetes.kubectl("get configmaps -o name -w");
+        let _watch = members.spawn("watch", &mut watch);
         let mut names = "configmap/c0\n".to_owned();
         until("the watch", || {
             (members.log("watch") == names).then_some(())
@@ -58,20 +30,11 @@ fn kubernetes_creates_lists_and_watches() {
             let leader = members.roles()[0];
             members.kill(leader);
             for number in round * 10..round * 10 + 10 {
-                names += &output(&mut kubectl(
-                    &members,
-                    &format!("create configmap c{number} -o name"),
-                ))
-                .unwrap();
+                let create = format!("create configmap c{number} -o name");
+                names += &kubernetes.run(&create).unwrap();
             }
-            assert_eq!(
-                output(&mut kubectl(
-                    &members,
-                    "get configmaps -o name --chunk-size=7"
-                ))
-                .unwrap(),
-                names
-            );
+            let listed = kubernetes.run("get configmaps -o name --chunk-size=7");
+            assert_eq!(listed.unwrap(), names);
             members.start(leader);
             pause(2000);
         }

@@ -6,6 +6,7 @@ mod common;
 
 mod applications;
 mod clients;
+mod kubernetes;
 mod robustness;
 mod same_responses;
 
