@@ -35,6 +35,7 @@ pub fn start(member: &Arc<Member>, retention: Option<Retention>) {
     tokio::spawn(follow_leader(Arc::clone(member)));
     tokio::spawn(expire(Arc::clone(member)));
     tokio::spawn(sweep(Arc::clone(member)));
+    tokio::spawn(super::round_trips::measure(Arc::clone(member)));
     for member in std::iter::repeat_n(Arc::clone(member), renewals::ASKERS) {
         tokio::spawn(async move { renewals::keep_asking(&member).await });
     }

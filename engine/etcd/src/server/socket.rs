@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
@@ -18,6 +19,10 @@ const FRAME_BYTES_MAX: usize = HEAD_BYTES + (16 << 10);
 const READ_BYTES: usize = 16 << 10;
 /// Writes wait while so many bytes are unsent.
 const UNSENT_MAX: usize = 128 << 10;
+
+/// The totals of all sockets, without the bytes that TLS adds.
+pub static SENT_BYTES: AtomicU64 = AtomicU64::new(0);
+pub static RECEIVED_BYTES: AtomicU64 = AtomicU64::new(0);
 
 pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
 
@@ -41,6 +46,7 @@ impl Buffered {
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         self.received.reserve(READ_BYTES / 2);
         let read = ready!(pin!(self.stream.read_buf(&mut self.received)).poll(cx))?;
+        RECEIVED_BYTES.fetch_add(read as u64, Ordering::Relaxed);
         self.check_frames();
         Poll::Ready(Ok(read))
     }
@@ -74,7 +80,9 @@ impl Buffered {
 
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.unsent.is_empty() {
-            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.unsent))? {
+            let sent = ready!(Pin::new(&mut self.stream).poll_write(cx, &self.unsent))?;
+            SENT_BYTES.fetch_add(sent as u64, Ordering::Relaxed);
+            match sent {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 // An idle connection must not keep the memory of a large response.
                 sent if sent == self.unsent.len() && sent > READ_BYTES => {
@@ -97,6 +105,7 @@ impl Socket {
             has_request: false,
             unsent: BytesMut::new(),
         };
+        RECEIVED_BYTES.fetch_add(received.len() as u64, Ordering::Relaxed);
         buffered.received.extend_from_slice(received);
         buffered.check_frames();
         Self(Arc::new(Mutex::new(buffered)))

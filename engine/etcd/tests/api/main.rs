@@ -20,6 +20,7 @@ mod growth;
 mod grpc;
 mod keys;
 mod leases;
+mod metrics;
 mod model;
 mod moving;
 mod starts;

@@ -1,7 +1,9 @@
-//! Kubernetes and Patroni, with and without mutual TLS, while our leader is killed.
+//! Kubernetes and Patroni, with and without mutual TLS, while our leader is killed. Without TLS,
+//! Patroni logs in as a user.
 
+use crate::built;
 use crate::common::members::{Members, Process};
-use crate::common::{output, pause, until};
+use crate::common::{assert_has, output, pause, until};
 use crate::kubernetes::Kubernetes;
 use rustix::process::{Signal, getuid};
 use serde_json::json;
@@ -54,6 +56,45 @@ impl Drop for Patroni {
     }
 }
 
+/// Whether Patroni shows a password in this cluster. It shows a certificate otherwise.
+fn has_users(members: &Members) -> bool {
+    members.tls.cert.is_empty()
+}
+
+/// The user `patroni` gets only the keys of its scope.
+fn enable_auth(members: &Members) {
+    let program = built("etcdctl");
+    let etcdctl = |words: &str| {
+        let words = format!("--endpoints {} {words}", members.urls());
+        output(&mut members.command(&program, &words))
+    };
+    for words in [
+        "user add root:secret",
+        "user grant-role root root",
+        "role add scope",
+        "role grant-permission scope --prefix readwrite /service/tests/",
+        "user add patroni:word",
+        "user grant-role patroni scope",
+        "auth enable",
+    ] {
+        etcdctl(words).unwrap();
+    }
+    let refusal = etcdctl("--user patroni:word get /service/other").unwrap_err();
+    assert_has(&refusal, "permission denied");
+}
+
+/// Probes and metrics need no login.
+fn leader(members: &Members) -> u16 {
+    if !has_users(members) {
+        return members.roles()[0];
+    }
+    let shows = |member, path, part| members.curl(member, path, "").contains(part);
+    until("a leader of three ready members", || {
+        let are_ready = (0..3).all(|member| shows(member, "/readyz", "ok\n200"));
+        (0..3).find(|one| are_ready && shows(*one, "/metrics", "\netcd_server_is_leader 1"))
+    })
+}
+
 fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
     let address = |first| format!("127.0.0.1:{}", members.port(first + number));
     let hosts = [0, 1, 2].map(|member| format!("127.0.0.1:{}", members.port(member)));
@@ -75,6 +116,10 @@ fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
             },
         },
     });
+    if has_users(members) {
+        config["etcd3"]["username"] = json!("patroni");
+        config["etcd3"]["password"] = json!("word");
+    }
     for (key, file) in [
         ("cacert", &members.tls.authority),
         ("cert", &members.tls.cert),
@@ -102,6 +147,9 @@ fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
 #[test]
 fn patroni_keeps_one_primary() {
     for mut members in clusters() {
+        if has_users(&members) {
+            enable_auth(&members);
+        }
         let (home, base) = (tempfile::tempdir().unwrap(), members.port(10));
         let is = |number: u16, role: &str| {
             let url = format!("http://127.0.0.1:{}/{role}", base + number);
@@ -114,7 +162,7 @@ fn patroni_keeps_one_primary() {
         });
         // Together they outlast the lease.
         for _ in 0..3 {
-            let leader = members.roles()[0];
+            let leader = leader(&members);
             members.kill(leader);
             for _ in 0..30 {
                 assert!(is(0, "primary") && !is(1, "primary"));

@@ -6,7 +6,9 @@ mod common;
 
 mod applications;
 mod clients;
+mod kubeadm;
 mod kubernetes;
+mod monitoring;
 mod robustness;
 mod same_responses;
 

@@ -1,0 +1,191 @@
+//! The page for Prometheus. A metric has etcd's name if etcd has one with the same meaning.
+
+use super::member::Member;
+use super::{round_trips, socket, tally};
+use crate::api::messages::VERSION;
+use quorate_engine::Pending;
+use rustix::process::{Resource, getrlimit};
+use std::fmt::{Display, Write};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+/// Prometheus gives a scrape 10 s by default. The other metrics must arrive within that time.
+const ENGINE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The engine's metrics that get another name here: its name, our name, the type and the help.
+const RENAMED: [[&str; 4]; 4] = [
+    [
+        "quorate_log_sync_seconds",
+        "etcd_disk_wal_fsync_duration_seconds",
+        "histogram",
+        "Writing and flushing one group of records to the log.",
+    ],
+    [
+        "quorate_log_write_seconds",
+        "etcd_disk_backend_commit_duration_seconds",
+        "histogram",
+        "Writing one group of records to the log. There is no second store on disk.",
+    ],
+    [
+        "quorate_peer_sent_bytes_total",
+        "etcd_network_peer_sent_bytes_total",
+        "counter",
+        "Bytes sent to all peers together.",
+    ],
+    [
+        "quorate_peer_received_bytes_total",
+        "etcd_network_peer_received_bytes_total",
+        "counter",
+        "Bytes received from all peers together.",
+    ],
+];
+
+#[derive(Default)]
+struct Text(String);
+
+impl Text {
+    fn line(&mut self, line: impl Display) {
+        let _ = writeln!(self.0, "{line}");
+    }
+
+    fn family(&mut self, kind: &str, name: &str) {
+        self.line(format_args!("# TYPE {name} {kind}"));
+    }
+
+    fn one(&mut self, kind: &str, name: &str, value: impl Display) {
+        self.family(kind, name);
+        self.line(format_args!("{name} {value}"));
+    }
+
+    /// A gauge that is 1, with its fact in a label. Without a fact it has no sample.
+    fn fact(&mut self, name: &str, label: &str, fact: Option<&str>) {
+        self.family("gauge", name);
+        if let Some(fact) = fact {
+            self.line(format_args!("{name}{{{label}={fact:?}}} 1"));
+        }
+    }
+}
+
+pub async fn text(member: &Member) -> String {
+    let of_engine = tokio::time::timeout(ENGINE_TIMEOUT, ask_engine(member)).await;
+    let mut text = Text::default();
+    write_member(&mut text, member);
+    write_state(&mut text, member);
+    write_process(&mut text);
+    write_engine(&mut text, &of_engine.ok().flatten().unwrap_or_default());
+    text.0 + &round_trips::metrics() + &tally::metrics() + &crate::hits::metric()
+}
+
+/// Each open call holds one of the engine's few threads, which changes of the members need too.
+/// So only one call is open at a time, also after its scrape has given up.
+async fn ask_engine(member: &Member) -> Option<String> {
+    static OPEN: Mutex<Option<Pending<String>>> = Mutex::const_new(None);
+    let mut open = OPEN.lock().await;
+    if let Some(abandoned) = &mut *open {
+        let _ = abandoned.await;
+    }
+    let result = open.insert(member.node.metrics()).await;
+    *open = None;
+    result.ok()
+}
+
+fn write_member(text: &mut Text, member: &Member) {
+    let (status, id) = (member.node.status(), format!("{:x}", member.info.id));
+    let minor = VERSION.rsplit_once('.').map(|(minor, _)| minor);
+    text.fact("etcd_server_version", "server_version", Some(VERSION));
+    text.fact("etcd_cluster_version", "cluster_version", minor);
+    text.fact("etcd_server_id", "server_id", Some(&id));
+    for (name, count) in [
+        (
+            "etcd_server_leader_changes_seen_total",
+            &member.leader_changes,
+        ),
+        (
+            "etcd_server_proposals_failed_total",
+            &member.failed_proposals,
+        ),
+        ("quorate_etcd_renewal_rounds_total", &member.renewal_rounds),
+    ] {
+        text.one("counter", name, count.load(Ordering::Relaxed));
+    }
+    let uncounted = status.health.uncounted_voters as u64;
+    for (name, value) in [
+        ("etcd_server_has_leader", status.leader.is_some().into()),
+        ("etcd_server_is_leader", status.leads.into()),
+        ("etcd_server_is_learner", (!status.is_voter).into()),
+        ("etcd_server_proposals_committed_total", status.committed),
+        ("etcd_server_proposals_applied_total", status.applied),
+        ("quorate_etcd_state_version", member.version().into()),
+        ("quorate_disk_full", status.health.is_disk_full.into()),
+        ("quorate_uncounted_voters", uncounted),
+    ] {
+        text.one("gauge", name, value);
+    }
+    let (name, found) = ("quorate_file_system_risk", member.node.file_system());
+    text.family("gauge", name);
+    text.line(format_args!(
+        "{name}{{file_system=\"{}\",risk=\"{}\"}} {}",
+        found.name,
+        found.risk.unwrap_or("none"),
+        u8::from(found.risk.is_some())
+    ));
+}
+
+fn write_state(text: &mut Text, member: &Member) {
+    let state = member.machine.lock();
+    let (store, keys) = (&state.store, &state.store.keys);
+    let [streams, watches, slow] = state.watches.counts().map(|count| count as i64);
+    for (name, value) in [
+        ("etcd_server_quota_backend_bytes", member.limits.quota),
+        ("etcd_mvcc_db_total_size_in_bytes", store.bytes()),
+        ("etcd_mvcc_db_total_size_in_use_in_bytes", store.bytes()),
+        ("etcd_debugging_mvcc_keys_total", state.live_keys() as i64),
+        ("etcd_debugging_mvcc_current_revision", keys.revision),
+        ("etcd_debugging_mvcc_compact_revision", keys.compacted),
+        ("etcd_debugging_mvcc_watch_stream_total", streams),
+        ("etcd_debugging_mvcc_watcher_total", watches),
+        ("etcd_debugging_mvcc_slow_watcher_total", slow),
+        ("etcd_debugging_auth_revision", store.auth.revision as i64),
+        ("quorate_etcd_unswept_changes", keys.unswept() as i64),
+    ] {
+        text.one("gauge", name, value);
+    }
+    let open_port = member.open_peer_port.as_deref();
+    let open_port = open_port.filter(|_| store.auth.is_enabled);
+    text.fact("quorate_etcd_open_peer_port", "url", open_port);
+}
+
+fn write_process(text: &mut Text) {
+    for (direction, bytes) in [
+        ("sent", &socket::SENT_BYTES),
+        ("received", &socket::RECEIVED_BYTES),
+    ] {
+        let name = format!("etcd_network_client_grpc_{direction}_bytes_total");
+        text.line(format_args!(
+            "# HELP {name} Bytes {direction} on the clients' connections of HTTP/2."
+        ));
+        text.one("counter", &name, bytes.load(Ordering::Relaxed));
+    }
+    if let Some(limit) = getrlimit(Resource::Nofile).current {
+        text.one("gauge", "process_max_fds", limit);
+    }
+}
+
+/// Takes a part of the engine's own page.
+fn write_engine(text: &mut Text, page: &str) {
+    let starts = ["process_", "# HELP process_", "# TYPE process_"];
+    page.lines()
+        .filter(|line| starts.iter().any(|start| line.starts_with(start)))
+        .for_each(|line| text.line(line));
+    for [theirs, ours, kind, help] in RENAMED {
+        let samples = page.lines().filter_map(|line| line.strip_prefix(theirs));
+        for (index, rest) in samples.enumerate() {
+            if index == 0 {
+                text.line(format_args!("# HELP {ours} {help}"));
+                text.family(kind, ours);
+            }
+            text.line(format_args!("{ours}{rest}"));
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! The probes `/health`, `/livez` and `/readyz`. Each returns a status of HTTP and a text.
+
+use super::maintenance::alarms;
+use super::member::{Member, in_time};
+use crate::api::messages::alarm;
+use futures_util::future::join_all;
+use serde_json::json;
+
+/// The part of a URL after `?`.
+#[derive(Clone, Copy)]
+pub struct Query<'a>(pub &'a str);
+
+impl<'a> Query<'a> {
+    fn values(self, name: &str) -> impl Iterator<Item = &'a str> {
+        let pairs = self.0.split('&');
+        let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        pairs.filter_map(move |(key, value)| (key == name).then_some(value))
+    }
+
+    fn excludes(self, name: &str) -> bool {
+        self.values("exclude").any(|value| value == name)
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Check {
+    DataCorruption,
+    SerializableRead,
+    LinearizableRead,
+    NonLearner,
+}
+
+/// The member ends by itself if its node fails. No restart frees a disk, finds a leader or loads a
+/// snapshot faster, so these are no checks of liveness.
+const LIVE: &[Check] = &[Check::SerializableRead];
+const READY: &[Check] = &[
+    Check::DataCorruption,
+    Check::SerializableRead,
+    Check::LinearizableRead,
+    Check::NonLearner,
+];
+
+impl Check {
+    fn name(self) -> &'static str {
+        match self {
+            Self::DataCorruption => "data_corruption",
+            Self::SerializableRead => "serializable_read",
+            Self::LinearizableRead => "linearizable_read",
+            Self::NonLearner => "non_learner",
+        }
+    }
+
+    /// `None` if the check passes.
+    async fn failure(self, member: &Member) -> Option<String> {
+        match self {
+            Self::DataCorruption => {
+                has_alarm(member, alarm::CORRUPT).then(|| "alarm activated: CORRUPT".to_owned())
+            }
+            Self::SerializableRead => serializable_read(member).await.err(),
+            Self::LinearizableRead => linearizable_read(member).await.err(),
+            Self::NonLearner => {
+                (!member.node.status().is_voter).then(|| "not supported for learner".to_owned())
+            }
+        }
+    }
+}
+
+fn has_alarm(member: &Member, kind: i32) -> bool {
+    alarms(member).iter().any(|one| one.alarm == kind)
+}
+
+/// A member that still catches up is busy with that, and passes.
+async fn serializable_read(member: &Member) -> Result<(), String> {
+    if !member.cluster.initialized() || !member.health().is_current {
+        return Ok(());
+    }
+    let read = in_time(member.node.read_stale(|_| ())).await;
+    read.map_err(|error| error.to_string())
+}
+
+async fn linearizable_read(member: &Member) -> Result<(), String> {
+    if member.node.status().leader.is_none() {
+        return Err("this member knows no leader".to_owned());
+    }
+    if !member.cluster.initialized() {
+        return Err("this member has not caught up since its start".to_owned());
+    }
+    match member.condition().stuck {
+        Some(fault) => Err(fault.to_string()),
+        None => member.catch_up().await.map_err(|error| error.to_string()),
+    }
+}
+
+pub async fn health(member: &Member, query: Query<'_>) -> (u16, String) {
+    let counts = |kind, name| !query.excludes(name) && has_alarm(member, kind);
+    let is_local = query.values("serializable").next() == Some("true");
+    let (status, reason) = match () {
+        () if counts(alarm::CORRUPT, "CORRUPT") => (503, "ALARM CORRUPT"),
+        () if counts(alarm::NOSPACE, "NOSPACE") => (503, "ALARM NOSPACE"),
+        () if !is_local && linearizable_read(member).await.is_err() => (503, "RAFT NO LEADER"),
+        () => (200, ""),
+    };
+    let text = json!({ "health": reason.is_empty().to_string(), "reason": reason });
+    (status, text.to_string())
+}
+
+/// Serves `/livez`, `/readyz`, and one check below them. `None`: the path is none of these.
+pub async fn run_checks(member: &Member, path: &str, query: Query<'_>) -> Option<(u16, String)> {
+    let (all, rest) = [("/livez", LIVE), ("/readyz", READY)]
+        .into_iter()
+        .find_map(|(probe, all)| Some((all, path.strip_prefix(probe)?)))?;
+    let mut all = all.iter().copied();
+    let chosen = match rest {
+        "" => Vec::from_iter(all.filter(|check| !query.excludes(check.name()))),
+        _ => vec![all.find(|check| rest.strip_prefix('/') == Some(check.name()))?],
+    };
+    let failures = join_all(chosen.iter().map(|check| check.failure(member))).await;
+    let lines = chosen.iter().zip(&failures);
+    let lines = lines.map(|(check, failure)| match failure {
+        None => format!("[+]{} ok\n", check.name()),
+        Some(cause) => format!("[-]{} failed: {cause}\n", check.name()),
+    });
+    let list: String = lines.collect();
+    Some(match query.values("verbose").next() {
+        _ if failures.iter().any(Option::is_some) => (503, list),
+        Some(_) => (200, list + "ok\n"),
+        None => (200, "ok\n".to_owned()),
+    })
+}

@@ -1,0 +1,125 @@
+//! Measures the network between this member and each other one, for the metrics.
+//!
+//! A TCP connect takes one round trip, and the peer's kernel answers it. So the time does not
+//! depend on the load of the peer, and a peer needs no further protocol.
+
+use super::member::{Member, in_time, member_id};
+use super::members;
+use crate::url::Url;
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::net::{TcpStream, ToSocketAddrs};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+const INTERVAL: Duration = Duration::from_secs(2);
+/// It leaves time for the kernel's second try, which follows a lost packet after 1 s.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// As in etcd, the first bucket ends at 0.1 ms, and each further one at twice the time.
+const BUCKETS: usize = 16;
+
+#[derive(Default)]
+struct Link {
+    /// Each bucket includes those before it.
+    buckets: [u64; BUCKETS],
+    count: u64,
+    sum: Duration,
+    failures: u64,
+}
+
+/// By the id of the other member.
+static LINKS: Mutex<BTreeMap<u64, Link>> = Mutex::new(BTreeMap::new());
+
+fn bounds() -> impl Iterator<Item = Duration> {
+    (0..BUCKETS).map(|bucket| Duration::from_micros(100 << bucket))
+}
+
+impl Link {
+    fn note(&mut self, time: Duration) {
+        for (bucket, bound) in self.buckets.iter_mut().zip(bounds()) {
+            *bucket += u64::from(time <= bound);
+        }
+        self.count += 1;
+        self.sum += time;
+    }
+}
+
+/// Runs as long as the member.
+pub async fn measure(member: Arc<Member>) {
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        measure_once(&member).await;
+    }
+}
+
+async fn measure_once(member: &Member) {
+    let mut others = members::listed(member);
+    // An added member has no name until it starts.
+    others.retain(|one| one.id != member.info.id && !one.name.is_empty());
+    let connects = others.iter().map(|one| {
+        // On a thread of its own, the time includes no wait for the clients' tasks.
+        let urls = one.peer_urls.clone();
+        tokio::task::spawn_blocking(move || urls.iter().find_map(|url| time_of_connect(url)))
+    });
+    let times = join_all(connects).await;
+    let heard = match others.is_empty() {
+        true => None,
+        false => heard_as_leader(member).await,
+    };
+    let mut links = LINKS.lock();
+    links.retain(|id, _| others.iter().any(|one| one.id == *id));
+    for (other, time) in others.iter().zip(times) {
+        let (link, time) = (links.entry(other.id).or_default(), time.ok().flatten());
+        let is_silent = heard.as_ref().is_some_and(|ids| !ids.contains(&other.id));
+        link.failures += u64::from(time.is_none() || is_silent);
+        if let Some(time) = time {
+            link.note(time);
+        }
+    }
+}
+
+/// The members that fetch from this one, if it leads. A hung member still accepts connections.
+async fn heard_as_leader(member: &Member) -> Option<Vec<u64>> {
+    if !member.node.status().leads {
+        return None;
+    }
+    let peers = in_time(member.node.peers()).await.ok()?;
+    let reachable = peers.iter().filter(|peer| peer.is_reachable);
+    Some(reachable.map(|peer| member_id(peer.id)).collect())
+}
+
+/// The time leaves out the lookup of the name, and addresses that refuse.
+fn time_of_connect(url: &str) -> Option<Duration> {
+    let mut addresses = url.parse::<Url>().ok()?.address().to_socket_addrs().ok()?;
+    addresses.find_map(|address| {
+        let start = Instant::now();
+        let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
+        stream.is_ok().then(|| start.elapsed())
+    })
+}
+
+/// The label `To` is the other member's id, as etcdctl prints it.
+pub fn metrics() -> String {
+    const TIME: &str = "etcd_network_peer_round_trip_time_seconds";
+    const FAILURES: &str = "etcd_network_peer_sent_failures_total";
+    let mut times = format!(
+        "# HELP {TIME} A TCP connect to the peer port of a member, every 2 s.\n\
+         # TYPE {TIME} histogram\n"
+    );
+    let mut failures = format!(
+        "# HELP {FAILURES} Such connects that failed, or whose member the leader did not hear.\n\
+         # TYPE {FAILURES} counter\n"
+    );
+    for (id, link) in &*LINKS.lock() {
+        let (to, count, sum) = (format!("To=\"{id:x}\""), link.count, link.sum.as_secs_f64());
+        for (bound, within) in bounds().zip(link.buckets) {
+            let bound = bound.as_micros() as f64 / 1e6;
+            times += &format!("{TIME}_bucket{{{to},le=\"{bound}\"}} {within}\n");
+        }
+        times += &format!("{TIME}_bucket{{{to},le=\"+Inf\"}} {count}\n");
+        times += &format!("{TIME}_sum{{{to}}} {sum}\n{TIME}_count{{{to}}} {count}\n");
+        failures += &format!("{FAILURES}{{{to}}} {}\n", link.failures);
+    }
+    times + &failures
+}

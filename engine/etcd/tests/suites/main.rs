@@ -1,0 +1,121 @@
+//! etcd's own suites `common` and `e2e`, unchanged, with our program in place of etcd. Needs root.
+//!
+//! It runs each test that `left-out.txt` does not name. These variables change that:
+//! - `SUITES=e2e/TestCtlV3Lock,common/TestAuth*` runs these tests, and prints a table.
+//! - `SUITES='*'` does so for all tests, also for those on the list.
+//! - `REFERENCE` names an etcd to run in place of ours.
+//! - `EXPECT_DEBUG=true` adds the output of the members to the logs.
+#![allow(clippy::disallowed_methods)] // tests read clocks
+
+mod runner;
+
+use parking_lot::Mutex;
+use runner::{Report, Runner, Verdict};
+use std::collections::BTreeSet;
+use std::io::Write;
+
+/// Each suite, and the least number of its tests that must pass.
+const SUITES: [(&str, usize); 2] = [("common", 78), ("e2e", 140)];
+
+/// They name addresses outside of this machine, so not even `SUITES` runs them.
+const NEVER: [&str; 2] = [
+    "e2e/TestEtcdPeerLocalAddr",
+    "e2e/TestCtlV3MemberAddAsLearnerWithOneMemberDown",
+];
+
+/// These start first, so that none of them runs alone at the end.
+const LONGEST: [&str; 1] = ["e2e/TestRuntimeReconfig*"];
+
+/// The tests mostly wait for elections. More of them would miss their own deadlines.
+const TESTS_PER_CPU: usize = 4;
+
+/// A pattern is a name, or its beginning and `*`.
+fn matches(pattern: &str, test: &str) -> bool {
+    let start = pattern.strip_suffix('*');
+    start.map_or(pattern == test, |start| test.starts_with(start))
+}
+
+/// The tests of `left-out.txt`. Each must exist, and must follow a reason.
+fn left_out(all: &[String]) -> BTreeSet<&'static str> {
+    let mut listed = BTreeSet::new();
+    for group in include_str!("left-out.txt").split("\n\n").skip(1) {
+        assert!(!group.starts_with(' '), "give a reason for\n{group}");
+        for test in group.lines().filter_map(|line| line.strip_prefix("  ")) {
+            let exists = all.iter().any(|one| one == test);
+            assert!(exists, "left-out.txt: there is no {test}. Remove its line");
+            assert!(listed.insert(test), "left-out.txt names {test} twice");
+        }
+    }
+    listed
+}
+
+fn chosen_by<'a>(patterns: &str, all: &'a [String]) -> Vec<&'a str> {
+    let mut chosen = BTreeSet::new();
+    for pattern in patterns.split(',') {
+        let found = Vec::from_iter(all.iter().filter(|test| matches(pattern, test)));
+        assert!(
+            !found.is_empty(),
+            "SUITES: no test is named {pattern}. Write it like e2e/TestCtlV3Lock or common/*"
+        );
+        chosen.extend(found.into_iter().map(String::as_str));
+    }
+    Vec::from_iter(chosen)
+}
+
+fn run_all(runner: &Runner, mut tests: Vec<&str>, finished: impl Fn(&Report) + Sync) -> Vec<Report> {
+    tests.retain(|test| !NEVER.contains(test));
+    let place = |test| LONGEST.iter().position(|long| matches(long, test));
+    tests.sort_by_key(|test| place(*test).unwrap_or(usize::MAX));
+    let (waiting, reports) = (Mutex::new(tests.into_iter()), Mutex::new(Vec::new()));
+    let next = || waiting.lock().next();
+    let cpus = std::thread::available_parallelism().unwrap().get();
+    std::thread::scope(|scope| {
+        for _ in 0..cpus * TESTS_PER_CPU {
+            scope.spawn(|| {
+                while let Some(test) = next() {
+                    let report = runner.run(test);
+                    finished(&report);
+                    reports.lock().push(report);
+                }
+            });
+        }
+    });
+    reports.into_inner()
+}
+
+/// `println!` would show the text only after a failure.
+fn show(text: &str) {
+    let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
+}
+
+#[test]
+fn each_test_of_etcd_passes_unless_the_list_names_it() {
+    let runner = Runner::build(&SUITES.map(|(suite, _)| suite));
+    let all = Vec::from_iter(SUITES.iter().flat_map(|(suite, _)| runner.tests_of(suite)));
+    let (listed, patterns) = (left_out(&all), std::env::var("SUITES").ok());
+    let mut tests = chosen_by(patterns.as_deref().unwrap_or("*"), &all);
+    tests.retain(|test| patterns.is_some() || !listed.contains(test));
+    let mut reports = run_all(&runner, tests, |report| {
+        if patterns.is_some() {
+            let is_listed = listed.contains(&*report.test);
+            show(&format!("{report}{}", if is_listed { " (listed)" } else { "" }));
+        }
+    });
+    reports.retain(|report| !listed.contains(&*report.test));
+    let (passed, failed): (Vec<_>, Vec<_>) = reports
+        .iter()
+        .partition(|report| report.verdict == Verdict::Passed);
+    let mut faults = Vec::from_iter(failed.iter().map(ToString::to_string));
+    for report in failed {
+        println!("--- {report}\n{}", report.end_of_log());
+    }
+    for (suite, due) in SUITES {
+        let count = passed.iter().filter(|one| one.test.starts_with(suite));
+        let count = count.count();
+        show(&format!("{suite}: {count} tests passed that are not listed"));
+        if count < due && patterns.as_deref().is_none_or(|chosen| chosen == "*") {
+            faults.push(format!("{count} tests of {suite} passed, and {due} must"));
+        }
+    }
+    assert!(faults.is_empty(), "\n{}", faults.join("\n"));
+}

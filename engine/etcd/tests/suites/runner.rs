@@ -1,0 +1,142 @@
+//! Runs one test of a suite. The ports of the tests are fixed, so each gets its own network.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+const BUILT: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/judges");
+const LOGS: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/suites");
+const LIMIT: Duration = Duration::from_secs(150);
+/// Go prints this line at the limit, and then the stacks of all its threads.
+const OVERDUE: &str = "panic: test timed out";
+const LINES_SHOWN: usize = 100;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Verdict {
+    Passed,
+    Skipped,
+    Failed,
+    Overdue,
+}
+
+pub struct Report {
+    /// As `e2e/TestCtlV3Lock`.
+    pub test: String,
+    pub verdict: Verdict,
+    time: Duration,
+    log: PathBuf,
+}
+
+fn read(log: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(log).unwrap()).into_owned()
+}
+
+impl Report {
+    pub fn end_of_log(&self) -> String {
+        let log = read(&self.log);
+        let lines = Vec::from_iter(log.lines().take_while(|line| !line.starts_with(OVERDUE)));
+        lines[lines.len().saturating_sub(LINES_SHOWN)..].join("\n")
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (verdict, seconds) = (format!("{:?}", self.verdict), self.time.as_secs_f64());
+        let (test, log) = (&self.test, self.log.display());
+        write!(f, "{verdict:7} {seconds:5.1} s  {test:60} {log}")
+    }
+}
+
+pub struct Runner {
+    /// It has links to the programs, under the names that the suites expect.
+    programs: TempDir,
+}
+
+fn stdout(command: &mut Command) -> String {
+    let done = command.stderr(Stdio::inherit()).output();
+    let done = done.unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    assert!(done.status.success(), "{command:?} has failed");
+    String::from_utf8(done.stdout).unwrap()
+}
+
+/// A command that runs its further arguments in new namespaces. All their processes end with it.
+fn isolated() -> Command {
+    let mut command = Command::new("timeout");
+    command
+        .args(["--signal=KILL", &(LIMIT.as_secs() + 10).to_string()])
+        .args(["unshare", "--net", "--pid", "--kill-child", "--mount-proc"])
+        // The shell stays, because process 1 must collect the orphans.
+        .args(["sh", "-c", r#"ip link set lo up && "$@"; exit $?"#, "-"])
+        .stdin(Stdio::null())
+        .env_clear();
+    let kept = ["PATH", "EXPECT_DEBUG"].into_iter();
+    command.envs(kept.filter_map(|name| Some((name, std::env::var_os(name)?))));
+    command
+}
+
+impl Runner {
+    pub fn build(suites: &[&str]) -> Self {
+        stdout(isolated().arg("true"));
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/judges/go/build");
+        let tools = ["etcdctl", "etcdutl"];
+        stdout(Command::new(script).arg(BUILT).args(tools).args(suites));
+        let programs = TempDir::new().unwrap();
+        let ours = env!("CARGO_BIN_EXE_quorate-etcd").into();
+        let etcd = std::env::var_os("REFERENCE").unwrap_or(ours);
+        symlink(etcd, programs.path().join("etcd")).unwrap();
+        for tool in tools {
+            symlink(format!("{BUILT}/{tool}"), programs.path().join(tool)).unwrap();
+        }
+        Self { programs }
+    }
+
+    pub fn tests_of(&self, suite: &str) -> Vec<String> {
+        fs::create_dir_all(format!("{LOGS}/{suite}")).unwrap();
+        let names = stdout(Command::new(format!("{BUILT}/{suite}")).arg("-test.list=^Test"));
+        Vec::from_iter(names.lines().map(|name| format!("{suite}/{name}")))
+    }
+
+    pub fn run(&self, test: &str) -> Report {
+        let (suite, name) = test.split_once('/').unwrap();
+        // The path of a Unix socket must be short, so this is not below `target`.
+        let dir = TempDir::new().unwrap();
+        let working_dir = dir.path().join("run");
+        fs::create_dir(&working_dir).unwrap();
+        symlink(format!("{BUILT}/fixtures"), dir.path().join("fixtures")).unwrap();
+        let log = PathBuf::from(format!("{LOGS}/{test}.log"));
+        let (file, start) = (File::create(&log).unwrap(), Instant::now());
+        let status = isolated()
+            .arg(format!("{BUILT}/{suite}"))
+            .args(["-test.v", &format!("-test.run=^{name}$")])
+            .arg(format!("-test.timeout={}s", LIMIT.as_secs()))
+            .arg("-bin-dir")
+            .arg(self.programs.path())
+            // Most tests of `common` would run on a third cluster, with automatic TLS.
+            .env("E2E_TEST_MINIMAL", "true")
+            .env("TMPDIR", dir.path())
+            .current_dir(working_dir)
+            .stdout(file.try_clone().unwrap())
+            .stderr(file)
+            .status()
+            .unwrap();
+        let (time, text) = (start.elapsed(), read(&log));
+        // The results of its subtests have a slash after the name.
+        let ended_with = |word| status.success() && text.contains(&format!("--- {word}: {name} ("));
+        let verdict = match () {
+            () if ended_with("PASS") => Verdict::Passed,
+            () if ended_with("SKIP") => Verdict::Skipped,
+            () if time >= LIMIT => Verdict::Overdue,
+            () => Verdict::Failed,
+        };
+        Report {
+            test: test.to_owned(),
+            verdict,
+            time,
+            log,
+        }
+    }
+}
