@@ -182,7 +182,10 @@ fn without_a_quorum_only_the_linearizable_read_fails_and_the_metrics_are_there()
         let page = members.curl(0, "/readyz?exclude=non_learner", "");
         page.ends_with("503").then_some(page)
     });
-    assert_has(&page, "[+]serializable_read ok\n[-]linearizable_read failed: ");
+    assert_has(
+        &page,
+        "[+]serializable_read ok\n[-]linearizable_read failed: ",
+    );
     let excluded = "/readyz?exclude=non_learner&exclude=linearizable_read";
     assert_eq!(members.curl(0, excluded, ""), "ok\n200");
     assert_has(&members.curl(0, "/health", ""), "RAFT NO LEADER");

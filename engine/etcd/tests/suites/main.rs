@@ -62,7 +62,11 @@ fn chosen_by<'a>(patterns: &str, all: &'a [String]) -> Vec<&'a str> {
     Vec::from_iter(chosen)
 }
 
-fn run_all(runner: &Runner, mut tests: Vec<&str>, finished: impl Fn(&Report) + Sync) -> Vec<Report> {
+fn run_all(
+    runner: &Runner,
+    mut tests: Vec<&str>,
+    finished: impl Fn(&Report) + Sync,
+) -> Vec<Report> {
     tests.retain(|test| !NEVER.contains(test));
     let place = |test| LONGEST.iter().position(|long| matches(long, test));
     tests.sort_by_key(|test| place(*test).unwrap_or(usize::MAX));
@@ -98,7 +102,10 @@ fn each_test_of_etcd_passes_unless_the_list_names_it() {
     let mut reports = run_all(&runner, tests, |report| {
         if patterns.is_some() {
             let is_listed = listed.contains(&*report.test);
-            show(&format!("{report}{}", if is_listed { " (listed)" } else { "" }));
+            show(&format!(
+                "{report}{}",
+                if is_listed { " (listed)" } else { "" }
+            ));
         }
     });
     reports.retain(|report| !listed.contains(&*report.test));
@@ -112,7 +119,9 @@ fn each_test_of_etcd_passes_unless_the_list_names_it() {
     for (suite, due) in SUITES {
         let count = passed.iter().filter(|one| one.test.starts_with(suite));
         let count = count.count();
-        show(&format!("{suite}: {count} tests passed that are not listed"));
+        show(&format!(
+            "{suite}: {count} tests passed that are not listed"
+        ));
         if count < due && patterns.as_deref().is_none_or(|chosen| chosen == "*") {
             faults.push(format!("{count} tests of {suite} passed, and {due} must"));
         }
