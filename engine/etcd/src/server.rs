@@ -21,8 +21,6 @@ pub mod member;
 pub mod members;
 mod metrics;
 mod outlet;
-mod outlet;
-mod pages;
 mod pages;
 pub mod passwords;
 mod presence;
