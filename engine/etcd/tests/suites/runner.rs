@@ -13,8 +13,6 @@ const LOGS: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/suites");
 const LIMIT: Duration = Duration::from_secs(150);
 /// Go prints this line at the limit, and then the stacks of all its threads.
 const OVERDUE: &str = "panic: test timed out";
-/// The suites start hundreds of members. Each would write 128 MiB of zeros to its first segments.
-const SMALL_SEGMENTS: &str = "internal.metadata.log.segment.bytes=1048576";
 const LINES_SHOWN: usize = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -119,7 +117,6 @@ impl Runner {
             .arg(self.programs.path())
             // Most tests of `common` would run on a third cluster, with automatic TLS.
             .env("E2E_TEST_MINIMAL", "true")
-            .env("ETCD_QUORATE", SMALL_SEGMENTS)
             .env("TMPDIR", dir.path())
             .current_dir(working_dir)
             .stdout(file.try_clone().unwrap())
