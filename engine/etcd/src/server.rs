@@ -20,6 +20,7 @@ mod maintenance;
 pub mod member;
 pub mod members;
 mod metrics;
+mod memory;
 mod outlet;
 mod pages;
 pub mod passwords;

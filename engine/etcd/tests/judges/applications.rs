@@ -12,7 +12,9 @@ use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt;
 
 fn clusters() -> impl Iterator<Item = Members> {
-    [Members::new(3, ""), Members::new(3, "").secured()]
+    // On a busy machine, a login at the default cost outlasts the timeouts of the clients.
+    let plain = Members::new(3, "--bcrypt-cost=4");
+    [plain, Members::new(3, "").secured()]
         .into_iter()
         .map(Members::started)
 }

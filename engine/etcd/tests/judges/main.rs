@@ -11,6 +11,7 @@ mod kubernetes;
 mod monitoring;
 mod robustness;
 mod same_responses;
+mod same_rights;
 
 use common::members::Members;
 use std::process::Command;

@@ -24,7 +24,19 @@ const NEVER: [&str; 2] = [
 ];
 
 /// These start first, so that none of them runs alone at the end.
-const LONGEST: [&str; 1] = ["e2e/TestRuntimeReconfig*"];
+const LONGEST: [&str; 11] = [
+    "e2e/TestRuntimeReconfig*",
+    "common/TestVerifyHashKV*",
+    "e2e/TestCtlV3MoveLeaderScenarios",
+    "e2e/TestForceNewCluster*",
+    "e2e/TestFailoverOnDefrag",
+    "e2e/TestInPlaceRecovery",
+    "e2e/TestMemberReplace*",
+    "common/TestKV*",
+    "common/TestLease*",
+    "common/TestUser*",
+    "common/*",
+];
 
 /// The tests mostly wait for elections. More of them would miss their own deadlines.
 const TESTS_PER_CPU: usize = 4;
