@@ -69,7 +69,9 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
     config = config.set("log.tail.bytes", 16 << 20);
     for setting in &flags.engine {
         // As in a properties file, a colon serves too. Some programs cut a variable at its `=`.
-        let (key, value) = setting.split_once(['=', ':']).ok_or("--quorate needs KEY=VALUE")?;
+        let (key, value) = setting
+            .split_once(['=', ':'])
+            .ok_or("--quorate needs KEY=VALUE")?;
         config = config.set(key, value);
     }
     if flags.switch("force-new-cluster")? == Some(true) {
