@@ -34,6 +34,7 @@ pub fn start(member: &Arc<Member>, retention: Option<Retention>) {
     tokio::spawn(mind_users(Arc::clone(member)));
     tokio::spawn(follow_leader(Arc::clone(member)));
     tokio::spawn(expire(Arc::clone(member)));
+    tokio::spawn(super::round_trips::measure(Arc::clone(member)));
     tokio::spawn(memory::keep_tidy(Arc::clone(member)));
     for member in std::iter::repeat_n(Arc::clone(member), renewals::ASKERS) {
         tokio::spawn(async move { renewals::keep_asking(&member).await });

@@ -44,7 +44,10 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
     // The store has the same bytes again, so the log keeps the least in memory.
     config = config.set("log.tail.bytes", 16 << 20);
     for setting in &flags.engine {
-        let (key, value) = setting.split_once('=').ok_or("--quorate needs KEY=VALUE")?;
+        // As in a properties file, a colon serves too. Some programs cut a variable at its `=`.
+        let (key, value) = setting
+            .split_once(['=', ':'])
+            .ok_or("--quorate needs KEY=VALUE")?;
         config = config.set(key, value);
     }
     if flags.switch("force-new-cluster")? == Some(true) {

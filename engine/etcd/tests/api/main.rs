@@ -23,6 +23,7 @@ mod keys;
 mod leases;
 mod listeners;
 mod membership;
+mod metrics;
 mod model;
 mod moving;
 mod starts;

@@ -1,7 +1,10 @@
-//! Kubernetes and Patroni, with and without mutual TLS, while our leader is killed.
+//! Kubernetes and Patroni, with and without mutual TLS, while our leader is killed. Without TLS,
+//! Patroni logs in as a user.
 
+use crate::built;
 use crate::common::members::{Members, Process};
-use crate::common::{output, pause, until};
+use crate::common::{assert_has, output, pause, until};
+use crate::kubernetes::Kubernetes;
 use rustix::process::{Signal, getuid};
 use serde_json::json;
 use std::fs;
@@ -9,7 +12,9 @@ use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt;
 
 fn clusters() -> impl Iterator<Item = Members> {
-    [Members::new(3, ""), Members::new(3, "").secured()]
+    // On a busy machine, a login at the default cost outlasts the timeouts of the clients.
+    let plain = Members::new(3, "--bcrypt-cost=4");
+    [plain, Members::new(3, "").secured()]
         .into_iter()
         .map(Members::started)
 }
@@ -17,39 +22,10 @@ fn clusters() -> impl Iterator<Item = Members> {
 #[test]
 fn kubernetes_creates_lists_and_watches() {
     for mut members in clusters() {
-        let (port, tls) = (members.port(10), &members.tls);
-        fs::write(
-            members.path("sign.pem"),
-            rcgen::KeyPair::generate().unwrap().serialize_pem(),
-        )
-        .unwrap();
-        fs::write(members.path("tokens"), "secret,tester,1,system:masters\n").unwrap();
-        output(&mut members.command("openssl", "pkey -in sign.pem -pubout -out public.pem"))
-            .unwrap();
-        let words = format!(
-            "--etcd-servers={} --etcd-cafile={} --etcd-certfile={} --etcd-keyfile={} \
-             --etcd-compaction-interval=3s --secure-port={port} --cert-dir=. \
-             --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --token-auth-file=tokens \
-             --endpoint-reconciler-type=none --service-cluster-ip-range=127.9.0.0/24 \
-             --service-account-issuer=tests --service-account-key-file=public.pem \
-             --service-account-signing-key-file=sign.pem",
-            members.urls(),
-            tls.authority,
-            tls.cert,
-            tls.key
-        );
-        let _server = members.spawn("apiserver", &mut members.command("kube-apiserver", &words));
-        let login = "--certificate-authority=apiserver.crt --token=secret --cache-dir=cache";
-        let kubectl = |members: &Members, words: &str| {
-            members.command(
-                "kubectl",
-                &format!("-s https://127.0.0.1:{port} {login} {words}"),
-            )
-        };
-        until("the API server", || {
-            output(&mut kubectl(&members, "create configmap c0")).ok()
-        });
-        let _watch = members.spawn("watch", &mut kubectl(&members, "get configmaps -o name -w"));
+        let kubernetes = Kubernetes::start(&members);
+        kubernetes.run("create configmap c0").unwrap();
+        let mut watch = kubernetes.kubectl("get configmaps -o name -w");
+        let _watch = members.spawn("watch", &mut watch);
         let mut names = "configmap/c0\n".to_owned();
         until("the watch", || {
             (members.log("watch") == names).then_some(())
@@ -58,20 +34,11 @@ fn kubernetes_creates_lists_and_watches() {
             let leader = members.roles()[0];
             members.kill(leader);
             for number in round * 10..round * 10 + 10 {
-                names += &output(&mut kubectl(
-                    &members,
-                    &format!("create configmap c{number} -o name"),
-                ))
-                .unwrap();
+                let create = format!("create configmap c{number} -o name");
+                names += &kubernetes.run(&create).unwrap();
             }
-            assert_eq!(
-                output(&mut kubectl(
-                    &members,
-                    "get configmaps -o name --chunk-size=7"
-                ))
-                .unwrap(),
-                names
-            );
+            let listed = kubernetes.run("get configmaps -o name --chunk-size=7");
+            assert_eq!(listed.unwrap(), names);
             members.start(leader);
             pause(2000);
         }
@@ -89,6 +56,45 @@ impl Drop for Patroni {
         self.0.signal(Signal::TERM);
         let _ = self.0.0.wait();
     }
+}
+
+/// Whether Patroni shows a password in this cluster. It shows a certificate otherwise.
+fn has_users(members: &Members) -> bool {
+    members.tls.cert.is_empty()
+}
+
+/// The user `patroni` gets only the keys of its scope.
+fn enable_auth(members: &Members) {
+    let program = built("etcdctl");
+    let etcdctl = |words: &str| {
+        let words = format!("--endpoints {} {words}", members.urls());
+        output(&mut members.command(&program, &words))
+    };
+    for words in [
+        "user add root:secret",
+        "user grant-role root root",
+        "role add scope",
+        "role grant-permission scope --prefix readwrite /service/tests/",
+        "user add patroni:word",
+        "user grant-role patroni scope",
+        "auth enable",
+    ] {
+        etcdctl(words).unwrap();
+    }
+    let refusal = etcdctl("--user patroni:word get /service/other").unwrap_err();
+    assert_has(&refusal, "permission denied");
+}
+
+/// Probes and metrics need no login.
+fn leader(members: &Members) -> u16 {
+    if !has_users(members) {
+        return members.roles()[0];
+    }
+    let shows = |member, path, part| members.curl(member, path, "").contains(part);
+    until("a leader of three ready members", || {
+        let are_ready = (0..3).all(|member| shows(member, "/readyz", "ok\n200"));
+        (0..3).find(|one| are_ready && shows(*one, "/metrics", "\netcd_server_is_leader 1"))
+    })
 }
 
 fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
@@ -112,6 +118,10 @@ fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
             },
         },
     });
+    if has_users(members) {
+        config["etcd3"]["username"] = json!("patroni");
+        config["etcd3"]["password"] = json!("word");
+    }
     for (key, file) in [
         ("cacert", &members.tls.authority),
         ("cert", &members.tls.cert),
@@ -139,6 +149,9 @@ fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
 #[test]
 fn patroni_keeps_one_primary() {
     for mut members in clusters() {
+        if has_users(&members) {
+            enable_auth(&members);
+        }
         let (home, base) = (tempfile::tempdir().unwrap(), members.port(10));
         let is = |number: u16, role: &str| {
             let url = format!("http://127.0.0.1:{}/{role}", base + number);
@@ -151,7 +164,7 @@ fn patroni_keeps_one_primary() {
         });
         // Together they outlast the lease.
         for _ in 0..3 {
-            let leader = members.roles()[0];
+            let leader = leader(&members);
             members.kill(leader);
             for _ in 0..30 {
                 assert!(is(0, "primary") && !is(1, "primary"));
