@@ -3,6 +3,7 @@
 //! reach the quorum through `member`.
 
 mod authority;
+mod backups;
 mod budget;
 mod call;
 pub mod chores;

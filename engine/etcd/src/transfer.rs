@@ -1,23 +1,28 @@
-//! The commands that move a store: `import`, `restore` and `export`.
+//! The commands: `import`, `restore`, `export` and `freeze` move a store, and `upgrade` raises the
+//! version of a cluster.
 
+mod access;
 pub mod client;
 mod copy;
 mod export;
+mod freeze;
 pub mod leases;
 mod progress;
+mod restore;
+mod users;
 
-use crate::api::error::{self, INVALID_ARGUMENT};
+use crate::api::error;
+use crate::api::messages::{Done, Empty, StatusResponse};
 use crate::start::directory;
 use crate::state::backup;
-use crate::state::machine::Machine;
-use crate::state::store::Store;
-use crate::tls::Files;
+use access::{Access, explained};
 use clap::{Args, Parser};
-use client::Client;
+use copy::End;
+use freeze::Freeze;
+use restore::{DEFAULT_QUOTA, describe, describe_auth, restore, warn_of_quota};
 use std::error::Error;
-use std::fs::File;
 use std::io::BufWriter;
-use std::path::{Path, PathBuf};
+use std::path::{Path, PathBuf, absolute};
 
 #[derive(Parser)]
 #[command(
@@ -25,41 +30,56 @@ use std::path::{Path, PathBuf};
     about = "Without a command it runs a member. See --help"
 )]
 enum Command {
-    /// Copy a running etcd into a file for `restore`, with its revisions and leases
+    /// Copy a running etcd into a file for `restore`, with its revisions, leases and users
     Import {
         #[command(flatten)]
         source: Source,
         /// The new file
         file: PathBuf,
-        /// Copy a store that has authentication. All clients can then read and write all keys
+        /// Leave out the users and roles. All clients can then read and write all keys
         #[arg(long)]
         drop_auth: bool,
-        /// Log in as a user with the role root. Default: $ETCDCTL_USER
-        #[arg(long, value_name = "NAME:PASSWORD")]
-        user: Option<String>,
     },
     /// Prepare the data directory of one member. Each member of the new cluster needs the same file
     Restore {
-        /// A file of `etcdctl snapshot save` or of `import`
+        /// A file of `etcdctl snapshot save`, from etcd or from quorate-etcd, or of `import`
         file: PathBuf,
         /// A new or empty directory
         #[arg(long)]
         data_dir: PathBuf,
-        /// Raise the revision by this much. Default: by the clock, and 0 for a finished import
-        #[arg(long, value_parser = clap::value_parser!(i64).range(1..1 << 60))]
+        /// Raise the revision by this much. Default: 0 for a snapshot of etcd and for a finished
+        /// import, and by the clock for other files
+        #[arg(long, value_parser = clap::value_parser!(i64).range(0..1 << 60))]
         bump_revision: Option<i64>,
+        /// Accept a file without a correct hash, such as a copy of etcd's member/snap/db
+        #[arg(long)]
+        skip_hash_check: bool,
     },
-    /// Copy the keys and leases of a running cluster into an empty etcd, with new revisions
+    /// Copy the keys and leases of a running cluster into an empty etcd, with new revisions. It
+    /// does not copy users and roles
     Export {
         #[command(flatten)]
         source: Source,
-        /// A client URL of the empty etcd. The same certificates are used for it
+        /// A client URL of the empty etcd. The same certificates and user are used for it
         #[arg(long, value_name = "URL")]
         to: String,
         /// Accept a target whose revision is below that of the source. Restart all clients then
         #[arg(long)]
         allow_lower_revisions: bool,
     },
+    /// Stop all writes of a cluster until `etcdctl alarm disarm`, so that a backup misses none
+    Freeze(Endpoint),
+    /// Switch a cluster of release 0.3.0 to version 2. Its members can then no longer go back
+    Upgrade(Endpoint),
+}
+
+#[derive(Args)]
+struct Endpoint {
+    /// A client URL of one member
+    #[arg(long, value_name = "URL")]
+    endpoint: String,
+    #[command(flatten)]
+    access: Access,
 }
 
 #[derive(Args)]
@@ -70,158 +90,143 @@ struct Source {
     /// Copy the store as it is now, and do not wait until its writers have stopped
     #[arg(long)]
     no_wait: bool,
-    /// The authority of the servers, for https
-    #[arg(long, value_name = "FILE")]
-    cacert: Option<String>,
-    /// The certificate of this client
-    #[arg(long, value_name = "FILE", requires = "key")]
-    cert: Option<String>,
-    /// Its key
-    #[arg(long, value_name = "FILE", requires = "cert")]
-    key: Option<String>,
+    /// Stop the writers with the alarm CORRUPT once the copy has caught up. After a success the
+    /// source stays frozen
+    #[arg(long, conflicts_with = "no_wait")]
+    freeze: bool,
+    #[command(flatten)]
+    access: Access,
 }
 
 impl Source {
-    async fn connect(&self, url: &str) -> Result<Client, String> {
-        let [cert, key, authority] =
-            [&self.cert, &self.key, &self.cacert].map(|path| path.clone().unwrap_or_default());
-        Client::connect(
-            url,
-            &Files {
-                cert,
-                key,
-                authority,
-                ..Files::default()
-            },
-        )
-        .await
-        .map_err(|error| format!("cannot connect to {url}: {error}"))
+    fn unreadable(&self, error: error::Error) -> String {
+        format!("cannot read {}: {}", self.from, explained(&error))
     }
 
-    fn unreadable(&self, error: error::Error) -> String {
-        format!("cannot read {}: {error}", self.from)
+    /// Runs `work` with the end that the flags ask for.
+    async fn run(&self, work: impl AsyncFnOnce(End<'_>) -> Result<(), String>) -> Result<(), String> {
+        if !self.freeze {
+            return work(if self.no_wait { End::AtOnce } else { End::Quiet }).await;
+        }
+        let freeze = Freeze::announce(&self.from, &self.access);
+        freeze.undone_on_failure(work(End::Frozen(&freeze))).await?;
+        println!(
+            "{} stays frozen, but still serves reads. Stop all its members before the new members \
+             serve",
+            self.from
+        );
+        Ok(())
     }
 }
 
 #[tokio::main(flavor = "current_thread")]
 pub async fn run() -> Result<(), Box<dyn Error>> {
-    match Command::parse() {
+    Ok(match Command::parse() {
         Command::Restore {
             file,
             data_dir,
             bump_revision,
-        } => restore(&file, &data_dir, bump_revision),
+            skip_hash_check,
+        } => restore(&file, &data_dir, bump_revision, !skip_hash_check),
         Command::Import {
             source,
             file,
             drop_auth,
-            user,
-        } => import(&source, &file, drop_auth, user).await,
+        } => (source.run(async |end| import(&source, end, &file, drop_auth).await)).await,
         Command::Export {
             source,
             to,
             allow_lower_revisions,
-        } => {
-            let (from, target) = (
-                source.connect(&source.from).await?,
-                source.connect(&to).await?,
-            );
-            let store = copy::copy(&from, !source.no_wait)
-                .await
-                .map_err(|error| source.unreadable(error))?;
-            export::export(&store, &target, allow_lower_revisions)
-                .await
-                .map_err(|error| format!("{to}: {error}"))?;
-            println!("exported {} to {to}", describe(&store));
-            Ok(())
-        }
-    }
+        } => (source.run(async |end| export(&source, end, &to, allow_lower_revisions).await)).await,
+        Command::Freeze(endpoint) => freeze(&endpoint).await,
+        Command::Upgrade(endpoint) => upgrade(&endpoint).await,
+    }?)
 }
 
-fn describe(store: &Store) -> String {
-    format!(
-        "{} keys and {} leases of revision {}",
-        store.keys.live(),
-        store.leases.len(),
-        store.keys.revision
-    )
-}
-
-async fn import(
-    source: &Source,
-    file: &Path,
-    drop_auth: bool,
-    user: Option<String>,
-) -> Result<(), Box<dyn Error>> {
+async fn import(source: &Source, end: End<'_>, file: &Path, drop_auth: bool) -> Result<(), String> {
     if file.exists() {
-        return Err(format!("{} exists. Name a new file", file.display()).into());
+        return Err(format!("{} exists. Name a new file", file.display()));
     }
-    let (mut client, user) = (
-        source.connect(&source.from).await?,
-        user.or(std::env::var("ETCDCTL_USER").ok()),
-    );
-    let has_auth = match client.log_in(user.as_deref().unwrap_or("")).await {
-        Err(error) if error == error::Error::NO_AUTH => false,
-        // Its certificate can name the user, too.
-        Err(error) if user.is_none() && error.code == INVALID_ARGUMENT => true,
-        other => other
-            .map(|()| true)
-            .map_err(|error| source.unreadable(error))?,
+    // This also shows that the folder is writable, before the source is frozen.
+    let scratch = absolute(file).and_then(|file| tempfile::tempfile_in(file.with_file_name(".")));
+    let scratch = scratch.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    let client = source.access.connect(&source.from).await?;
+    let read = async {
+        // Status needs the role root in some releases, and the quota is only for a warning.
+        let status = client.call::<StatusResponse>("Maintenance/Status", &Empty {});
+        let quota = status.await.map_or(0, |status| status.db_size_quota);
+        if drop_auth {
+            return Ok((copy::copy(&client, end).await?, quota));
+        }
+        let auth = users::read(&client, &scratch).await?;
+        let mut store = copy::copy(&client, end).await?;
+        users::check_unchanged(&client, auth.as_ref(), &scratch).await?;
+        store.auth = auth.unwrap_or_default();
+        Ok((store, quota))
     };
-    if has_auth && !drop_auth {
-        return Err(format!(
-            "{} has authentication, but quorate-etcd has no users and roles. Add --drop-auth and \
-             --user if all clients may read and write all keys",
-            source.from
-        )
-        .into());
-    }
-    let mut store = copy::copy(&client, !source.no_wait)
-        .await
-        .map_err(|error| source.unreadable(error))?;
+    let (mut store, quota) = read.await.map_err(|error| source.unreadable(error))?;
     // A source that goes on uses the next revisions itself.
     store.cluster.bump = (!source.no_wait).then_some(0);
     directory::write_whole(file, |out| backup::write(&store, BufWriter::new(out)))?;
     println!(
-        "{} has {}. They take {} bytes of the quota",
+        "{} has {}.{} They take {} bytes of the quota",
         file.display(),
         describe(&store),
+        describe_auth(&store),
         store.bytes()
     );
+    warn_of_quota(&store, if quota > 0 { quota } else { DEFAULT_QUOTA });
     Ok(())
 }
 
-fn restore(file: &Path, dir: &Path, bump: Option<i64>) -> Result<(), Box<dyn Error>> {
-    if dir
-        .read_dir()
-        .into_iter()
-        .flatten()
-        .flatten()
-        .any(|entry| entry.file_name() != "lost+found")
-    {
-        return Err(format!(
-            "{} is not empty. Move it away, or name another directory",
-            dir.display()
-        )
-        .into());
-    }
-    let mut store = File::open(file)
-        .and_then(backup::read)
-        .map_err(|error| format!("cannot restore {}: {error}", file.display()))?;
-    store.cluster.bump = bump.or(store.cluster.bump);
-    let machine = Machine::default();
-    machine.replace(store.clone());
-    directory::create(dir)?;
-    quorate_engine::write_backup(&machine, dir.join(directory::BACKUP))?;
-    let begin = match store.cluster.bump {
-        Some(bump) => format!("revision {}", store.keys.revision + bump),
-        None => "a revision that follows the clock at its first start".to_owned(),
-    };
-    println!(
-        "{} has {}. The new cluster begins at {begin}. Start all its members with the same \
-         --initial-cluster: without that flag, each one is a cluster of its own",
-        dir.display(),
-        describe(&store)
+async fn export(source: &Source, end: End<'_>, to: &str, allows_lower: bool) -> Result<(), String> {
+    let from = source.access.connect(&source.from).await?;
+    let target = source.access.connect(to).await?;
+    let (unreadable, refused) = (
+        |error| source.unreadable(error),
+        |error| format!("{to}: {error}"),
     );
+    // A wrong target must not cost the writers a pause.
+    let revision = copy::header(&from).await.map_err(unreadable)?.revision;
+    (export::check_target(&target, revision, allows_lower).await).map_err(refused)?;
+    if users::has_any(&from).await.unwrap_or(true) {
+        eprintln!(
+            "warning: export does not copy users and roles. `etcdctl snapshot save` keeps them: \
+             see \"Move out\" in docs/etcd.md"
+        );
+    }
+    let store = copy::copy(&from, end).await.map_err(unreadable)?;
+    (export::export(&store, &target, allows_lower).await).map_err(refused)?;
+    println!("exported {} to {to}", describe(&store));
+    Ok(())
+}
+
+async fn freeze(Endpoint { endpoint, access }: &Endpoint) -> Result<(), String> {
+    let freeze = Freeze::announce(endpoint, access);
+    let work = async {
+        let client = access.connect(endpoint).await?;
+        let failed = |error| format!("cannot freeze {endpoint}: {}", explained(&error));
+        freeze.raise(&client).await.map_err(failed)?;
+        println!(
+            "the last revision is {}. Now run: {} snapshot save FILE",
+            copy::header(&client).await.map_err(failed)?.revision,
+            access.etcdctl(endpoint)
+        );
+        Ok(())
+    };
+    freeze.undone_on_failure(work).await
+}
+
+async fn upgrade(Endpoint { endpoint, access }: &Endpoint) -> Result<(), String> {
+    let client = access.connect(endpoint).await?;
+    let call = client.call::<Done>("quorate.Quorate/Upgrade", &Empty {});
+    call.await.map_err(|error| match error.code {
+        error::UNIMPLEMENTED => format!(
+            "{endpoint} does not know this command. Run this release of quorate-etcd on all members \
+             first"
+        ),
+        _ => format!("cannot upgrade {endpoint}: {}", explained(&error)),
+    })?;
+    println!("the cluster has version 2");
     Ok(())
 }

@@ -2,19 +2,16 @@
 
 use super::call::{Answer, Call};
 use super::member::{Member, TIMEOUT, member_id};
-use super::sink::Sink;
-use crate::api::error::{Error, INTERNAL, Result, UNAVAILABLE, UNIMPLEMENTED};
+use crate::api::error::{Error, Result, UNAVAILABLE, UNIMPLEMENTED};
 use crate::api::interval::Interval;
 use crate::api::messages::{
     Alarm, AlarmRequest, AlarmResponse, Done, Empty, HashResponse, MemberInfo, MemberListRequest,
-    MemberListResponse, MoveLeaderRequest, Revision, SnapshotResponse, StatusResponse, VERSION,
+    MemberListResponse, MoveLeaderRequest, Revision, StatusResponse, VERSION,
     action, alarm,
 };
-use crate::state::backup;
 use crate::state::keys::Steps;
 use quorate_engine::{Fault, Status};
 use std::hash::Hasher;
-use std::io::{self, BufWriter, Write};
 
 /// It lasts for as long as the store or the disk is full.
 fn own_alarm(member: &Member) -> Option<Alarm> {
@@ -191,51 +188,4 @@ pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Answ
     )
     .unless(node.status().leader == Some(target))?;
     nothing(call, Empty {}).await
-}
-
-/// Passes bytes from a thread to a task.
-struct Blobs(tokio::sync::mpsc::Sender<Vec<u8>>);
-
-impl Write for Blobs {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let blob = &bytes[..bytes.len().min(64 << 10)];
-        self.0
-            .blocking_send(blob.to_vec())
-            .map(|()| blob.len())
-            .map_err(io::Error::other)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-pub async fn snapshot(call: &Call, _: Empty, sink: &Sink) -> Result<()> {
-    // A survivor of a lost majority must still give its keys away.
-    if call.member.catch_up().await.is_err() {
-        tracing::warn!("this member reaches no majority, so its backup may lack the last writes");
-    }
-    let mut store = call.member.state().await?.store.clone();
-    store.cluster.earlier_terms = call.member.header(0).unwrap_or_default().raft_term;
-    let (blobs, mut written) = tokio::sync::mpsc::channel(2);
-    let writer = tokio::task::spawn_blocking(move || {
-        backup::write(&store, BufWriter::with_capacity(64 << 10, Blobs(blobs)))
-    });
-    let mut next = written.recv().await;
-    while let Some(blob) = next {
-        next = written.recv().await;
-        // Some clients stop at 0.
-        let remaining_bytes = next.as_ref().map_or(0, Vec::len) as u64;
-        sink.send(call.reply(&SnapshotResponse {
-            remaining_bytes,
-            blob: blob.into(),
-            version: VERSION.to_owned(),
-        }))
-        .await?;
-    }
-    writer
-        .await
-        .map_err(io::Error::from)
-        .flatten()
-        .map_err(|error| Error::new(INTERNAL, error))
 }

@@ -143,7 +143,7 @@ fn route(name: &str) -> Option<Result<Route>> {
             unary!(maintenance::move_leader)
         }
         "Maintenance/Snapshot" | "maintenance/snapshot" => {
-            download!(maintenance::snapshot, Backups, is_patient: false)
+            download!(super::backups::snapshot, Backups, is_patient: false)
         }
         "Lock/Lock" | "lock/lock" => unary!(locks::lock, Streams),
         "Lock/Unlock" | "lock/unlock" => unary!(locks::unlock),

@@ -8,30 +8,29 @@ use std::path::{Path, absolute};
 
 /// The first start begins the log with it, and removes it.
 pub const BACKUP: &str = "restore.backup";
-const FIRST_FLAGS: &str = "first-flags.json";
+/// The members that `etcdutl snapshot restore` has named. The first start removes it too.
+pub const FOUNDERS: &str = "restore.json";
+pub const FIRST_FLAGS: &str = "first-flags.json";
 
 /// As with etcd, later starts need not repeat them.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FirstFlags {
     pub name: String,
     pub cluster: String,
     pub joins: bool,
+    /// This program has made the folder `member`, so a directory without it has been wiped.
+    #[serde(default)]
+    pub has_member_folder: bool,
 }
 
 /// `None` before the first start.
 pub fn first_flags(dir: &Path) -> Result<Option<FirstFlags>, String> {
-    if ["member", "snap", "wal"]
-        .iter()
-        .any(|name| dir.join(name).exists())
-    {
-        return Err(format!(
-            "{} is a data directory of etcd, and stays untouched. Start etcd on it, run \
-             `quorate-etcd import`, and restore that file into another directory",
-            dir.display()
-        ));
-    }
-    let path = dir.join(FIRST_FLAGS);
-    match fs::read(&path) {
+    read_flags(&dir.join(FIRST_FLAGS))
+}
+
+/// `None` if the file is missing.
+pub fn read_flags(path: &Path) -> Result<Option<FirstFlags>, String> {
+    match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(format!("cannot read {}: {error}", path.display())),
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
@@ -59,7 +58,10 @@ pub fn note_start(dir: &Path, flags: &FirstFlags) -> Result<(), String> {
             fs::remove_file(dir.join(BACKUP))?;
         }
         Ok(serde_json::to_writer(file, flags)?)
-    })
+    })?;
+    // Nothing reads it from now on.
+    let _ = fs::remove_file(dir.join(FOUNDERS));
+    Ok(())
 }
 
 /// The file is whole and durable, or as it was.
@@ -70,11 +72,15 @@ pub fn write_whole(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) -> 
         write(file.as_file())?;
         file.as_file().sync_all()?;
         file.persist(path)?;
-        match File::open(dir)?.sync_all() {
-            // Shared folders of virtual machines have no fsync for directories.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
-            synced => synced,
-        }
+        sync_dir(&dir)
     };
     replace().map_err(|error| format!("cannot write {}: {error}", path.display()))
+}
+
+pub fn sync_dir(dir: &Path) -> io::Result<()> {
+    match File::open(dir)?.sync_all() {
+        // Shared folders of virtual machines have no fsync for directories.
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
+        synced => synced,
+    }
 }

@@ -1,35 +1,67 @@
 //! The file of `etcdctl snapshot save` and of `import`.
 //!
-//! It has a line of text, the saved store, zeros up to a multiple of 512, and the SHA-256 of all
-//! that. etcdctl demands this length.
+//! It has the format of etcd: a bbolt database, and then its SHA-256. A cluster of version 1 writes
+//! the format of release 0.3.0 instead: a line of text, the saved store, zeros up to a multiple of
+//! 512, and the SHA-256 of all that. etcdctl demands this length.
 
+mod buckets;
+mod from_buckets;
+mod page_reader;
+mod page_writer;
+mod pages;
+mod to_buckets;
+
+use super::auth::Auth;
+use super::machine::Machine;
 use super::saved::{load, save};
 use super::store::Store;
 use aws_lc_rs::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
+use from_buckets::Database;
+use quorate_engine::{Committed, Save, StateMachine};
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
+use std::path::Path;
+use to_buckets::Layout;
+
+pub use to_buckets::sort_bytes;
 
 const TITLE: &[u8; 22] = b"quorate-etcd backup 1\n";
+const BLOCK_BYTES: u64 = 512;
+const HASH_BYTES: u64 = SHA256_OUTPUT_LEN as u64;
 
-struct Hashed<W> {
-    out: W,
-    hash: Context,
-    bytes: usize,
+/// What a file holds.
+#[derive(Debug)]
+pub struct Backup {
+    pub store: Store,
+    /// The version of the cluster that begins with it.
+    pub version: u16,
 }
 
-impl<W: Write> Hashed<W> {
-    fn new(out: W) -> Self {
+/// Counts the bytes that pass, and hashes them if it has a `hash`.
+struct Counted<W> {
+    out: W,
+    hash: Option<Context>,
+    bytes: u64,
+}
+
+impl<W: Write> Counted<W> {
+    fn new(out: W, is_hashed: bool) -> Self {
         Self {
             out,
-            hash: Context::new(&SHA256),
+            hash: is_hashed.then(|| Context::new(&SHA256)),
             bytes: 0,
         }
     }
+
+    fn digest(&mut self) -> Vec<u8> {
+        let hash = self.hash.take();
+        hash.map_or(Vec::new(), |hash| hash.finish().as_ref().to_vec())
+    }
 }
 
-impl<W: Write> Write for Hashed<W> {
+impl<W: Write> Write for Counted<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.hash.update(bytes);
-        self.bytes += bytes.len();
+        self.hash.iter_mut().for_each(|hash| hash.update(bytes));
+        self.bytes += bytes.len() as u64;
         self.out.write_all(bytes).map(|()| bytes.len())
     }
 
@@ -38,44 +70,136 @@ impl<W: Write> Write for Hashed<W> {
     }
 }
 
-pub fn write(store: &Store, out: impl Write) -> io::Result<()> {
-    let mut file = Hashed::new(out);
-    file.write_all(TITLE)?;
-    save(store, &mut file)?;
-    file.write_all(&[0; 512][file.bytes % 512..])?;
-    file.out.write_all(file.hash.finish().as_ref())?;
-    file.out.flush()
+/// A file whose length is known before its first byte is written.
+pub struct Plan<'a> {
+    store: &'a Store,
+    /// Version 1 has none.
+    layout: Option<Layout<'a>>,
+    pub bytes: u64,
 }
 
-pub fn read(mut file: impl Read + Seek) -> io::Result<Store> {
+impl<'a> Plan<'a> {
+    /// Visits the whole store. The plan takes [`sort_bytes`] of memory.
+    pub fn of(store: &'a Store, version: u16) -> io::Result<Self> {
+        let layout = (version > 1).then(|| Layout::of(store)).transpose()?;
+        let bytes = match &layout {
+            Some(layout) => layout.bytes(),
+            None => write_version_1(store, &mut Counted::new(io::sink(), false))?,
+        };
+        Ok(Self {
+            store,
+            layout,
+            bytes: bytes + HASH_BYTES,
+        })
+    }
+
+    pub fn write(&self, out: impl Write) -> io::Result<()> {
+        let mut file = Counted::new(out, true);
+        match &self.layout {
+            Some(layout) => layout.write(&mut file)?,
+            None => drop(write_version_1(self.store, &mut file)?),
+        }
+        let digest = file.digest();
+        file.write_all(&digest)?;
+        assert_eq!(file.bytes, self.bytes, "both passes see the same store");
+        file.flush()
+    }
+}
+
+/// Returns the length.
+fn write_version_1(store: &Store, file: &mut Counted<impl Write>) -> io::Result<u64> {
+    file.write_all(TITLE)?;
+    save(store, 1, file)?;
+    file.write_all(&[0; BLOCK_BYTES as usize][(file.bytes % BLOCK_BYTES) as usize..])?;
+    Ok(file.bytes)
+}
+
+/// Writes the file in etcd's format.
+pub fn write(store: &Store, out: impl Write) -> io::Result<()> {
+    Plan::of(store, Machine::VERSION)?.write(out)
+}
+
+/// Reads a file in either format. Only one in etcd's format can do without its hash.
+pub fn read(mut file: impl Read + Seek, checks_hash: bool) -> io::Result<Backup> {
     let mut title = Vec::new();
     file.by_ref()
         .take(TITLE.len() as u64)
         .read_to_end(&mut title)?;
-    if title != TITLE {
-        return Err(io::Error::other(match title.get(16..20) {
-            Some([0xED, 0xDA, 0x0C, 0xED]) => {
-                "it is a snapshot of etcd. Restore it with etcdutl, start etcd on it, and run \
-                 `quorate-etcd import`"
-            }
-            _ => {
-                "it is no file of `etcdctl snapshot save` or `quorate-etcd import` of this \
-                 release. See \"Backups\" in docs/etcd.md"
-            }
-        }));
+    if title == TITLE {
+        check_hash(&mut file)?;
+        file.seek(SeekFrom::Start(TITLE.len() as u64))?;
+        let store = load(&mut BufReader::new(file))?;
+        return Ok(Backup { store, version: 1 });
     }
-    let length = file
-        .seek(SeekFrom::End(0))?
-        .saturating_sub(SHA256_OUTPUT_LEN as u64);
+    // The pages come first, because a fault in them has a place.
+    let store = Database::open(&mut file)?.store()?;
+    if checks_hash {
+        check_hash(&mut file)?;
+    }
+    Ok(Backup {
+        store,
+        version: Machine::VERSION,
+    })
+}
+
+/// Reads only the users and roles of a file in etcd's format.
+pub fn read_auth(mut file: impl Read + Seek) -> io::Result<Auth> {
+    check_hash(&mut file)?;
+    Database::open(file)?.auth()
+}
+
+/// The index of the last entry of etcd's log that its database has applied.
+pub fn read_consistent_index(file: impl Read + Seek) -> io::Result<Option<u64>> {
+    Ok(Database::open(file)?.meta()?.consistent_index)
+}
+
+fn check_hash(file: &mut (impl Read + Seek)) -> io::Result<()> {
+    let end = file.seek(SeekFrom::End(0))?;
+    if end % BLOCK_BYTES != HASH_BYTES {
+        return Err(io::Error::other(format!(
+            "it ends at byte {end} without a hash, so it is damaged or cut off. Use another \
+             backup. For a copy of etcd's member/snap/db, add --skip-hash-check"
+        )));
+    }
     file.rewind()?;
-    let (mut hashed, mut stated) = (Hashed::new(io::sink()), Vec::new());
-    io::copy(&mut file.by_ref().take(length), &mut hashed)?;
-    file.read_to_end(&mut stated)?;
-    if stated != hashed.hash.finish().as_ref() {
-        return Err(io::Error::other(
-            "it is damaged or cut off. Use another backup",
-        ));
+    let (mut hashed, mut stated) = (Counted::new(io::sink(), true), Vec::new());
+    io::copy(&mut file.by_ref().take(end - HASH_BYTES), &mut hashed)?;
+    file.take(HASH_BYTES).read_to_end(&mut stated)?;
+    if stated != hashed.digest() {
+        return Err(io::Error::other(format!(
+            "the hash at byte {} does not match the bytes before it, so the file is damaged. Use \
+             another backup",
+            end - HASH_BYTES
+        )));
     }
-    file.seek(SeekFrom::Start(TITLE.len() as u64))?;
-    load(&mut BufReader::new(file))
+    Ok(())
+}
+
+/// Lets the engine save a store as release 0.3.0 does.
+struct Version1(Store);
+
+impl StateMachine for Version1 {
+    const NAME: &'static str = Machine::NAME;
+    type Output = ();
+
+    fn apply(&mut self, _: &Committed<'_>) -> io::Result<()> {
+        Err(io::Error::other("this state is only for saving"))
+    }
+
+    fn snapshot(&self) -> Option<Save> {
+        let view = self.0.clone();
+        Some(Box::new(move |out| save(&view, 1, out)))
+    }
+}
+
+impl Backup {
+    /// Writes the file with which the engine begins a log. Equal stores give equal bytes.
+    pub fn write_for_engine(&self, path: &Path) -> io::Result<()> {
+        if self.version == 1 {
+            return quorate_engine::write_backup(&Version1(self.store.clone()), path);
+        }
+        let machine = Machine::default();
+        machine.replace(self.store.clone());
+        quorate_engine::write_backup(&machine, path)
+    }
 }

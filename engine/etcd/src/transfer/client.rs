@@ -10,7 +10,9 @@ use crate::url::Url;
 use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
+use hyper::header::HeaderValue;
 use hyper::{HeaderMap, Request};
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -18,12 +20,25 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// A call that fails so has had no effect.
+const TOKEN_ENDED: [&str; 3] = [
+    "etcdserver: invalid auth token",
+    "etcdserver: revision of auth store is old",
+    "auth: revision in header is old",
+];
 
 #[derive(Clone)]
 pub struct Client {
     requests: SendRequest<Bytes>,
     url: Url,
     pub metadata: HeaderMap,
+    login: Option<Arc<Login>>,
+}
+
+/// All clones of a client share its latest token.
+struct Login {
+    user: String,
+    token: Mutex<HeaderValue>,
 }
 
 pub struct Stream {
@@ -79,22 +94,45 @@ impl Client {
             requests,
             url,
             metadata: HeaderMap::new(),
+            login: None,
         })
     }
 
-    pub async fn log_in(&mut self, user: &str) -> Result<()> {
+    /// `user` is NAME:PASSWORD.
+    async fn token(&self, user: &str) -> Result<HeaderValue> {
         let (name, password) = user.split_once(':').unwrap_or((user, ""));
-        let LoginResponse { token } = self
-            .call(
-                "Auth/Authenticate",
-                &LoginRequest {
-                    name: name.into(),
-                    password: password.into(),
-                },
-            )
-            .await?;
-        self.metadata
-            .insert("token", token.parse().map_err(broken)?);
+        let request = LoginRequest {
+            name: name.into(),
+            password: password.into(),
+        };
+        // etcd 3.4 refuses even a login that carries an expired token.
+        let anonymous = Self {
+            login: None,
+            ..self.clone()
+        };
+        let LoginResponse { token } = anonymous.call_once("Auth/Authenticate", &request).await?;
+        token.parse().map_err(broken)
+    }
+
+    pub async fn log_in(&mut self, user: &str) -> Result<()> {
+        let token = self.token(user).await?;
+        self.metadata.insert("token", token);
+        Ok(())
+    }
+
+    /// Logs in now, and again whenever a [`Self::call`] finds that the token has ended.
+    pub async fn stay_logged_in(&mut self, user: &str) -> Result<()> {
+        let (user, token) = (user.to_owned(), self.token(user).await?.into());
+        self.login = Some(Login { user, token }.into());
+        Ok(())
+    }
+
+    /// A stream is not repeated, so it needs this first.
+    pub async fn renew_token(&self) -> Result<()> {
+        if let Some(login) = &self.login {
+            let token = self.token(&login.user).await?;
+            *login.token.lock() = token;
+        }
         Ok(())
     }
 
@@ -110,6 +148,10 @@ impl Client {
             .header("te", "trailers");
         let mut request = request.body(()).map_err(broken)?;
         request.headers_mut().extend(self.metadata.clone());
+        if let Some(login) = &self.login {
+            let token = login.token.lock().clone();
+            request.headers_mut().insert("token", token);
+        }
         let mut connection = self.requests.clone().ready().await.map_err(broken)?;
         let (response, requests) = connection.send_request(request, false).map_err(broken)?;
         Ok(Stream {
@@ -121,6 +163,16 @@ impl Client {
     }
 
     pub async fn call<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
+        match self.call_once(method, request).await {
+            Err(error) if self.login.is_some() && TOKEN_ENDED.contains(&&*error.text) => {
+                self.renew_token().await?;
+                self.call_once(method, request).await
+            }
+            result => result,
+        }
+    }
+
+    async fn call_once<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
         let mut stream = self.open(method).await?;
         stream.send(request, true);
         let response = stream.next().await?.ok_or_else(|| broken("no response"))?;

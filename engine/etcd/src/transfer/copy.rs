@@ -1,59 +1,104 @@
 //! Copies a running store into memory: its keys at one revision, the later changes, its leases.
 
-use super::client::Client;
+use super::client::{Client, Stream};
+use super::freeze::Freeze;
 use super::progress::Progress;
 use crate::api::error::{Error, Result};
 use crate::api::messages::{
-    Empty, LeaseId, LeaseResponse, LeasesResponse, RangeRequest, RangeResponse, WatchCreate,
+    Empty, Header, LeaseId, LeaseResponse, LeasesResponse, RangeRequest, RangeResponse, WatchCreate,
     WatchRequest, WatchResponse,
 };
 use crate::state::keys::Keys;
 use crate::state::store::{Store, TTL_MIN};
 use bytes::Bytes;
+use futures_util::{StreamExt, stream};
 use prost::Message;
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tokio::time::timeout;
 
 /// As key and as end, it names all keys.
 pub const ALL: Bytes = Bytes::from_static(&[0]);
 const PAGE_BYTES: i64 = 16 << 20;
 /// The writers count as stopped after this time without a change.
 const QUIET: Duration = Duration::from_secs(3);
+/// The source is frozen after a round of catching up that is so short, or after so many rounds.
+const SHORT_ROUND: Duration = Duration::from_millis(200);
+const ROUNDS_MAX: usize = 10;
+const LEASES_AT_ONCE: usize = 64;
 
-pub async fn copy(source: &Client, waits: bool) -> Result<Store> {
+/// When a copy is complete.
+#[derive(Clone, Copy)]
+pub enum End<'a> {
+    /// It has the revision of its start.
+    AtOnce,
+    /// The writers have stopped.
+    Quiet,
+    /// It has caught up, frozen the source, and taken the last changes.
+    Frozen(&'a Freeze),
+}
+
+pub async fn copy(source: &Client, end: End<'_>) -> Result<Store> {
     for _ in 0..4 {
-        match copy_once(source, waits).await {
+        match copy_once(source, end).await {
             Err(error) if error == Error::COMPACTED => {
                 eprintln!("the source has compacted what was not copied yet: starting again")
             }
             result => return result,
         }
     }
-    copy_once(source, waits).await
+    copy_once(source, end).await
 }
 
-async fn copy_once(source: &Client, waits: bool) -> Result<Store> {
+/// The header of a linearizable read.
+pub async fn header(source: &Client) -> Result<Header> {
+    let request = RangeRequest {
+        key: ALL,
+        ..RangeRequest::default()
+    };
+    let probe: RangeResponse = source.call("KV/Range", &request).await?;
+    Ok(probe.header.unwrap_or_default())
+}
+
+async fn copy_once(source: &Client, end: End<'_>) -> Result<Store> {
     let (mut keys, mut progress) = (read_keys(source).await?, Progress::default());
     loop {
-        if waits {
-            follow(source, &mut keys, &mut progress).await?;
+        match end {
+            End::AtOnce => {}
+            End::Quiet => {
+                let mut changes = Changes::after(source, &keys).await?;
+                while let Ok(taken) = timeout(QUIET, changes.take(&mut keys)).await {
+                    taken?;
+                    progress.show(format_args!(
+                        "following the changes, at revision {}. Stop the writers to finish",
+                        keys.revision
+                    ));
+                }
+            }
+            End::Frozen(freeze) => {
+                let mut changes = Changes::after(source, &keys).await?;
+                // The writers wait for the last round only, so it should be short.
+                for _ in 0..ROUNDS_MAX {
+                    let start = Instant::now();
+                    changes.catch_up(source, &mut keys).await?;
+                    if start.elapsed() < SHORT_ROUND {
+                        break;
+                    }
+                }
+                freeze.raise(source).await?;
+                changes.catch_up(source, &mut keys).await?;
+            }
         }
         let mut store = Store {
             keys: keys.clone(),
             ..Store::default()
         };
         read_leases(source, &mut store).await?;
-        let probe: RangeResponse = source
-            .call(
-                "KV/Range",
-                &RangeRequest {
-                    key: ALL,
-                    ..RangeRequest::default()
-                },
-            )
-            .await?;
-        let header = probe.header.unwrap_or_default();
-        if !waits || header.revision == keys.revision {
+        let header = header(source).await?;
+        if let End::Frozen(freeze) = end {
+            freeze.check(source).await?;
+        }
+        if matches!(end, End::AtOnce) || header.revision == keys.revision {
             (store.cluster.id, store.cluster.earlier_terms) = (header.cluster_id, header.raft_term);
             return Ok(store);
         }
@@ -86,42 +131,53 @@ async fn read_keys(source: &Client) -> Result<Keys> {
     }
 }
 
-async fn follow(source: &Client, keys: &mut Keys, progress: &mut Progress) -> Result<()> {
-    let mut stream = source.open("Watch/Watch").await?;
-    let create = WatchCreate {
-        key: ALL,
-        range_end: ALL,
-        start_revision: keys.revision + 1,
-        ..WatchCreate::default()
-    };
-    stream.send(
-        &WatchRequest {
+/// A watch of all keys.
+struct Changes(Stream);
+
+impl Changes {
+    async fn after(source: &Client, keys: &Keys) -> Result<Self> {
+        source.renew_token().await?;
+        let mut stream = source.open("Watch/Watch").await?;
+        let create = WatchCreate {
+            key: ALL,
+            range_end: ALL,
+            start_revision: keys.revision + 1,
+            ..WatchCreate::default()
+        };
+        let request = WatchRequest {
             create_request: Some(create),
             ..WatchRequest::default()
-        },
-        false,
-    );
-    while let Ok(response) = tokio::time::timeout(QUIET, stream.next::<WatchResponse>()).await {
-        let response = response?.ok_or(Error::STOPPED)?;
-        Error::COMPACTED.unless(response.compact_revision == 0)?;
-        Error::new(Error::STOPPED.code, &response.cancel_reason).unless(!response.canceled)?;
-        if response.created {
-            continue;
-        }
-        // The event of a delete has the fields of a tombstone.
-        response
-            .events
-            .iter()
-            .flat_map(|event| &event.kv)
-            .for_each(|kv| keys.adopt(kv));
-        keys.compact(keys.revision);
-        keys.sweep(u64::MAX);
-        progress.show(format_args!(
-            "following the changes, at revision {}. Stop the writers to finish",
-            keys.revision
-        ));
+        };
+        stream.send(&request, false);
+        Ok(Self(stream))
     }
-    Ok(())
+
+    /// Waits for the next revisions, and writes them to `keys`.
+    async fn take(&mut self, keys: &mut Keys) -> Result<()> {
+        loop {
+            let response: WatchResponse = self.0.next().await?.ok_or(Error::STOPPED)?;
+            Error::COMPACTED.unless(response.compact_revision == 0)?;
+            Error::new(Error::STOPPED.code, &response.cancel_reason).unless(!response.canceled)?;
+            if response.events.is_empty() {
+                continue;
+            }
+            // The event of a delete has the fields of a tombstone.
+            let versions = response.events.iter().flat_map(|event| &event.kv);
+            versions.for_each(|kv| keys.adopt(kv));
+            keys.compact(keys.revision);
+            keys.sweep(u64::MAX);
+            return Ok(());
+        }
+    }
+
+    /// Takes the changes up to the present revision. Each revision has at least one.
+    async fn catch_up(&mut self, source: &Client, keys: &mut Keys) -> Result<()> {
+        let revision = header(source).await?.revision;
+        while keys.revision < revision {
+            self.take(keys).await?;
+        }
+        Ok(())
+    }
 }
 
 async fn read_leases(source: &Client, store: &mut Store) -> Result<()> {
@@ -136,10 +192,13 @@ async fn read_leases(source: &Client, store: &mut Store) -> Result<()> {
         &used | &leases.iter().map(|lease| lease.id).collect(),
         Progress::default(),
     );
+    let ask = |&id| async move {
+        let request = LeaseId { id, keys: false };
+        (source.call::<LeaseResponse>("Lease/LeaseTimeToLive", &request)).await
+    };
+    let mut responses = stream::iter(&all).map(ask).buffered(LEASES_AT_ONCE);
     for (done, &id) in (1..).zip(&all) {
-        let lease: LeaseResponse = source
-            .call("Lease/LeaseTimeToLive", &LeaseId { id, keys: false })
-            .await?;
+        let lease = responses.next().await.expect("each id has a response")?;
         // A lease that has just ended must still take its keys with it.
         if lease.granted_ttl > 0 || used.contains(&id) {
             store.grant(id, lease.granted_ttl.max(TTL_MIN))?;

@@ -14,11 +14,10 @@ use std::collections::BTreeSet;
 const TXN_OPS: usize = 128;
 const TXN_BYTES: i64 = 1 << 20;
 
-pub async fn export(
-    store: &Store,
-    target: &Client,
-    allows_lower: bool,
-) -> std::result::Result<(), Box<dyn std::error::Error>> {
+type Outcome = std::result::Result<(), Box<dyn std::error::Error>>;
+
+/// `needed` is the revision of the source.
+pub async fn check_target(target: &Client, needed: i64, allows_lower: bool) -> Outcome {
     let all = RangeRequest {
         key: ALL,
         range_end: ALL,
@@ -26,7 +25,7 @@ pub async fn export(
         ..RangeRequest::default()
     };
     let RangeResponse { header, count, .. } = target.call("KV/Range", &all).await?;
-    let (found, needed) = (header.unwrap_or_default().revision, store.keys.revision);
+    let found = header.unwrap_or_default().revision;
     if count > 0 {
         return Err(format!("it has {count} keys. Name an empty etcd").into());
     }
@@ -38,6 +37,11 @@ pub async fn export(
         )
         .into());
     }
+    Ok(())
+}
+
+pub async fn export(store: &Store, target: &Client, allows_lower: bool) -> Outcome {
+    check_target(target, store.keys.revision, allows_lower).await?;
     let leases = Leases::at(target);
     let written = leases.kept_alive(write(store, target, &leases));
     Ok(written.await.map_err(|error| {

@@ -1,0 +1,214 @@
+//! Readies a data directory that etcd's tools have made or wiped, before the engine sees it.
+//!
+//! Nothing is deleted, and each step can be repeated after a kill. A directory of
+//! `etcdutl snapshot restore` goes through these states:
+//!
+//! 1. It has etcdutl's folder `member`.
+//! 2. It also has the flags of the founders, and then the backup for the engine.
+//! 3. `member` has moved aside. The first start now goes on as after `quorate-etcd restore`.
+
+use super::directory::{self, BACKUP, FIRST_FLAGS, FOUNDERS, FirstFlags, sync_dir};
+use super::member_folder::{self, MEMBER, Owner};
+use super::wal::{self, Founding};
+use crate::state::backup::{self, Backup};
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+const DATABASE: &str = "member/snap/db";
+/// The engine has a log from the moment that this file exists.
+const ENGINE_META: &str = "meta.properties";
+const SCRATCH: &str = "conversion.unfinished";
+
+/// What the directory says about this member.
+pub enum Found {
+    Nothing,
+    /// This is the first start, and etcdutl has chosen the members.
+    Founders(FirstFlags),
+    EarlierStart(FirstFlags),
+}
+
+pub fn prepare(dir: &Path) -> Result<Found, String> {
+    if ["snap", "wal"].iter().any(|name| dir.join(name).exists()) {
+        return Err(refusal(dir, "it has the layout of etcd 2"));
+    }
+    if member_folder::owner(dir)? == Owner::Etcd || is_wiped(dir)? {
+        let _locks = lock(dir)?;
+        // Another process may have done the work before the lock.
+        let restored = (member_folder::owner(dir)? == Owner::Etcd).then(|| read_restored(dir));
+        let restored = restored.transpose()?;
+        if is_wiped(dir)? {
+            set_own_files_aside(dir)?;
+        }
+        if let Some((founders, backup)) = restored {
+            convert(dir, &founders, &backup)?;
+        }
+    }
+    if let Some(first) = directory::first_flags(dir)? {
+        return Ok(Found::EarlierStart(first));
+    }
+    let Some(founders) = directory::read_flags(&dir.join(FOUNDERS))? else {
+        return Ok(Found::Nothing);
+    };
+    if !dir.join(BACKUP).exists() && !dir.join(ENGINE_META).exists() {
+        return Err(format!(
+            "{} has {FOUNDERS}, but {BACKUP} is missing. Restore into an empty directory again",
+            dir.display()
+        ));
+    }
+    Ok(Found::Founders(founders))
+}
+
+/// We had made the folder `member`, and it is gone or replaced.
+fn is_wiped(dir: &Path) -> Result<bool, String> {
+    let had_ours = directory::first_flags(dir)?.is_some_and(|first| first.has_member_folder);
+    Ok(had_ours && member_folder::owner(dir)? != Owner::Quorate)
+}
+
+fn refusal(dir: &Path, cause: &str) -> String {
+    format!(
+        "{} is a data directory of etcd, and stays untouched because {cause}. Start etcd on it, \
+         and run `quorate-etcd import` or `etcdctl snapshot save`. Then restore that file into an \
+         empty directory on each member. See \"Move in\" in docs/etcd.md",
+        dir.display()
+    )
+}
+
+/// Keeps out another conversion, a running member and a running etcd. It creates no file.
+fn lock(dir: &Path) -> Result<Vec<File>, String> {
+    let mut locks = Vec::new();
+    for path in [dir.to_owned(), dir.join(".lock"), dir.join(DATABASE)] {
+        if !path.exists() {
+            continue;
+        }
+        let cannot = |error: io::Error| format!("cannot lock {}: {error}", path.display());
+        // NFS locks only what is open for writing.
+        let file = File::options().read(true).write(true).open(&path);
+        let file = file.or_else(|_| File::open(&path)).map_err(cannot)?;
+        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+            Err(Errno::WOULDBLOCK) => {
+                return Err(format!(
+                    "another process uses {}, and has locked {}. Stop it first",
+                    dir.display(),
+                    path.display()
+                ));
+            }
+            Err(error) if path != dir => return Err(cannot(error.into())),
+            _ => locks.push(file),
+        }
+    }
+    Ok(locks)
+}
+
+/// Reads a folder `member` of etcdutl, and changes nothing.
+fn read_restored(dir: &Path) -> Result<(FirstFlags, Backup), String> {
+    let founding = wal::read(&dir.join("member/wal")).map_err(|cause| refusal(dir, &cause))?;
+    let path = dir.join(DATABASE);
+    let unreadable = |error| format!("cannot restore {}: {error}", path.display());
+    let open = || File::open(&path);
+    let index = (open().and_then(backup::read_consistent_index)).map_err(unreadable)?;
+    if index != Some(founding.members.len() as u64) {
+        return Err(refusal(dir, "its database does not belong to its WAL"));
+    }
+    let is_begun = dir.join(FOUNDERS).exists();
+    let own = [FIRST_FLAGS, ENGINE_META, BACKUP].into_iter();
+    let mut own = own.filter(|name| dir.join(name).exists() && !(*name == BACKUP && is_begun));
+    if let Some(name) = own.next()
+        && !is_wiped(dir)?
+    {
+        return Err(format!(
+            "{} has etcdutl's folder `member`, and also {name} of quorate-etcd. Move the folder \
+             into an empty directory, or remove it",
+            dir.display()
+        ));
+    }
+    let mut backup = (open().and_then(|file| backup::read(file, false))).map_err(unreadable)?;
+    // Releases of etcdutl differ in the term that they store, and all founders need equal bytes.
+    (backup.store.cluster.id, backup.store.cluster.earlier_terms) = (founding.cluster_id, 0);
+    Ok((founders(&founding), backup))
+}
+
+fn founders(founding: &Founding) -> FirstFlags {
+    let own = (founding.members.iter()).find(|one| one.id == founding.own_id);
+    let listed = (founding.members.iter()).map(|one| format!("{}={}", one.name, one.peer_urls[0]));
+    FirstFlags {
+        name: own.expect("the WAL has its member").name.clone(),
+        cluster: listed.collect::<Vec<_>>().join(","),
+        ..FirstFlags::default()
+    }
+}
+
+fn convert(dir: &Path, founders: &FirstFlags, backup: &Backup) -> Result<(), String> {
+    directory::write_whole(&dir.join(FOUNDERS), |file| {
+        Ok(serde_json::to_writer(file, founders)?)
+    })?;
+    let steps = || {
+        // A kill leaves a large unfinished file, which the next start removes with this folder.
+        let scratch = dir.join(SCRATCH);
+        if scratch.exists() {
+            fs::remove_dir_all(&scratch)?;
+        }
+        fs::create_dir(&scratch)?;
+        backup.write_for_engine(&scratch.join(BACKUP))?;
+        fs::rename(scratch.join(BACKUP), dir.join(BACKUP))?;
+        fs::remove_dir(scratch)?;
+        move_aside(dir, "etcdutl", &[MEMBER.into()])
+    };
+    let aside = steps().map_err(|error| format!("cannot convert {}: {error}", dir.display()))?;
+    tracing::info!(
+        keys = backup.store.keys.live(),
+        revision = backup.store.keys.revision,
+        members = founders.cluster,
+        "converted the directory of etcdutl. Remove the original in {} once the cluster serves",
+        aside.display()
+    );
+    Ok(())
+}
+
+fn is_own(name: &str) -> bool {
+    let whole = [
+        ENGINE_META,
+        "__cluster_metadata-0",
+        "commands.properties",
+        "flush-method",
+        FOUNDERS,
+    ];
+    whole.contains(&name) || name.starts_with("state-") || name.starts_with("quorate-")
+}
+
+/// Other files stay, because the directory may be the root of a volume.
+fn set_own_files_aside(dir: &Path) -> Result<(), String> {
+    let steps = || {
+        let names = dir.read_dir()?.map(|entry| Ok(entry?.file_name()));
+        let mut names = names.collect::<io::Result<Vec<_>>>()?;
+        names.retain(|name| name.to_str().is_some_and(is_own));
+        // Until it has moved, the next start continues the work.
+        names.push(FIRST_FLAGS.into());
+        move_aside(dir, "wiped", &names)
+    };
+    let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
+    tracing::warn!(
+        "the folder `member` was removed or replaced, so this member starts anew. Its old data is \
+         in {}. Remove that folder once the cluster serves",
+        aside.display()
+    );
+    Ok(())
+}
+
+/// Moves the files into the first numbered folder that has none of their names, and returns it.
+fn move_aside(dir: &Path, label: &str, names: &[OsString]) -> io::Result<PathBuf> {
+    let mut folders = (1..).map(|number| dir.join(format!("{label}-{number}")));
+    let aside = folders.find(|folder| names.iter().all(|name| !folder.join(name).exists()));
+    let aside = aside.expect("the numbers have no end");
+    fs::create_dir_all(&aside)?;
+    sync_dir(dir)?;
+    for name in names {
+        fs::rename(dir.join(name), aside.join(name))?;
+        sync_dir(&aside)?;
+        sync_dir(dir)?;
+    }
+    Ok(aside)
+}

@@ -1,0 +1,150 @@
+//! Reads the log (WAL) that `etcdutl snapshot restore` writes, and refuses each other one.
+//!
+//! Such a log adds each of its n members in term 1, and then marks a snapshot at index n. etcd
+//! appends to it as soon as it takes part in an election.
+
+use crate::api::schema::{Message, messages};
+use bytes::Bytes;
+use crc_fast::{CrcAlgorithm, Digest};
+use serde::Deserialize;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+const FIRST_FILE: &str = "0000000000000000-0000000000000000.wal";
+/// The records take some hundred bytes for each member. Zeros fill the rest of the file.
+const BYTES_MAX: u64 = 1 << 20;
+const USED: &str = "etcd has run on it";
+
+// The kinds of records.
+const METADATA: i64 = 1;
+const ENTRY: i64 = 2;
+const STATE: i64 = 3;
+const CRC: i64 = 4;
+const SNAPSHOT: i64 = 5;
+/// The kind of an entry that changes the members, and the kind of a change that adds a voter.
+const CONF_CHANGE: i64 = 1;
+const ADD_VOTER: i64 = 0;
+
+messages! {
+    // `crc` covers the data of all records up to this one.
+    Record { 1 kind: int64, 2 crc: uint32, 3 data: bytes }
+    Metadata { 1 member_id: uint64, 2 cluster_id: uint64 }
+    Entry { 1 kind: int64, 2 term: uint64, 3 index: uint64, 4 data: bytes }
+    Change { 2 kind: int64, 4 member: bytes }
+    State { 1 term: uint64 }
+    Mark { 1 index: uint64 }
+}
+
+#[derive(Deserialize)]
+pub struct Founder {
+    pub id: u64,
+    pub name: String,
+    #[serde(rename = "peerURLs")]
+    pub peer_urls: Vec<String>,
+}
+
+/// The cluster that a restored directory is to begin.
+#[derive(Default)]
+pub struct Founding {
+    pub cluster_id: u64,
+    pub own_id: u64,
+    pub members: Vec<Founder>,
+    snapshot_index: u64,
+}
+
+/// The error completes the sentence "The directory stays untouched, because".
+pub fn read(dir: &Path) -> Result<Founding, String> {
+    let path = dir.join(FIRST_FILE);
+    let unreadable = |error| format!("{} is unreadable: {error}", path.display());
+    let names = dir.read_dir().map_err(unreadable)?.flatten();
+    let mut logs = names.filter(|one| one.path().extension().is_some_and(|end| end == "wal"));
+    if logs.any(|one| one.file_name() != FIRST_FILE) {
+        return Err(USED.to_owned());
+    }
+    let mut bytes = Vec::new();
+    (File::open(&path).and_then(|file| file.take(BYTES_MAX).read_to_end(&mut bytes)))
+        .map_err(unreadable)?;
+    parse(&bytes).map_err(|fault| match fault {
+        Fault::Used => USED.to_owned(),
+        Fault::Damaged(at) => format!("{} is damaged at byte {at}", path.display()),
+    })
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Fault {
+    /// etcd has written to the log.
+    Used,
+    /// The record that begins at this byte is unreadable.
+    Damaged(usize),
+}
+
+pub fn parse(bytes: &[u8]) -> Result<Founding, Fault> {
+    let (mut founding, mut at) = (Founding::default(), 0);
+    let mut crc = Digest::new(CrcAlgorithm::Crc32Iscsi);
+    while bytes[at..].iter().any(|byte| *byte != 0) {
+        // etcdutl writes nothing after the mark of its snapshot.
+        if founding.snapshot_index > 0 {
+            return Err(Fault::Used);
+        }
+        let (record, length) = frame(&bytes[at..]).ok_or(Fault::Damaged(at))?;
+        crc.update(&record.data);
+        if crc.finalize() != u64::from(record.crc) {
+            return Err(Fault::Damaged(at));
+        } else if !founding.take(record).ok_or(Fault::Damaged(at))? {
+            return Err(Fault::Used);
+        }
+        at += length;
+    }
+    let has_own = (founding.members.iter()).any(|one| one.id == founding.own_id);
+    match has_own {
+        true if founding.snapshot_index == founding.members.len() as u64 => Ok(founding),
+        true => Err(Fault::Used),
+        false => Err(Fault::Damaged(at)),
+    }
+}
+
+/// The first record, and its length with head and padding.
+fn frame(bytes: &[u8]) -> Option<(Record, usize)> {
+    let (head, rest) = bytes.split_first_chunk()?;
+    let head = u64::from_le_bytes(*head);
+    let length = usize::try_from(head & ((1 << 56) - 1)).ok()?;
+    let padding = (head >> 56 & 7) as usize;
+    let record = rest.get(..length.checked_add(padding)?)?;
+    let record = decode(Bytes::copy_from_slice(&record[..length]))?;
+    Some((record, 8 + length + padding))
+}
+
+fn decode<M: Message>(bytes: Bytes) -> Option<M> {
+    M::decode(bytes).ok()
+}
+
+impl Founding {
+    /// Returns whether etcdutl writes such a record, or `None` if it is unreadable.
+    fn take(&mut self, Record { kind, data, .. }: Record) -> Option<bool> {
+        match kind {
+            CRC => {}
+            METADATA => {
+                let metadata: Metadata = decode(data)?;
+                (self.own_id, self.cluster_id) = (metadata.member_id, metadata.cluster_id);
+            }
+            ENTRY => {
+                let (entry, next) = (decode::<Entry>(data)?, self.members.len() as u64 + 1);
+                if (entry.kind, entry.term, entry.index) != (CONF_CHANGE, 1, next) {
+                    return Some(false);
+                }
+                let change: Change = decode(entry.data)?;
+                if change.kind != ADD_VOTER {
+                    return Some(false);
+                }
+                let founder: Founder = serde_json::from_slice(&change.member).ok()?;
+                founder.peer_urls.first()?;
+                self.members.push(founder);
+            }
+            STATE => return Some(decode::<State>(data)?.term == 1),
+            SNAPSHOT => self.snapshot_index = decode::<Mark>(data)?.index,
+            _ => return None,
+        }
+        Some(true)
+    }
+}

@@ -1,0 +1,57 @@
+//! The buckets of etcd's database, with their keys and values. Numbers are big-endian.
+
+use crate::api::schema::messages;
+
+pub const ALARM: &str = "alarm";
+pub const AUTH: &str = "auth";
+pub const ROLES: &str = "authRoles";
+pub const USERS: &str = "authUsers";
+pub const CLUSTER: &str = "cluster";
+/// Each version of each key, under its [`revision_key`].
+pub const KEY: &str = "key";
+pub const LEASE: &str = "lease";
+pub const MEMBERS: &str = "members";
+pub const REMOVED_MEMBERS: &str = "members_removed";
+pub const META: &str = "meta";
+/// etcd ignores this bucket, but keeps it.
+pub const OWN: &str = "quorate";
+
+// The keys of `AUTH`.
+pub const AUTH_ENABLED: &[u8] = b"authEnabled";
+pub const AUTH_REVISION: &[u8] = b"authRevision";
+
+// The keys of `META`. Only etcd writes the first two.
+pub const CONSISTENT_INDEX: &[u8] = b"consistent_index";
+pub const TERM: &[u8] = b"term";
+pub const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
+pub const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
+
+/// The key of `OWN`.
+pub const FACTS: &[u8] = b"facts";
+
+/// The key of a delete ends with it.
+pub const TOMBSTONE: u8 = b't';
+
+messages! {
+    StoredLease { 1 id: int64, 2 ttl: int64 }
+    /// What etcd's buckets have no place for.
+    Facts {
+        1 cluster_id: uint64, 2 earlier_terms: uint64, 3 bump: one(int64), 4 history_from: int64
+    }
+}
+
+/// `step` counts the writes of one revision.
+pub fn revision_key(revision: i64, step: u64) -> Vec<u8> {
+    [&revision.to_be_bytes()[..], b"_", &step.to_be_bytes()].concat()
+}
+
+/// The revision of such a key, and whether it marks a delete.
+pub fn revision_of(key: &[u8]) -> Option<(i64, bool)> {
+    let (revision, rest) = key.split_first_chunk()?;
+    let is_delete = match rest.strip_prefix(b"_")?.get(8..)? {
+        [] => false,
+        [TOMBSTONE] => true,
+        _ => return None,
+    };
+    Some((i64::from_be_bytes(*revision), is_delete))
+}

@@ -1,0 +1,215 @@
+//! Reads a store from etcd's database. It leaves out the alarms and the members, which belong to
+//! the old cluster.
+
+use super::buckets::{self, Facts, StoredLease, revision_of};
+use super::page_reader::{Bucket, Element, Reader};
+use crate::api::messages::KeyValue;
+use crate::state::auth::{Auth, Role, User};
+use crate::state::entry::{Entry, Fields};
+use crate::state::keys::Keys;
+use crate::state::store::Store;
+use prost::Message;
+use std::collections::BTreeMap;
+use std::io::{self, Read, Seek};
+
+/// Revisions, versions and terms stay below this, so that adding to them cannot overflow.
+const NUMBER_END: i64 = 1 << 61;
+/// A saved store cannot hold much more in one version or user.
+const VALUE_BYTES_MAX: usize = 60 << 20;
+
+pub struct Database<R> {
+    reader: Reader<R>,
+    buckets: Vec<(&'static str, Bucket)>,
+}
+
+pub struct Meta {
+    /// Only a database that etcd or etcdutl has written to has one.
+    pub consistent_index: Option<u64>,
+    term: u64,
+    /// It includes a Compact that etcd has not finished.
+    compacted: i64,
+}
+
+fn decode<M: Message + Default>(what: &str, value: &[u8]) -> Result<M, String> {
+    if value.len() > VALUE_BYTES_MAX {
+        return Err(format!("{what} has {} bytes, which is too long", value.len()));
+    }
+    M::decode(value).map_err(|error| format!("{what} is unreadable ({error})"))
+}
+
+fn number(value: &[u8]) -> Result<u64, String> {
+    let number = value.try_into().map(u64::from_be_bytes);
+    (number.ok().filter(|number| *number < NUMBER_END as u64))
+        .ok_or_else(|| "a counter is out of range".to_owned())
+}
+
+fn revision(key: &[u8]) -> Result<(i64, bool), String> {
+    (revision_of(key).filter(|(revision, _)| (0..NUMBER_END).contains(revision)))
+        .ok_or_else(|| "a revision is malformed or out of range".to_owned())
+}
+
+impl<R: Read + Seek> Database<R> {
+    pub fn open(file: R) -> io::Result<Self> {
+        use buckets::{AUTH, KEY, LEASE, META, OWN, ROLES, USERS};
+        let mut reader = Reader::open(file)?;
+        let names = [AUTH, ROLES, USERS, KEY, LEASE, META, OWN];
+        let buckets = reader.buckets(&names, &[KEY, META])?;
+        Ok(Self { reader, buckets })
+    }
+
+    /// A missing bucket counts as empty. Each bucket can be visited once.
+    fn each(
+        &mut self,
+        name: &str,
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), String>,
+    ) -> io::Result<()> {
+        let mut visit = |element: Element<'_>| visit(element.key, element.value);
+        let found = self.buckets.iter().find(|(other, _)| *other == name);
+        found.map_or(Ok(()), |(_, bucket)| self.reader.each(bucket, &mut visit))
+    }
+
+    pub fn meta(&mut self) -> io::Result<Meta> {
+        let mut meta = Meta {
+            consistent_index: None,
+            term: 0,
+            compacted: -1,
+        };
+        self.each(buckets::META, |key, value| {
+            match key {
+                buckets::CONSISTENT_INDEX => meta.consistent_index = Some(number(value)?),
+                buckets::TERM => meta.term = number(value)?,
+                buckets::FINISHED_COMPACT | buckets::SCHEDULED_COMPACT => {
+                    meta.compacted = meta.compacted.max(revision(value)?.0);
+                }
+                _ => {}
+            }
+            Ok(())
+        })?;
+        Ok(meta)
+    }
+
+    /// Our own facts are outdated once etcd has used the database.
+    fn facts(&mut self, meta: &Meta) -> io::Result<Facts> {
+        let mut facts = Facts {
+            cluster_id: 0,
+            earlier_terms: meta.term,
+            bump: Some(0),
+            history_from: meta.compacted.max(0),
+        };
+        if meta.consistent_index.is_none() {
+            self.each(buckets::OWN, |key, value| {
+                if key == buckets::FACTS {
+                    facts = decode("the record of the cluster", value)?;
+                }
+                let is_sound = (meta.compacted.max(0)..=meta.compacted + 1)
+                    .contains(&facts.history_from)
+                    && facts.earlier_terms < NUMBER_END as u64
+                    && (0..NUMBER_END / 2).contains(&facts.bump.unwrap_or(0));
+                (is_sound.then_some(()))
+                    .ok_or_else(|| "the record of the cluster has a wrong number".to_owned())
+            })?;
+        }
+        Ok(facts)
+    }
+
+    pub fn store(mut self) -> io::Result<Store> {
+        let meta = self.meta()?;
+        let facts = self.facts(&meta)?;
+        let mut store = Store {
+            keys: self.keys(meta.compacted, facts.history_from)?,
+            auth: self.auth()?,
+            ..Store::default()
+        };
+        store.cluster.id = facts.cluster_id;
+        store.cluster.earlier_terms = facts.earlier_terms;
+        store.cluster.bump = facts.bump;
+        self.each(buckets::LEASE, |_, value| {
+            let StoredLease { id, ttl } = decode("a lease", value)?;
+            (store.grant(id, ttl)).map_err(|error| format!("lease {id:x} is refused ({error})"))
+        })?;
+        Ok(store)
+    }
+
+    fn keys(&mut self, compacted: i64, history_from: i64) -> io::Result<Keys> {
+        let mut keys = Keys::at(compacted.max(1), -1, history_from);
+        // `Keys` never frees a replaced version from before its history, so it gets only the last.
+        let mut early = BTreeMap::<Vec<u8>, Entry>::new();
+        let adopt = |keys: &mut Keys, early: &mut BTreeMap<_, Entry>| {
+            while let Some((_, entry)) = early.pop_first() {
+                keys.write(entry.key(), |_, _| entry.clone());
+            }
+        };
+        self.each(buckets::KEY, |key, value| {
+            let (revision, is_delete) = revision(key)?;
+            keys.revision = keys.revision.max(revision);
+            // `etcdutl --bump-revision` leaves an empty value, which only carries the revision.
+            if value.is_empty() && !is_delete {
+                return Ok(());
+            }
+            let kv: KeyValue = decode("a version of a key", value)?;
+            let fields = checked(&kv, revision, is_delete)?;
+            if revision >= history_from {
+                adopt(&mut keys, &mut early);
+                keys.write(&kv.key, |_, number| Entry::new(fields, number));
+            } else if is_delete {
+                early.remove(fields.key);
+            } else {
+                early.insert(fields.key.to_vec(), Entry::new(fields, 0));
+            }
+            Ok(())
+        })?;
+        adopt(&mut keys, &mut early);
+        keys.compact(compacted);
+        Ok(keys)
+    }
+
+    pub fn auth(&mut self) -> io::Result<Auth> {
+        let (mut is_enabled, mut revision) = (false, 1);
+        self.each(buckets::AUTH, |key, value| {
+            match (key, value) {
+                (buckets::AUTH_ENABLED, [0 | 1]) => is_enabled = value == [1],
+                (buckets::AUTH_ENABLED, _) => return Err("authEnabled is neither 0 nor 1".into()),
+                (buckets::AUTH_REVISION, _) => revision = number(value)?.max(1),
+                _ => {}
+            }
+            Ok(())
+        })?;
+        let is_named = |key: &[u8], name: &[u8]| {
+            (key == name)
+                .then_some(())
+                .ok_or_else(|| "a user or role is stored under another name".to_owned())
+        };
+        let (mut users, mut roles) = (Vec::new(), Vec::new());
+        self.each(buckets::USERS, |key, value| {
+            let user = User {
+                since: revision,
+                ..decode("a user", value)?
+            };
+            is_named(key, user.name.as_ref()).map(|()| users.push(user))
+        })?;
+        self.each(buckets::ROLES, |key, value| {
+            let role: Role = decode("a role", value)?;
+            is_named(key, role.name.as_ref()).map(|()| roles.push(role))
+        })?;
+        Ok(Auth::of(is_enabled, revision, users, roles))
+    }
+}
+
+/// The fields of a version that is stored under `revision`.
+fn checked(kv: &KeyValue, revision: i64, is_delete: bool) -> Result<Fields<'_>, String> {
+    let is_sound = is_delete
+        || kv.mod_revision == revision
+            && (1..=revision).contains(&kv.create_revision)
+            && (1..NUMBER_END).contains(&kv.version);
+    match is_delete {
+        _ if !is_sound || kv.key.is_empty() || revision == 0 => Err(format!(
+            "a version of revision {revision} has no key or a wrong number"
+        )),
+        true => Ok(Fields {
+            key: &kv.key,
+            mod_revision: revision,
+            ..Fields::default()
+        }),
+        false => Ok(kv.into()),
+    }
+}

@@ -1,0 +1,241 @@
+//! Walks the trees of a bbolt file, and trusts none of its numbers.
+//!
+//! It reads no page twice and no byte of a node twice, so the length of the file bounds its time
+//! and its memory.
+
+use super::pages::{
+    BRANCH, BUCKET, BUCKET_HEAD_BYTES, ELEMENT_BYTES, LEAF, META_BYTES, Meta, NODE_HEAD_BYTES,
+    number,
+};
+use std::fmt::Display;
+use std::io::{self, Read, Seek, SeekFrom};
+
+const PAGE_SIZES: [u64; 8] = [512, 1024, 2048, 4096, 8192, 16_384, 32_768, 65_536];
+/// Each branch has at least two children, so no real tree comes near this.
+const DEPTH_MAX: usize = 40;
+/// bbolt splits a leaf only if it has five elements, however large they are.
+const NODE_BYTES_MAX: u64 = 512 << 20;
+
+pub struct Element<'a> {
+    pub key: &'a [u8],
+    pub value: &'a [u8],
+    is_bucket: bool,
+    /// The place of the value in the file.
+    value_at: u64,
+}
+
+/// Its error says what is wrong with the element. The reader adds the place.
+type Visit<'a> = dyn FnMut(Element<'_>) -> Result<(), String> + 'a;
+
+/// The value of an element of the root tree.
+pub struct Bucket {
+    value: Vec<u8>,
+    at: u64,
+}
+
+pub struct Reader<R> {
+    file: R,
+    meta: Meta,
+    /// One bit for each page.
+    visited: Vec<u64>,
+}
+
+/// The state of the walk through one tree.
+struct Walk<'a, 'b> {
+    visit: &'a mut Visit<'b>,
+    last_key: Vec<u8>,
+}
+
+fn find_meta(file: &mut (impl Read + Seek), length: u64) -> io::Result<Meta> {
+    let (mut has_magic, mut found) = (false, None::<Meta>);
+    for at in std::iter::once(0).chain(PAGE_SIZES) {
+        let is_other_size = found.is_some_and(|first| first.page_bytes != at);
+        if is_other_size || at + META_BYTES as u64 > length {
+            continue;
+        }
+        let mut page = [0; META_BYTES];
+        file.seek(SeekFrom::Start(at))?;
+        file.read_exact(&mut page)?;
+        has_magic |= Meta::has_magic(&page);
+        let meta = Meta::decode(&page)
+            .filter(|meta| PAGE_SIZES.contains(&meta.page_bytes))
+            .filter(|meta| at == 0 || at == meta.page_bytes)
+            .filter(|meta| found.is_none_or(|first| first.transaction < meta.transaction));
+        found = meta.or(found);
+    }
+    found.ok_or_else(|| {
+        io::Error::other(match has_magic {
+            true => "it is damaged in pages 0 and 1, which describe the file. Use another backup",
+            false => {
+                "page 0 does not begin a file of `etcdctl snapshot save` or `quorate-etcd import`. \
+                 See \"Backups\" in docs/etcd.md"
+            }
+        })
+    })
+}
+
+impl<R: Read + Seek> Reader<R> {
+    pub fn open(mut file: R) -> io::Result<Self> {
+        let length = file.seek(SeekFrom::End(0))?;
+        let meta = find_meta(&mut file, length)?;
+        if meta.pages > length / meta.page_bytes {
+            return Err(io::Error::other(format!(
+                "it is cut off at byte {length}, in page {} of {}. Use another backup",
+                length / meta.page_bytes,
+                meta.pages
+            )));
+        }
+        let visited = vec![0; meta.pages.div_ceil(64) as usize];
+        Ok(Self {
+            file,
+            meta,
+            visited,
+        })
+    }
+
+    fn damaged(&self, at: u64, what: impl Display) -> io::Error {
+        io::Error::other(format!(
+            "it is damaged in page {}, at byte {at}: {what}. Use another backup",
+            at / self.meta.page_bytes
+        ))
+    }
+
+    /// The buckets with these names. It fails without those that are `needed`.
+    pub fn buckets(
+        &mut self,
+        names: &[&'static str],
+        needed: &[&str],
+    ) -> io::Result<Vec<(&'static str, Bucket)>> {
+        let mut all = Vec::new();
+        let mut visit = |element: Element<'_>| {
+            if !element.is_bucket || element.value.len() < BUCKET_HEAD_BYTES {
+                return Err("an element of the root tree is no bucket".to_owned());
+            }
+            if let Some(name) = names.iter().find(|name| name.as_bytes() == element.key) {
+                let (value, at) = (element.value.to_vec(), element.value_at);
+                all.push((*name, Bucket { value, at }));
+            }
+            Ok(())
+        };
+        self.node(self.meta.root, 0, 0, &mut Walk::new(&mut visit))?;
+        match (needed.iter()).find(|name| all.iter().all(|(other, _)| other != *name)) {
+            Some(name) => Err(self.damaged(
+                self.meta.root * self.meta.page_bytes,
+                format_args!("etcd's bucket `{name}` is missing"),
+            )),
+            None => Ok(all),
+        }
+    }
+
+    /// Visits the elements in the order of their keys.
+    pub fn each(&mut self, bucket: &Bucket, visit: &mut Visit<'_>) -> io::Result<()> {
+        let mut visit = |element: Element<'_>| match element.is_bucket {
+            true => Err("a bucket holds another bucket".to_owned()),
+            false => visit(element),
+        };
+        let walk = &mut Walk::new(&mut visit);
+        match number::<8>(&bucket.value, 0) {
+            0 => {
+                let leaf = &bucket.value[BUCKET_HEAD_BYTES..];
+                if leaf.len() < NODE_HEAD_BYTES || number::<2>(leaf, 8) != u64::from(LEAF) {
+                    return Err(self.damaged(bucket.at, "an inline bucket has no leaf"));
+                }
+                self.elements(leaf, bucket.at + BUCKET_HEAD_BYTES as u64, 0, walk)
+            }
+            root => self.node(root, bucket.at, 0, walk),
+        }
+    }
+
+    /// `from` is the place that points at the page.
+    fn node(
+        &mut self,
+        page: u64,
+        from: u64,
+        depth: usize,
+        walk: &mut Walk<'_, '_>,
+    ) -> io::Result<()> {
+        let Meta {
+            page_bytes, pages, ..
+        } = self.meta;
+        if !(2..pages).contains(&page) {
+            let what = format!("it points at page {page}, which is not among the pages of nodes");
+            return Err(self.damaged(from, what));
+        } else if depth > DEPTH_MAX {
+            return Err(self.damaged(from, "the tree is too deep"));
+        }
+        let (at, mut bytes) = (page * page_bytes, vec![0; page_bytes as usize]);
+        self.file.seek(SeekFrom::Start(at))?;
+        self.file.read_exact(&mut bytes)?;
+        let count = 1 + number::<4>(&bytes, 12);
+        if number::<8>(&bytes, 0) != page {
+            return Err(self.damaged(at, "the page has the number of another one"));
+        } else if count > pages - page || count * page_bytes > NODE_BYTES_MAX {
+            return Err(self.damaged(at, format_args!("a node of {count} pages is too long")));
+        }
+        for page in page..page + count {
+            let (word, bit) = (&mut self.visited[(page / 64) as usize], 1 << (page % 64));
+            if std::mem::replace(word, *word | bit) & bit != 0 {
+                return Err(self.damaged(from, format_args!("page {page} is used twice")));
+            }
+        }
+        bytes.resize((count * page_bytes) as usize, 0);
+        self.file.read_exact(&mut bytes[page_bytes as usize..])?;
+        self.elements(&bytes, at, depth, walk)
+    }
+
+    fn elements(
+        &mut self,
+        node: &[u8],
+        at: u64,
+        depth: usize,
+        walk: &mut Walk<'_, '_>,
+    ) -> io::Result<()> {
+        let (kind, count) = (number::<2>(node, 8) as u16, number::<2>(node, 10) as usize);
+        let heads_end = NODE_HEAD_BYTES + count * ELEMENT_BYTES;
+        if kind != LEAF && (kind != BRANCH || count == 0) {
+            return Err(self.damaged(at, "the node is neither a leaf nor a branch with children"));
+        } else if heads_end > node.len() {
+            return Err(self.damaged(at, format_args!("{count} elements do not fit the node")));
+        }
+        let mut used = heads_end as u64;
+        for head in (NODE_HEAD_BYTES..heads_end).step_by(ELEMENT_BYTES) {
+            let [a, b, c, d] = [0, 4, 8, 12].map(|field| number::<4>(node, head + field));
+            let (flags, position, key_bytes, value_bytes) = match kind {
+                LEAF => (a, b, c, d),
+                _ => (0, a, b, 0),
+            };
+            let (head_at, start) = (at + head as u64, head as u64 + position);
+            let (middle, end) = (start + key_bytes, start + key_bytes + value_bytes);
+            if start < std::mem::replace(&mut used, end) || end > node.len() as u64 {
+                return Err(self.damaged(head_at, "an element overlaps another or leaves its node"));
+            }
+            if kind == BRANCH {
+                self.node(number::<8>(node, head + 8), head_at, depth + 1, walk)?;
+                continue;
+            }
+            let element = Element {
+                key: &node[start as usize..middle as usize],
+                value: &node[middle as usize..end as usize],
+                is_bucket: flags & u64::from(BUCKET) != 0,
+                value_at: at + middle,
+            };
+            (walk.step(element)).map_err(|what| self.damaged(at + start, what))?;
+        }
+        Ok(())
+    }
+}
+
+impl<'a, 'b> Walk<'a, 'b> {
+    fn new(visit: &'a mut Visit<'b>) -> Self {
+        let last_key = Vec::new();
+        Self { visit, last_key }
+    }
+
+    fn step(&mut self, element: Element<'_>) -> Result<(), String> {
+        if *element.key <= *self.last_key {
+            return Err("the keys do not ascend".to_owned());
+        }
+        element.key.clone_into(&mut self.last_key);
+        (self.visit)(element)
+    }
+}

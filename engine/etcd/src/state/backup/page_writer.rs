@@ -1,0 +1,155 @@
+//! Writes the trees of a bbolt file in one go, each node before its parent. It holds one unfinished
+//! node for each level.
+
+use super::pages::{BRANCH, BUCKET, ELEMENT_BYTES, LEAF, Meta, NODE_HEAD_BYTES, node_head};
+use std::io::{self, Write};
+
+const PAGE_BYTES: usize = 4096;
+/// Each node ends with padding, so leaves of several pages waste less.
+const LEAF_BYTES: usize = 4 * PAGE_BYTES;
+/// bbolt panics when it rebalances the only child of a branch.
+const CHILDREN_MIN: usize = 2;
+
+/// In a branch, the value is the number of the child's page.
+type Element = (Vec<u8>, Vec<u8>);
+
+#[derive(Default)]
+struct Node {
+    elements: Vec<Element>,
+    /// Without the head.
+    bytes: usize,
+}
+
+fn bytes_of((key, value): &Element) -> usize {
+    ELEMENT_BYTES + key.len() + value.len()
+}
+
+impl Node {
+    fn push(&mut self, element: Element) {
+        self.bytes += bytes_of(&element);
+        self.elements.push(element);
+    }
+
+    /// Removes all but the last `kept` elements, and returns them.
+    fn take(&mut self, kept: usize) -> Vec<Element> {
+        let rest = self.elements.split_off(self.elements.len() - kept);
+        self.bytes = rest.iter().map(bytes_of).sum();
+        std::mem::replace(&mut self.elements, rest)
+    }
+}
+
+/// Writes the pages from number 2 on.
+pub struct Writer<'a> {
+    out: &'a mut dyn Write,
+    next_page: u64,
+    leaf: Node,
+    /// The flags of the elements of leaves.
+    flags: u32,
+    /// The lowest comes first.
+    branches: Vec<Node>,
+    buckets: Vec<Element>,
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(out: &'a mut dyn Write) -> Self {
+        Self {
+            out,
+            next_page: 2,
+            leaf: Node::default(),
+            flags: 0,
+            branches: Vec::new(),
+            buckets: Vec::new(),
+        }
+    }
+
+    /// The keys of the elements must ascend, and so must the names of the buckets.
+    pub fn bucket(
+        &mut self,
+        name: &str,
+        elements: impl IntoIterator<Item = Element>,
+    ) -> io::Result<()> {
+        let root = self.tree(elements)?;
+        let value = [root, 0].map(u64::to_le_bytes).concat();
+        self.buckets.push((name.into(), value));
+        Ok(())
+    }
+
+    /// Writes the root tree. Returns what belongs into pages 0 and 1.
+    pub fn finish(mut self) -> io::Result<[Meta; 2]> {
+        self.flags = BUCKET;
+        let buckets = std::mem::take(&mut self.buckets);
+        let root = self.tree(buckets)?;
+        Ok([2, 1].map(|transaction| Meta {
+            page_bytes: PAGE_BYTES as u64,
+            root,
+            pages: self.next_page,
+            transaction,
+        }))
+    }
+
+    /// Returns the page of the root.
+    fn tree(&mut self, elements: impl IntoIterator<Item = Element>) -> io::Result<u64> {
+        for element in elements {
+            if let Some((last, _)) = self.leaf.elements.last() {
+                assert!(*last < element.0, "the keys of a bucket ascend");
+                if NODE_HEAD_BYTES + self.leaf.bytes + bytes_of(&element) > LEAF_BYTES {
+                    let full = self.leaf.take(0);
+                    self.add_child(0, LEAF, full)?;
+                }
+            }
+            self.leaf.push(element);
+        }
+        let (mut kind, mut last, mut level) = (LEAF, self.leaf.take(0), 0);
+        while level < self.branches.len() {
+            self.add_child(level, kind, last)?;
+            (kind, last, level) = (BRANCH, self.branches[level].take(0), level + 1);
+        }
+        self.branches.clear();
+        self.node(kind, &last)
+    }
+
+    /// Writes a node, and enters it in the branch of this level.
+    fn add_child(&mut self, level: usize, kind: u16, mut node: Vec<Element>) -> io::Result<()> {
+        let page = self.node(kind, &node)?;
+        if level == self.branches.len() {
+            self.branches.push(Node::default());
+        }
+        let branch = &mut self.branches[level];
+        branch.push((node.swap_remove(0).0, page.to_le_bytes().into()));
+        if branch.bytes > PAGE_BYTES && branch.elements.len() >= 2 * CHILDREN_MIN {
+            // Some children stay, so the last branch of the level has enough of them too.
+            let full = branch.take(CHILDREN_MIN);
+            self.add_child(level + 1, BRANCH, full)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of its first page.
+    fn node(&mut self, kind: u16, elements: &[Element]) -> io::Result<u64> {
+        assert!(kind == LEAF || elements.len() >= CHILDREN_MIN);
+        let (mut heads, mut data) = (Vec::new(), Vec::new());
+        for (key, value) in elements {
+            let position = elements.len() * ELEMENT_BYTES - heads.len() + data.len();
+            let [position, key_bytes, value_bytes] =
+                [position, key.len(), value.len()].map(|count| (count as u32).to_le_bytes());
+            data.extend(key);
+            if kind == LEAF {
+                let flags = self.flags.to_le_bytes();
+                heads.extend([flags, position, key_bytes, value_bytes].as_flattened());
+                data.extend(value);
+            } else {
+                heads.extend([position, key_bytes].as_flattened());
+                heads.extend(value);
+            }
+        }
+        let bytes = NODE_HEAD_BYTES + heads.len() + data.len();
+        let (page, pages) = (self.next_page, bytes.div_ceil(PAGE_BYTES));
+        let head = node_head(page, kind, elements.len() as u16, pages as u32 - 1);
+        let padding = &[0; PAGE_BYTES][..pages * PAGE_BYTES - bytes];
+        for part in [&head[..], &heads, &data, padding] {
+            self.out.write_all(part)?;
+        }
+        self.next_page += pages as u64;
+        Ok(page)
+    }
+}

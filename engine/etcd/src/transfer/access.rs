@@ -1,0 +1,84 @@
+//! The flags with which a command reaches a server.
+
+use super::client::Client;
+use crate::api::error::Error;
+use crate::tls::Files;
+use clap::Args;
+
+#[derive(Args, Clone)]
+pub struct Access {
+    /// The authority of the servers, for https
+    #[arg(long, value_name = "FILE")]
+    cacert: Option<String>,
+    /// The certificate of this client
+    #[arg(long, value_name = "FILE", requires = "key")]
+    cert: Option<String>,
+    /// Its key
+    #[arg(long, value_name = "FILE", requires = "cert")]
+    key: Option<String>,
+    /// Log in as a user with the role root. Default: $ETCDCTL_USER
+    #[arg(long, value_name = "NAME:PASSWORD")]
+    user: Option<String>,
+}
+
+/// One word for a shell.
+fn quoted(text: &str) -> String {
+    let is_plain = |one: char| one.is_ascii_alphanumeric() || "/.:_-".contains(one);
+    match text.chars().all(is_plain) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
+impl Access {
+    fn user(&self) -> Option<String> {
+        let user = self.user.clone().or(std::env::var("ETCDCTL_USER").ok());
+        user.filter(|user| !user.is_empty())
+    }
+
+    /// It logs in if there is a user, and the server has authentication.
+    pub async fn connect(&self, url: &str) -> Result<Client, String> {
+        let [cert, key, authority] =
+            [&self.cert, &self.key, &self.cacert].map(|path| path.clone().unwrap_or_default());
+        let files = Files {
+            cert,
+            key,
+            authority,
+            ..Files::default()
+        };
+        let mut client = (Client::connect(url, &files).await)
+            .map_err(|error| format!("cannot connect to {url}: {error}"))?;
+        if let Some(user) = self.user()
+            && let Err(error) = client.stay_logged_in(&user).await
+            && error != Error::NO_AUTH
+        {
+            return Err(format!("cannot log in at {url}: {error}"));
+        }
+        Ok(client)
+    }
+
+    /// The start of a command that reaches `url` in the same way. It asks for the password.
+    pub fn etcdctl(&self, url: &str) -> String {
+        let name = self.user.as_ref().and_then(|user| user.split(':').next());
+        let flags = [
+            ("endpoints", Some(url)),
+            ("cacert", self.cacert.as_deref()),
+            ("cert", self.cert.as_deref()),
+            ("key", self.key.as_deref()),
+            ("user", name),
+        ];
+        let flags = (flags.into_iter())
+            .filter_map(|(flag, value)| Some(format!(" --{flag} {}", quoted(value?))));
+        format!("etcdctl{}", flags.collect::<String>())
+    }
+}
+
+/// The text of an error of the server, with advice if a login would help.
+pub fn explained(error: &Error) -> String {
+    match &*error.text {
+        "etcdserver: user name is empty" | "etcdserver: permission denied" => {
+            format!("{error}. Name a user with the role root in --user")
+        }
+        _ => error.to_string(),
+    }
+}

@@ -1,0 +1,132 @@
+//! Stops all writes of a cluster with the alarm CORRUPT. Reads, watches and backups go on.
+
+use super::access::{Access, explained};
+use super::client::Client;
+use crate::api::error::{Error, FAILED_PRECONDITION, Result};
+use crate::api::messages::{AlarmRequest, AlarmResponse, action, alarm};
+use crate::server::member::random_id;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Mutex;
+use tokio::time::{sleep, timeout};
+
+const THAW_TRIES: usize = 3;
+const THAW_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub struct Freeze {
+    url: String,
+    access: Access,
+    /// No member has it, so the alarm differs from all others.
+    member_id: u64,
+    /// Whether the alarm may be active. It is locked while the request is under way.
+    is_raised: Arc<Mutex<bool>>,
+}
+
+impl Freeze {
+    /// Prints how to undo it, because a kill would leave the alarm active.
+    pub fn announce(url: &str, access: &Access) -> Self {
+        let freeze = Self {
+            url: url.to_owned(),
+            access: access.clone(),
+            member_id: random_id().unsigned_abs(),
+            is_raised: Arc::default(),
+        };
+        eprintln!("{url} will be frozen. To undo that, run: {}", freeze.undo());
+        freeze
+    }
+
+    fn undo(&self) -> String {
+        format!("{} alarm disarm", self.access.etcdctl(&self.url))
+    }
+
+    fn request(&self, action: i32) -> AlarmRequest {
+        AlarmRequest {
+            action,
+            member_id: self.member_id,
+            alarm: alarm::CORRUPT,
+        }
+    }
+
+    pub async fn raise(&self, client: &Client) -> Result<()> {
+        let mut is_raised = Arc::clone(&self.is_raised).lock_owned().await;
+        let (client, request) = (client.clone(), self.request(action::ACTIVATE));
+        // A signal must not cancel the call, or the thaw could overtake it.
+        let call = tokio::spawn(async move {
+            let before = std::mem::replace(&mut *is_raised, true);
+            let result = client.call::<AlarmResponse>("Maintenance/Alarm", &request);
+            let result = result.await;
+            *is_raised = before || !result.as_ref().is_err_and(is_refusal);
+            result
+        });
+        call.await.expect("a panic ends the process")?;
+        eprintln!("{} is frozen", self.url);
+        Ok(())
+    }
+
+    /// Fails if somebody has disarmed the alarm.
+    pub async fn check(&self, client: &Client) -> Result<()> {
+        let request = self.request(action::GET);
+        let AlarmResponse { alarms, .. } = client.call("Maintenance/Alarm", &request).await?;
+        let is_active = alarms.iter().any(|one| one.member_id == self.member_id);
+        Error::new(FAILED_PRECONDITION, "somebody has disarmed the alarm").unless(is_active)
+    }
+
+    /// Runs `work`, which raises the alarm. After a failure or a signal, it ends only that alarm.
+    pub async fn undone_on_failure(
+        &self,
+        work: impl Future<Output = std::result::Result<(), String>>,
+    ) -> std::result::Result<(), String> {
+        let listen = |kind| signal(kind).map_err(|error| format!("cannot catch signals: {error}"));
+        let mut interrupt = listen(SignalKind::interrupt())?;
+        let mut terminate = listen(SignalKind::terminate())?;
+        let result = tokio::select! {
+            result = work => result,
+            _ = interrupt.recv() => Err("stopped by SIGINT".to_owned()),
+            _ = terminate.recv() => Err("stopped by SIGTERM".to_owned()),
+        };
+        let Err(failure) = result else {
+            return Ok(());
+        };
+        if !*self.is_raised.lock().await {
+            return Err(format!("{failure}. {} was not frozen", self.url));
+        }
+        Err(match self.thaw().await {
+            Ok(()) => format!("{failure}. This command no longer freezes {}", self.url),
+            Err(error) => format!(
+                "{failure}. {} may still be frozen ({error}). Run: {}",
+                self.url,
+                self.undo()
+            ),
+        })
+    }
+
+    /// It connects anew, because a broken connection may be the cause of the failure.
+    async fn thaw(&self) -> std::result::Result<(), String> {
+        let once = async || {
+            let client = self.access.connect(&self.url).await?;
+            let request = self.request(action::DEACTIVATE);
+            let call = client.call::<AlarmResponse>("Maintenance/Alarm", &request);
+            call.await.map(drop).map_err(|error| explained(&error))
+        };
+        for _ in 1..THAW_TRIES {
+            if let Ok(Ok(())) = timeout(THAW_TIMEOUT, once()).await {
+                return Ok(());
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        (timeout(THAW_TIMEOUT, once()).await).unwrap_or_else(|_| Err("no response".to_owned()))
+    }
+}
+
+/// The server has certainly not applied the call.
+fn is_refusal(error: &Error) -> bool {
+    use crate::api::error::{INVALID_ARGUMENT, PERMISSION_DENIED, UNIMPLEMENTED};
+    [
+        INVALID_ARGUMENT,
+        PERMISSION_DENIED,
+        FAILED_PRECONDITION,
+        UNIMPLEMENTED,
+    ]
+    .contains(&error.code)
+}

@@ -1,0 +1,73 @@
+//! Prepares a data directory from a file, and describes a store to the operator.
+
+use crate::start::directory;
+use crate::state::backup;
+use crate::state::store::Store;
+use std::fs::File;
+use std::path::Path;
+
+/// The default of `--quota-backend-bytes`.
+pub const DEFAULT_QUOTA: i64 = 2 << 30;
+
+pub fn describe(store: &Store) -> String {
+    format!(
+        "{} keys and {} leases of revision {}",
+        store.keys.live(),
+        store.leases.len(),
+        store.keys.revision
+    )
+}
+
+/// A sentence about the users, if there are any.
+pub fn describe_auth(store: &Store) -> String {
+    let switch = if store.auth.is_enabled { "on" } else { "off" };
+    match (store.auth.users().count(), store.auth.roles().count()) {
+        (0, 0) => String::new(),
+        (users, roles) => {
+            format!(" It has {users} users and {roles} roles, and authentication is {switch}.")
+        }
+    }
+}
+
+/// Our quota counts more for each key than etcd's does.
+pub fn warn_of_quota(store: &Store, quota: i64) {
+    let bytes = store.bytes();
+    if bytes >= quota {
+        eprintln!(
+            "warning: the store takes {bytes} bytes of the quota, so a member with a quota of \
+             {quota} refuses writes. Start the members with --quota-backend-bytes={}",
+            (2 * bytes).unsigned_abs().next_multiple_of(1 << 30)
+        );
+    }
+}
+
+pub fn restore(file: &Path, dir: &Path, bump: Option<i64>, checks_hash: bool) -> Result<(), String> {
+    let mut names = dir.read_dir().into_iter().flatten().flatten();
+    if names.any(|entry| entry.file_name() != "lost+found") {
+        return Err(format!(
+            "{} is not empty. Move it away, or name another directory",
+            dir.display()
+        ));
+    }
+    let mut backup = File::open(file)
+        .and_then(|file| backup::read(file, checks_hash))
+        .map_err(|error| format!("cannot restore {}: {error}", file.display()))?;
+    backup.store.cluster.bump = bump.or(backup.store.cluster.bump);
+    directory::create(dir)?;
+    (backup.write_for_engine(&dir.join(directory::BACKUP)))
+        .map_err(|error| format!("cannot write to {}: {error}", dir.display()))?;
+    let store = &backup.store;
+    let begin = match store.cluster.bump {
+        Some(bump) => format!("revision {}", store.keys.revision + bump),
+        None => "a revision that follows the clock at its first start".to_owned(),
+    };
+    println!(
+        "{} has {}.{} The new cluster begins at {begin}. Start all its members with the same \
+         --initial-cluster: without that flag, each one is a cluster of its own",
+        dir.display(),
+        describe(store),
+        describe_auth(store)
+    );
+    warn_of_quota(store, DEFAULT_QUOTA);
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! Copies the users and roles of a running store. Only its backup has the hashes of the passwords.
+
+use super::client::Client;
+use crate::api::error::{Error, FAILED_PRECONDITION, INTERNAL, Result, UNIMPLEMENTED};
+use crate::api::messages::{Empty, SnapshotResponse};
+use crate::api::schema::messages;
+use crate::state::auth::Auth;
+use crate::state::backup;
+use std::fs::File;
+use std::io::{self, Seek, Write};
+
+messages! {
+    Names { 2 names: many(bytes) }
+    Status { 2 is_enabled: bool, 3 revision: uint64 }
+}
+
+/// Whether the source has a user or a role. etcd 3.4 has no AuthStatus that could tell.
+pub async fn has_any(source: &Client) -> Result<bool> {
+    for method in ["Auth/UserList", "Auth/RoleList"] {
+        match source.call::<Names>(method, &Empty {}).await {
+            Ok(Names { names }) if !names.is_empty() => return Ok(true),
+            Ok(_) => {}
+            // Release 0.3.0 has no users.
+            Err(error) if error.code == UNIMPLEMENTED => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(false)
+}
+
+/// `None` if the source has none. `scratch` takes the backup.
+pub async fn read(source: &Client, mut scratch: &File) -> Result<Option<Auth>> {
+    if !has_any(source).await? {
+        return Ok(None);
+    }
+    eprintln!("downloading a snapshot, for the users and roles");
+    let failed = |error: io::Error| Error::new(INTERNAL, format!("its snapshot: {error}"));
+    source.renew_token().await?;
+    let mut stream = source.open("Maintenance/Snapshot").await?;
+    stream.send(&Empty {}, true);
+    scratch.rewind().map_err(failed)?;
+    while let Some(SnapshotResponse { blob, .. }) = stream.next().await? {
+        scratch.write_all(&blob).map_err(failed)?;
+    }
+    let auth = backup::read_auth(scratch).map_err(failed)?;
+    scratch.set_len(0).map_err(failed)?;
+    Ok(Some(auth))
+}
+
+/// Fails unless the source still has what [`read`] has returned.
+pub async fn check_unchanged(source: &Client, copied: Option<&Auth>, scratch: &File) -> Result<()> {
+    // AuthEnable does not raise the revision.
+    let marks = |auth: &Auth| (auth.is_enabled, auth.revision);
+    let is_same = match copied.map(marks) {
+        None => !has_any(source).await?,
+        Some(before) => match source.call::<Status>("Auth/AuthStatus", &Empty {}).await {
+            Ok(now) => (now.is_enabled, now.revision) == before,
+            Err(error) if error.code == UNIMPLEMENTED => {
+                read(source, scratch).await?.as_ref().map(marks) == Some(before)
+            }
+            Err(error) => return Err(error),
+        },
+    };
+    let changed = "its users or roles have changed during the import. Run the import again";
+    Error::new(FAILED_PRECONDITION, changed).unless(is_same)
+}
