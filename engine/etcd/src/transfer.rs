@@ -104,9 +104,17 @@ impl Source {
     }
 
     /// Runs `work` with the end that the flags ask for.
-    async fn run(&self, work: impl AsyncFnOnce(End<'_>) -> Result<(), String>) -> Result<(), String> {
+    async fn run(
+        &self,
+        work: impl AsyncFnOnce(End<'_>) -> Result<(), String>,
+    ) -> Result<(), String> {
         if !self.freeze {
-            return work(if self.no_wait { End::AtOnce } else { End::Quiet }).await;
+            return work(if self.no_wait {
+                End::AtOnce
+            } else {
+                End::Quiet
+            })
+            .await;
         }
         let freeze = Freeze::announce(&self.from, &self.access);
         freeze.undone_on_failure(work(End::Frozen(&freeze))).await?;

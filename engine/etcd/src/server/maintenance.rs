@@ -6,8 +6,7 @@ use crate::api::error::{Error, Result, UNAVAILABLE, UNIMPLEMENTED};
 use crate::api::interval::Interval;
 use crate::api::messages::{
     Alarm, AlarmRequest, AlarmResponse, Done, Empty, HashResponse, MemberInfo, MemberListRequest,
-    MemberListResponse, MoveLeaderRequest, Revision, StatusResponse, VERSION,
-    action, alarm,
+    MemberListResponse, MoveLeaderRequest, Revision, StatusResponse, VERSION, action, alarm,
 };
 use crate::state::keys::Steps;
 use quorate_engine::{Fault, Status};

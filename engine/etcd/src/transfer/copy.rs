@@ -5,8 +5,8 @@ use super::freeze::Freeze;
 use super::progress::Progress;
 use crate::api::error::{Error, Result};
 use crate::api::messages::{
-    Empty, Header, LeaseId, LeaseResponse, LeasesResponse, RangeRequest, RangeResponse, WatchCreate,
-    WatchRequest, WatchResponse,
+    Empty, Header, LeaseId, LeaseResponse, LeasesResponse, RangeRequest, RangeResponse,
+    WatchCreate, WatchRequest, WatchResponse,
 };
 use crate::state::keys::Keys;
 use crate::state::store::{Store, TTL_MIN};

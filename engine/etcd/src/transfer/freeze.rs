@@ -2,7 +2,9 @@
 
 use super::access::{Access, explained};
 use super::client::Client;
-use crate::api::error::{Error, FAILED_PRECONDITION, Result};
+use crate::api::error::{
+    Error, FAILED_PRECONDITION, INVALID_ARGUMENT, PERMISSION_DENIED, Result, UNIMPLEMENTED,
+};
 use crate::api::messages::{AlarmRequest, AlarmResponse, action, alarm};
 use crate::server::member::random_id;
 use std::sync::Arc;
@@ -59,7 +61,11 @@ impl Freeze {
             *is_raised = before || !result.as_ref().is_err_and(is_refusal);
             result
         });
-        call.await.expect("a panic ends the process")?;
+        let result = call.await.expect("a panic ends the process");
+        result.map_err(|error| {
+            let text = format!("the alarm CORRUPT has failed: {}", explained(&error));
+            Error::new(error.code, text)
+        })?;
         eprintln!("{} is frozen", self.url);
         Ok(())
     }
@@ -121,7 +127,6 @@ impl Freeze {
 
 /// The server has certainly not applied the call.
 fn is_refusal(error: &Error) -> bool {
-    use crate::api::error::{INVALID_ARGUMENT, PERMISSION_DENIED, UNIMPLEMENTED};
     [
         INVALID_ARGUMENT,
         PERMISSION_DENIED,

@@ -41,7 +41,12 @@ pub fn warn_of_quota(store: &Store, quota: i64) {
     }
 }
 
-pub fn restore(file: &Path, dir: &Path, bump: Option<i64>, checks_hash: bool) -> Result<(), String> {
+pub fn restore(
+    file: &Path,
+    dir: &Path,
+    bump: Option<i64>,
+    checks_hash: bool,
+) -> Result<(), String> {
     let mut names = dir.read_dir().into_iter().flatten().flatten();
     if names.any(|entry| entry.file_name() != "lost+found") {
         return Err(format!(

@@ -16,6 +16,8 @@ macro_rules! scripts {
 }
 
 mod cluster;
+mod directories;
+mod files;
 mod growth;
 mod grpc;
 mod keys;

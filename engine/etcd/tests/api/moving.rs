@@ -1,12 +1,15 @@
 //! Backups, import and export. `judges` does the same with a real etcd.
 
 use crate::common::members::Members;
-use crate::common::{assert_has, block_on};
+use crate::common::{assert_has, block_on, until};
 use quorate_etcd::api::messages::*;
 use quorate_etcd::state::store::{Lease, Store};
 use quorate_etcd::transfer::leases::Leases;
-use std::fs;
+use rustix::process::Signal;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
+use std::{fs, thread};
 
 fn filled() -> Members {
     let members = Members::new(1, "").started();
@@ -22,6 +25,11 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
         .session(0)
         .download::<SnapshotResponse>("Maintenance/Snapshot", &Empty {})
         .unwrap();
+    let mut remaining = 0;
+    for part in parts.iter().rev() {
+        assert_eq!(part.remaining_bytes, remaining);
+        remaining += part.blob.len() as u64;
+    }
     let (mut file, new): (Vec<u8>, _) = (
         parts.into_iter().flat_map(|part| part.blob).collect(),
         Members::new(3, ""),
@@ -63,6 +71,7 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
     };
     assert!((first + 250_000..1 << 53).contains(&again("")));
     assert_eq!(again("--bump-revision 500"), 504);
+    assert_eq!(again("--bump-revision 0"), 4);
 }
 
 #[test]
@@ -131,4 +140,75 @@ fn an_export_renews_its_leases_until_it_ends() {
     session.run("put {key: a, lease: 7} \n revoke {ID: 7}");
     let error = block_on(leases.kept_alive(async { Ok(()) })).unwrap_err();
     assert_has(&error.text, "lease 7");
+}
+
+const FROZEN: &str = "put {key: z} => 15 corrupt cluster";
+
+#[test]
+fn an_import_that_freezes_loses_no_acknowledged_write() {
+    let (old, new) = (filled(), Members::new(1, ""));
+    let writer = old.session(0);
+    let (said, last) = thread::scope(|scope| {
+        let put = move |number| writer.call(&format!("put {{key: c, value: {number}}}"));
+        let load = scope.spawn(move || (0..100_000).map_while(|one| put(one).ok()).last());
+        old.session(0).run("until get {key: c} => {count: 1}");
+        let said = new.run(&format!("import --freeze --from {} file", old.url(0)));
+        (said.unwrap(), load.join().unwrap().unwrap())
+    });
+    assert_has(&said, "stays frozen");
+    old.session(0).run(FROZEN);
+    new.run("restore file --data-dir m0.etcd").unwrap();
+    let revision = last["header"]["revision"].as_str().unwrap();
+    new.started().session(0).run(&format!(
+        "get {{key: c}} => {{rev: {revision}, kvs: [{{mod_revision: {revision}}}]}}
+         ttl {{ID: 7}} => {{grantedTTL: 600}}
+         puts c"
+    ));
+}
+
+/// Passes one connection on to `port`, until the client sends a Txn with the value `stall`.
+fn stalling_relay(listener: TcpListener, port: u16) {
+    let (mut client, _) = listener.accept().unwrap();
+    let mut server = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let [mut from, mut to] = [&server, &client].map(|one| one.try_clone().unwrap());
+    thread::spawn(move || std::io::copy(&mut from, &mut to));
+    let (mut bytes, mut seen) = ([0; 4096], Vec::new());
+    while let Ok(count @ 1..) = client.read(&mut bytes) {
+        seen.extend(&bytes[..count]);
+        if !seen.windows(5).any(|part| part == b"stall") {
+            server.write_all(&bytes[..count]).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_failure_or_a_signal_ends_only_the_own_alarm() {
+    let (old, target) = (filled(), Members::new(1, "").started());
+    let mut source = old.session(0);
+    source.run("put {key: a, value: stall} \n alarm {action: 1, memberID: 5, alarm: 1}");
+    let export = |to: &str| {
+        let from = old.url(0);
+        format!("export --freeze --allow-lower-revisions --from {from} --to {to}")
+    };
+    let is_thawed = "alarm {} => {alarms: [{memberID: 5}]}";
+    for (number, signal) in [(1, Signal::INT), (2, Signal::TERM)] {
+        let listener = TcpListener::bind(("127.0.0.1", target.port(number))).unwrap();
+        let (port, name) = (target.port(0), format!("export{number}"));
+        thread::spawn(move || stalling_relay(listener, port));
+        let words = export(&target.url(number));
+        let mut process = old.spawn(&name, &mut old.command(&old.program, &words));
+        until("the freeze", || old.log(&name).find(" is frozen"));
+        source.run("del {key: a} => 15 corrupt cluster");
+        process.signal(signal);
+        assert!(!process.0.wait().unwrap().success());
+        let undo = format!("etcdctl --endpoints {} alarm disarm", old.url(0));
+        assert_has(old.log(&name).lines().next().unwrap(), &undo);
+        source.run(is_thawed);
+    }
+    let said = target.run(&format!("freeze --endpoint {}", target.url(0)));
+    assert_has(&said.unwrap(), "the last revision is 1");
+    target.session(0).run(FROZEN);
+    let failure = old.run(&export(&target.url(0))).unwrap_err();
+    assert_has(&failure, "no longer freezes");
+    source.run(is_thawed);
 }

@@ -4,7 +4,7 @@ use crate::common::members::Members;
 use crate::common::{assert_has, output, until};
 use crate::{built, real_etcd};
 
-fn etcdctl(members: &Members, words: &str) -> String {
+pub fn etcdctl(members: &Members, words: &str) -> String {
     let tls = if members.tls.cert.is_empty() {
         ""
     } else {
@@ -80,10 +80,6 @@ fn a_store_moves_in_under_writes_and_out_again() {
     let mut new = real_etcd().started();
     new.session(0).run("puts a \n del {key: a}");
     etcdctl(&new, "snapshot save empty.db");
-    assert_has(
-        &new.run("restore empty.db --data-dir x").unwrap_err(),
-        "a snapshot of etcd",
-    );
     let (peer, revision) = (new.url(100), after["header"]["revision"].as_str().unwrap());
     let words = format!(
         "snapshot restore empty.db --bump-revision {revision} --mark-compacted --data-dir raised \
@@ -101,22 +97,4 @@ fn a_store_moves_in_under_writes_and_out_again() {
     assert!(etcdctl(&new, "get a z") == etcdctl(&old, "get a z"));
     new.session(0)
         .run("ttl {ID: 7, keys: true} => {grantedTTL: 600, keys: [b]}");
-}
-
-#[test]
-fn a_store_with_authentication_needs_a_flag() {
-    let old = real_etcd().started();
-    for words in ["put a 1", "user add root:secret", "auth enable"] {
-        etcdctl(&old, words);
-    }
-    let import = |more| {
-        old.run(&format!(
-            "import --no-wait --from {} file {more}",
-            old.url(0)
-        ))
-    };
-    for more in ["", "--user root:secret"] {
-        assert_has(&import(more).unwrap_err(), "--drop-auth");
-    }
-    assert_has(&import("--user root:secret --drop-auth").unwrap(), "1 keys");
 }

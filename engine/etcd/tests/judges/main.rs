@@ -6,6 +6,8 @@ mod common;
 
 mod applications;
 mod clients;
+mod moving;
+mod restored;
 mod robustness;
 mod same_responses;
 

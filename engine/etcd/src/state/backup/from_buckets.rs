@@ -32,7 +32,10 @@ pub struct Meta {
 
 fn decode<M: Message + Default>(what: &str, value: &[u8]) -> Result<M, String> {
     if value.len() > VALUE_BYTES_MAX {
-        return Err(format!("{what} has {} bytes, which is too long", value.len()));
+        return Err(format!(
+            "{what} has {} bytes, which is too long",
+            value.len()
+        ));
     }
     M::decode(value).map_err(|error| format!("{what} is unreadable ({error})"))
 }

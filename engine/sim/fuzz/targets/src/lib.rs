@@ -10,6 +10,7 @@ mod batches;
 pub mod corpus;
 mod encrypted;
 mod etcd;
+mod etcd_files;
 mod frames;
 mod messages;
 mod node;
@@ -23,6 +24,7 @@ pub use admin::admin;
 pub use batches::{batches, marks};
 pub use encrypted::encrypted;
 pub use etcd::{etcd, etcd_seeds};
+pub use etcd_files::etcd_files;
 pub use frames::frames;
 pub use messages::{addressee, apis, requests, responses};
 pub use node::{node, storm};
@@ -33,7 +35,8 @@ pub use state_files::state_files;
 /// A target: no bytes, whatever they are, make it panic.
 pub type Target = fn(&[u8]);
 
-/// All targets, by the name of their binary and of their directory in the corpus.
+/// All targets, by the name of their binary and of their directory in the corpus. A name comes
+/// before the shorter ones with which it begins.
 pub const TARGETS: &[(&str, Target)] = &[
     ("requests", requests),
     ("responses", responses),
@@ -46,5 +49,6 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("state_files", state_files),
     ("settings", settings),
     ("admin", admin),
+    ("etcd_files", etcd_files),
     ("etcd", etcd),
 ];

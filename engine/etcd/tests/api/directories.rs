@@ -1,0 +1,98 @@
+//! The folder `member` in our data directories. `judges` has the directories of etcdutl.
+
+use crate::common::members::Members;
+use crate::common::{assert_has, until};
+use std::fs;
+use std::path::PathBuf;
+
+fn data(members: &Members, name: &str) -> PathBuf {
+    PathBuf::from(members.path("m0.etcd")).join(name)
+}
+
+/// Waits for the ready line of this start.
+fn restart(members: &mut Members) {
+    members.kill(0);
+    fs::write(members.path("m0.log"), "").unwrap();
+    members.start(0);
+    until("the ready line", || {
+        members.log("m0").find("ready to serve client requests")
+    });
+    assert!(data(members, "member/wal/quorate-etcd.wal").is_file());
+    assert!(data(members, "member/snap").is_file());
+}
+
+fn filled() -> Members {
+    let mut members = Members::new(1, "");
+    restart(&mut members);
+    members.session(0).run("puts a");
+    members
+}
+
+#[test]
+fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
+    let mut members = filled();
+    fs::write(data(&members, "notes"), "").unwrap();
+    fs::remove_dir_all(data(&members, "member")).unwrap();
+    let second = members.words(0).replace(&members.url(0), &members.url(1));
+    assert_has(&members.run(&second).unwrap_err(), "another process");
+    members.kill(0);
+    let restore = members.run("restore file --data-dir m0.etcd");
+    assert_has(&restore.unwrap_err(), "not empty");
+    restart(&mut members);
+    assert_has(&members.log("m0"), "wiped-1");
+    members
+        .session(0)
+        .run("get {key: a} => {count: ~} \n puts b");
+    assert!(data(&members, "notes").exists());
+
+    // A kill has interrupted the second wipe.
+    members.kill(0);
+    fs::remove_dir_all(data(&members, "member")).unwrap();
+    fs::create_dir(data(&members, "member")).unwrap();
+    fs::create_dir(data(&members, "wiped-2")).unwrap();
+    let [from, to] = ["meta.properties", "wiped-2/meta.properties"].map(|one| data(&members, one));
+    fs::rename(from, to).unwrap();
+    restart(&mut members);
+    members.session(0).run("get {key: b} => {count: ~}");
+
+    // Each folder is a whole data directory, once it has `member` again.
+    for (folder, key) in [("wiped-1", "a"), ("wiped-2", "b")] {
+        members.kill(0);
+        fs::create_dir(data(&members, folder).join("member")).unwrap();
+        fs::write(data(&members, folder).join("member/snap"), "").unwrap();
+        members.flags = format!("--data-dir m0.etcd/{folder}");
+        members.start(0);
+        (members.session(0)).run(&format!("get {{key: a, end: z}} => {{kvs: [{key}]}}"));
+    }
+}
+
+#[test]
+fn a_kill_while_the_folder_is_made_wipes_nothing() {
+    let mut members = filled();
+    for is_renamed in [true, false] {
+        members.kill(0);
+        let flags = fs::read_to_string(data(&members, "first-flags.json")).unwrap();
+        assert_has(&flags, r#""has_member_folder":true"#);
+        let earlier = flags.replace(r#"_folder":true"#, r#"_folder":false"#);
+        fs::write(data(&members, "first-flags.json"), earlier).unwrap();
+        if !is_renamed {
+            let [from, to] = ["member", "member.unfinished"].map(|one| data(&members, one));
+            fs::rename(from, to).unwrap();
+        }
+        restart(&mut members);
+        members.session(0).run("get {key: a} => {count: 1}");
+    }
+}
+
+#[test]
+fn a_wal_with_a_bad_length_is_refused() {
+    let members = Members::new(1, "");
+    fs::create_dir_all(data(&members, "member/wal")).unwrap();
+    let wal = data(&members, "member/wal/0000000000000000-0000000000000000.wal");
+    for length in [u64::MAX, i64::MAX as u64, 9] {
+        fs::write(&wal, length.to_le_bytes()).unwrap();
+        let refusal = members.run(&members.words(0)).unwrap_err();
+        assert_has(&refusal, "is damaged at byte 0");
+        assert_eq!(fs::read_dir(data(&members, "")).unwrap().count(), 1);
+    }
+}

@@ -1,0 +1,228 @@
+//! Members that start on directories of `etcdutl snapshot restore`.
+
+use crate::clients::etcdctl;
+use crate::common::members::Members;
+use crate::common::{assert_has, block_on, output, pause, until};
+use crate::moving::{contents, etcdutl_restore, fill};
+use crate::{built, real_etcd};
+use quorate_etcd::api::messages::{Empty, StatusResponse};
+use quorate_etcd::transfer::client::Client;
+use std::fs;
+
+/// An etcd with the snapshots `one` and `two`, which have so many versions of the key `a`.
+fn snapshots() -> (Members, [String; 2]) {
+    let old = real_etcd().started();
+    let files = ["one", "two"].map(|name| {
+        old.session(0).run("puts a");
+        etcdctl(&old, &format!("snapshot save {name}"));
+        old.path(name)
+    });
+    (old, files)
+}
+
+fn shell(members: &Members, script: &str) -> String {
+    output(members.command("sh", "-ec").arg(script)).unwrap()
+}
+
+/// Whether the member answers a linearizable read.
+fn serves(members: &Members, member: u16) -> bool {
+    let client = block_on(Client::connect(&members.url(member), &members.tls));
+    client.is_ok_and(|client| {
+        let session = crate::common::script::Session::new(client);
+        session.call("get {key: a}").is_ok()
+    })
+}
+
+#[test]
+fn three_members_keep_the_store_and_the_cluster_of_etcdutl() {
+    let (old, mut new, mut twin) = (real_etcd().started(), Members::new(3, ""), real_etcd());
+    fill(&old);
+    etcdctl(&old, "--user root:secret snapshot save file");
+    (0..3).for_each(|member| etcdutl_restore(&new, member, &old.path("file"), ""));
+    shell(&new, "cp -r m0.etcd copy0 && cp -r m1.etcd copy1");
+    // As in etcd, these flags do not count.
+    new.flags += " --initial-cluster-state existing";
+    (0..3).for_each(|member| new.start(member));
+    assert!(contents(&new) == contents(&old));
+    assert!(fs::exists(new.path("m0.etcd/etcdutl-1/member/snap/db")).unwrap());
+    let list = |members: &Members| {
+        let words = "--user root:secret member list -w fields";
+        let lines = etcdctl(members, words);
+        let is_fixed = |line: &&str| {
+            ["\"ID", "ClusterID", "PeerURL"]
+                .iter()
+                .any(|one| line.contains(one))
+        };
+        lines
+            .lines()
+            .filter(is_fixed)
+            .collect::<Vec<_>>()
+            .join("\n")
+    };
+    let ours = until("all members", || {
+        Some(list(&new)).filter(|list| list.matches("PeerURL").count() == 3)
+    });
+    new.running.clear();
+    twin.running.clear();
+    new.program = twin.program.clone();
+    for member in 0..2 {
+        new.flags = format!("--data-dir copy{member} --log-level=error");
+        new.start(member);
+    }
+    contents(&new);
+    assert_eq!(ours, list(&new));
+}
+
+#[test]
+fn a_member_with_default_names_takes_those_of_its_flags() {
+    let ((_old, [file, _]), new) = (snapshots(), Members::new(1, "").secured());
+    let words = format!("snapshot restore {file} --data-dir m0.etcd");
+    output(&mut new.command(&built("etcdutl"), &words)).unwrap();
+    let mut new = new.started();
+    for _ in 0..2 {
+        new.session(0).run("get {key: a} => {rev: 2, count: 1}");
+        let listed = format!("m0, {}", new.url(100));
+        until("the new name", || {
+            etcdctl(&new, "member list").find(&listed)
+        });
+        new.start(0);
+    }
+}
+
+#[test]
+fn a_conversion_goes_on_after_a_kill_at_each_step() {
+    let ((_old, [file, _]), mut members) = (snapshots(), Members::new(1, ""));
+    etcdutl_restore(&members, 0, &file, "--data-dir fresh");
+    // This start fails after the conversion.
+    shell(&members, "cp -r fresh done");
+    let words = members.words(0) + " --data-dir done --quorate wrong";
+    assert_has(&members.run(&words).unwrap_err(), "KEY=VALUE");
+    for state in [
+        "cp -r fresh m0.etcd; cp done/restore.json m0.etcd",
+        "cp -r fresh m0.etcd; cp done/restore.json m0.etcd; cd m0.etcd
+         mkdir conversion.unfinished; echo half > conversion.unfinished/restore.backup",
+        "cp -r fresh m0.etcd; cp done/restore.* m0.etcd; mkdir m0.etcd/etcdutl-1",
+        "cp -r done m0.etcd",
+        // The engine has its log.
+        "mv last m0.etcd; cd m0.etcd; rm -r member first-flags.json; cp ../done/restore.* .",
+        "mv last m0.etcd; cd m0.etcd; rm -r member first-flags.json; cp ../done/restore.json .",
+    ] {
+        shell(&members, state);
+        members.start(0);
+        members.session(0).run("get {key: a} => {rev: 2, count: 1}");
+        until("our folder", || {
+            fs::metadata(members.path("m0.etcd/member/snap")).ok()
+        });
+        members.kill(0);
+        let names = shell(&members, "rm -rf last; mv m0.etcd last; ls last");
+        assert!(
+            !names.contains("restore.") && !names.contains("conversion"),
+            "{names}"
+        );
+    }
+    shell(&members, "cp -r done m0.etcd; rm m0.etcd/restore.backup");
+    assert_has(&members.run(&members.words(0)).unwrap_err(), "is missing");
+}
+
+#[test]
+fn a_folder_of_etcdutl_replaces_ours() {
+    let ((_old, [file, _]), mut members) = (snapshots(), Members::new(1, "").started());
+    members.session(0).run("puts b b b");
+    until("the ready line", || {
+        members.log("m0").find("ready to serve")
+    });
+    members.kill(0);
+    etcdutl_restore(&members, 0, &file, "--data-dir fresh");
+    shell(&members, "rm -r m0.etcd/member; mv fresh/member m0.etcd");
+    members.start(0);
+    (members.session(0)).run("get {key: a, end: z} => {rev: 2, kvs: [a]}");
+    assert!(fs::exists(members.path("m0.etcd/wiped-1/meta.properties")).unwrap());
+}
+
+#[test]
+fn other_directories_of_etcd_stay_untouched() {
+    let ((mut old, [file, _]), ours) = (snapshots(), Members::new(1, ""));
+    let refuses = |dir: &str, text: &str| {
+        let list = || shell(&ours, &format!("find {dir} -printf '%p %s %T@\\n'"));
+        let before = list();
+        let refusal = ours.run(&format!("{} --data-dir {dir}", ours.words(0)));
+        assert_has(&refusal.unwrap_err(), text);
+        assert_eq!(list(), before);
+    };
+    refuses(&old.path("m0.etcd"), "another process");
+    old.stop(0);
+    refuses(&old.path("m0.etcd"), "etcd has run on it");
+    // The copy of a stopped member's database needs no hash.
+    let copy = old.run("restore m0.etcd/member/snap/db --data-dir copy --skip-hash-check");
+    assert_has(&copy.unwrap(), "1 keys");
+
+    etcdutl_restore(&old, 0, &file, "--data-dir used");
+    old.flags += " --data-dir used";
+    let mut old = old.started();
+    old.kill(0);
+    refuses(&old.path("used"), "etcd has run on it");
+
+    etcdutl_restore(&ours, 0, &file, "--data-dir mixed");
+    fs::copy(&file, ours.path("mixed/member/snap/db")).unwrap();
+    refuses("mixed", "does not belong to its WAL");
+    shell(&ours, "truncate -s 9000 mixed/member/snap/db");
+    refuses("mixed", "cut off at byte 9000");
+    let wal = ours.path("mixed/member/wal/0000000000000000-0000000000000000.wal");
+    let mut bytes = fs::read(&wal).unwrap();
+    let name = bytes.windows(4).position(|part| part == b"\"m0\"").unwrap();
+    bytes[name + 2] = b'1';
+    fs::write(wal, bytes).unwrap();
+    refuses("mixed", "is damaged at byte");
+}
+
+/// `None` stands for an empty directory.
+fn started_on(files: &[Option<&String>]) -> Members {
+    let mut members = Members::new(3, "");
+    for (member, file) in (0..).zip(files) {
+        file.inspect(|file| etcdutl_restore(&members, member, file, ""));
+    }
+    (0..files.len() as u16).for_each(|member| members.start(member));
+    members
+}
+
+#[test]
+fn an_empty_or_differing_member_gives_no_majority() {
+    let (_old, [one, two]) = snapshots();
+    let (one, two) = (Some(&one), Some(&two));
+    let clusters = [&[one, None][..], &[one, None, None], &[one, two]].map(started_on);
+    // Empty voters found a cluster after 2 s without a sign of one.
+    pause(6000);
+    std::thread::scope(|scope| {
+        for (case, members) in clusters.iter().enumerate() {
+            for &member in members.running.keys() {
+                scope.spawn(move || assert!(!serves(members, member), "{case}: m{member}"));
+            }
+        }
+    });
+}
+
+#[test]
+fn an_empty_or_differing_member_never_votes() {
+    let (_old, [one, two]) = snapshots();
+    for third in [None, Some(&two)] {
+        let mut members = started_on(&[Some(&one), Some(&one)]);
+        members.session(0).run("get {key: a} => {rev: 2}");
+        third.inspect(|file| etcdutl_restore(&members, 2, file, ""));
+        // It may end.
+        let _third = members.spawn(
+            "m2",
+            members
+                .command("env", &members.program)
+                .args(members.words(2).split_whitespace()),
+        );
+        pause(4000);
+        if serves(&members, 2) {
+            members.session(2).run("get {key: a} => {rev: 2}");
+            let status = members.session(2).download("Maintenance/Status", &Empty {});
+            let status: StatusResponse = status.unwrap().remove(0);
+            assert!(status.is_learner);
+        }
+        members.kill(1);
+        assert!(members.session(0).call("put {key: b}").is_err());
+    }
+}
