@@ -42,6 +42,7 @@ pub async fn snapshot(call: &Call, _: Empty, sink: &Sink) -> Result<()> {
         tracing::warn!("this member reaches no majority, so its backup may lack the last writes");
     }
     let mut store = call.member.state().await?.store.clone();
+    store.auth.check_root(&call.caller)?;
     // The version only rises, so it can hold all that the clone has.
     let version = call.member.version();
     store.cluster.earlier_terms = call.member.header(0).unwrap_or_default().raft_term;

@@ -110,7 +110,7 @@ impl Client {
             login: None,
             ..self.clone()
         };
-        let LoginResponse { token } = anonymous.call_once("Auth/Authenticate", &request).await?;
+        let LoginResponse { token, .. } = anonymous.call_once("Auth/Authenticate", &request).await?;
         token.parse().map_err(broken)
     }
 
