@@ -1,13 +1,16 @@
 //! Starts a member from etcd's flags, and runs it until a signal.
 
 pub mod cluster;
+mod conversion;
 pub mod directory;
 pub mod flags;
 mod joining;
+mod member_folder;
 mod news;
 mod node;
 mod rules;
 mod settings;
+pub mod wal;
 
 use crate::api::messages::MemberInfo;
 use crate::server::chores;
@@ -75,7 +78,9 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
     let connections_max =
         (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 2).min(CONNECTIONS_MAX);
     let dir = &settings.dir;
-    let mut cluster = cluster::Cluster::of(flags, directory::first_flags(dir)?)?;
+    let found = conversion::prepare(dir)?;
+    let mut cluster = cluster::Cluster::of(flags, found.flags)?;
+    cluster.is_first_start = found.is_first_start;
     let (rules, is_forced) = (
         rules::of(flags)?,
         flags.switch("force-new-cluster")? == Some(true),
@@ -137,8 +142,12 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
         .collect();
     let serving = async {
         member.cluster.wait().await;
+        let has_folder = member_folder::make_if_due(&member, dir).await;
         news::tell_of_readiness(&member);
-        news::follow_updates(&member, dir, &cluster.flagged).await;
+        tokio::join!(
+            news::follow_updates(&member, dir, &cluster.flagged),
+            member_folder::make_later(&member, dir, has_folder),
+        );
     };
     let mut condition = member.condition.subscribe();
     tokio::select! {

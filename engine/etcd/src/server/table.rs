@@ -5,7 +5,7 @@ use super::budget::Pool;
 use super::call::Call;
 use super::sink::Sink;
 use super::source::Source;
-use super::{auth, health, kv, leases, locks, maintenance, members, watch};
+use super::{auth, backups, health, kv, leases, locks, maintenance, members, watch};
 use crate::api::checks::check_shape;
 use crate::api::error::Result;
 use crate::api::framing::Format;
@@ -133,7 +133,7 @@ routes! {
         "HashKV" ["maintenance/hashkv"] Root unary!(maintenance::hash);
         "MoveLeader" ["maintenance/transfer-leadership"] Root unary!(maintenance::move_leader);
         "Snapshot" ["maintenance/snapshot"] Root
-            download!(maintenance::snapshot, Backups, is_patient: false);
+            download!(backups::snapshot, Backups, is_patient: false);
     }
     "quorate.Quorate" {
         "Upgrade" [] Root unary!(maintenance::upgrade);

@@ -24,11 +24,10 @@ const ENGINE_META: &str = "meta.properties";
 const SCRATCH: &str = "conversion.unfinished";
 
 /// What the directory says about this member.
-pub enum Found {
-    Nothing,
-    /// This is the first start, and etcdutl has chosen the members.
-    Founders(FirstFlags),
-    EarlierStart(FirstFlags),
+pub struct Found {
+    /// At a first start it has some only if etcdutl has chosen the members.
+    pub flags: Option<FirstFlags>,
+    pub is_first_start: bool,
 }
 
 pub fn prepare(dir: &Path) -> Result<Found, String> {
@@ -47,19 +46,21 @@ pub fn prepare(dir: &Path) -> Result<Found, String> {
             convert(dir, &founders, &backup)?;
         }
     }
-    if let Some(first) = directory::first_flags(dir)? {
-        return Ok(Found::EarlierStart(first));
-    }
-    let Some(founders) = directory::read_flags(&dir.join(FOUNDERS))? else {
-        return Ok(Found::Nothing);
+    let (flags, is_first_start) = match directory::first_flags(dir)? {
+        None => (directory::read_flags(&dir.join(FOUNDERS))?, true),
+        stored => (stored, false),
     };
-    if !dir.join(BACKUP).exists() && !dir.join(ENGINE_META).exists() {
+    let is_converted = is_first_start && flags.is_some();
+    if is_converted && !dir.join(BACKUP).exists() && !dir.join(ENGINE_META).exists() {
         return Err(format!(
             "{} has {FOUNDERS}, but {BACKUP} is missing. Restore into an empty directory again",
             dir.display()
         ));
     }
-    Ok(Found::Founders(founders))
+    Ok(Found {
+        flags,
+        is_first_start,
+    })
 }
 
 /// We had made the folder `member`, and it is gone or replaced.

@@ -27,7 +27,7 @@ pub struct FirstFlags {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,
     /// This program has made the folder `member`, so a directory without it has been wiped.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_member_folder: bool,
 }
 

@@ -5,11 +5,17 @@
 //! it writes anything.
 
 use super::directory::{self, sync_dir};
+use crate::server::member::Member;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
+use std::time::Duration;
+use tokio::task::block_in_place;
+use tokio::time::sleep;
 
 pub const MEMBER: &str = "member";
+const TICK: Duration = Duration::from_millis(100);
+const RETRY: Duration = Duration::from_secs(10);
 const UNFINISHED: &str = "member.unfinished";
 const NOTE: &str = "This is a data directory of quorate-etcd, on which etcd cannot start. The data \
                     is in the\nfiles beside the folder `member`. If you remove that folder, the \
@@ -37,20 +43,37 @@ pub fn owner(dir: &Path) -> Result<Owner, String> {
     }
 }
 
-/// Makes our folder, and then notes that it exists. Release 0.3.0 refuses the directory from now on.
-pub fn make(dir: &Path) -> Result<(), String> {
-    let Some(mut first) = directory::first_flags(dir)? else {
-        return Ok(());
-    };
-    // If the folder has gone meanwhile, the next start must see that.
-    if first.has_member_folder {
+/// Returns whether the folder has been made. Release 0.3.0 would refuse the directory with it, so a
+/// cluster of version 1 gets none.
+pub async fn make_if_due(member: &Member, dir: &Path) -> bool {
+    while member.version() == 0 {
+        sleep(TICK).await;
+    }
+    if member.version() < 2 {
+        return false;
+    }
+    let made = block_in_place(|| make(dir));
+    made.inspect_err(|error| tracing::warn!("{error}")).is_ok()
+}
+
+/// Waits for the upgrade of the cluster, or for room on the disk.
+pub async fn make_later(member: &Member, dir: &Path, mut is_made: bool) {
+    while !is_made {
+        sleep(if member.version() < 2 { TICK } else { RETRY }).await;
+        is_made = make_if_due(member, dir).await;
+    }
+}
+
+/// The note comes last, so that a kill never looks like a wipe.
+fn make(dir: &Path) -> Result<(), String> {
+    // If the folder has gone since the note, the next start must see that.
+    if directory::first_flags(dir)?.is_some_and(|first| first.has_member_folder) {
         return Ok(());
     }
     if owner(dir)? != Owner::Quorate {
         write(dir).map_err(|error| format!("cannot make {}/{MEMBER}: {error}", dir.display()))?;
     }
-    first.has_member_folder = true;
-    directory::note_start(dir, &first)
+    directory::update(dir, |first| first.has_member_folder = true)
 }
 
 fn write(dir: &Path) -> io::Result<()> {

@@ -17,7 +17,7 @@ use super::saved::{load, save};
 use super::store::Store;
 use aws_lc_rs::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 use from_buckets::Database;
-use quorate_engine::{Committed, Save, StateMachine};
+use quorate_engine::{Committed, Save, Snapshot, StateMachine};
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use to_buckets::Layout;
@@ -184,6 +184,10 @@ impl StateMachine for Version1 {
 
     fn apply(&mut self, _: &Committed<'_>) -> io::Result<()> {
         Err(io::Error::other("this state is only for saving"))
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
+        load(snapshot).map(|store| self.0 = store)
     }
 
     fn snapshot(&self) -> Option<Save> {

@@ -75,10 +75,8 @@ impl Access {
 
 /// The text of an error of the server, with advice if a login would help.
 pub fn explained(error: &Error) -> String {
-    match &*error.text {
-        "etcdserver: user name is empty" | "etcdserver: permission denied" => {
-            format!("{error}. Name a user with the role root in --user")
-        }
-        _ => error.to_string(),
+    match [Error::NO_LOGIN, Error::DENIED].contains(error) {
+        true => format!("{error}. Name a user with the role root in --user"),
+        false => error.to_string(),
     }
 }

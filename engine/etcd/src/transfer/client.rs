@@ -21,11 +21,7 @@ use tokio::time::timeout;
 
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// A call that fails so has had no effect.
-const TOKEN_ENDED: [&str; 3] = [
-    "etcdserver: invalid auth token",
-    "etcdserver: revision of auth store is old",
-    "auth: revision in header is old",
-];
+const TOKEN_ENDED: [Error; 2] = [Error::INVALID_TOKEN, Error::OLD_TOKEN];
 
 #[derive(Clone)]
 pub struct Client {
@@ -105,12 +101,13 @@ impl Client {
             name: name.into(),
             password: password.into(),
         };
-        // etcd 3.4 refuses even a login that carries an expired token.
+        // The old token may have ended, so the login must not carry it.
         let anonymous = Self {
             login: None,
             ..self.clone()
         };
-        let LoginResponse { token, .. } = anonymous.call_once("Auth/Authenticate", &request).await?;
+        let LoginResponse { token, .. } =
+            anonymous.call_once("Auth/Authenticate", &request).await?;
         token.parse().map_err(broken)
     }
 
@@ -164,7 +161,7 @@ impl Client {
 
     pub async fn call<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
         match self.call_once(method, request).await {
-            Err(error) if self.login.is_some() && TOKEN_ENDED.contains(&&*error.text) => {
+            Err(error) if self.login.is_some() && TOKEN_ENDED.contains(&error) => {
                 self.renew_token().await?;
                 self.call_once(method, request).await
             }

@@ -2,23 +2,18 @@
 
 use super::client::Client;
 use crate::api::error::{Error, FAILED_PRECONDITION, INTERNAL, Result, UNIMPLEMENTED};
-use crate::api::messages::{Empty, SnapshotResponse};
-use crate::api::schema::messages;
+use crate::api::messages::{AuthStatusResponse, Empty, RolesResponse, SnapshotResponse};
 use crate::state::auth::Auth;
 use crate::state::backup;
 use std::fs::File;
 use std::io::{self, Seek, Write};
 
-messages! {
-    Names { 2 names: many(bytes) }
-    Status { 2 is_enabled: bool, 3 revision: uint64 }
-}
-
 /// Whether the source has a user or a role. etcd 3.4 has no AuthStatus that could tell.
 pub async fn has_any(source: &Client) -> Result<bool> {
     for method in ["Auth/UserList", "Auth/RoleList"] {
-        match source.call::<Names>(method, &Empty {}).await {
-            Ok(Names { names }) if !names.is_empty() => return Ok(true),
+        // Both responses have the same fields.
+        match source.call::<RolesResponse>(method, &Empty {}).await {
+            Ok(list) if !list.roles.is_empty() => return Ok(true),
             Ok(_) => {}
             // Release 0.3.0 has no users.
             Err(error) if error.code == UNIMPLEMENTED => {}
@@ -53,8 +48,11 @@ pub async fn check_unchanged(source: &Client, copied: Option<&Auth>, scratch: &F
     let marks = |auth: &Auth| (auth.is_enabled, auth.revision);
     let is_same = match copied.map(marks) {
         None => !has_any(source).await?,
-        Some(before) => match source.call::<Status>("Auth/AuthStatus", &Empty {}).await {
-            Ok(now) => (now.is_enabled, now.revision) == before,
+        Some(before) => match source
+            .call::<AuthStatusResponse>("Auth/AuthStatus", &Empty {})
+            .await
+        {
+            Ok(now) => (now.enabled, now.auth_revision) == before,
             Err(error) if error.code == UNIMPLEMENTED => {
                 read(source, scratch).await?.as_ref().map(marks) == Some(before)
             }

@@ -6,6 +6,7 @@ mod common;
 
 mod applications;
 mod clients;
+mod kubernetes;
 mod moving;
 mod restored;
 mod robustness;

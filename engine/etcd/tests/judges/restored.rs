@@ -7,6 +7,7 @@ use crate::moving::{contents, etcdutl_restore, fill};
 use crate::{built, real_etcd};
 use quorate_etcd::api::messages::{Empty, StatusResponse};
 use quorate_etcd::transfer::client::Client;
+use std::collections::BTreeSet;
 use std::fs;
 
 /// An etcd with the snapshots `one` and `two`, which have so many versions of the key `a`.
@@ -35,7 +36,7 @@ fn serves(members: &Members, member: u16) -> bool {
 
 #[test]
 fn three_members_keep_the_store_and_the_cluster_of_etcdutl() {
-    let (old, mut new, mut twin) = (real_etcd().started(), Members::new(3, ""), real_etcd());
+    let (old, mut new) = (real_etcd().started(), Members::new(3, ""));
     fill(&old);
     etcdctl(&old, "--user root:secret snapshot save file");
     (0..3).for_each(|member| etcdutl_restore(&new, member, &old.path("file"), ""));
@@ -48,23 +49,14 @@ fn three_members_keep_the_store_and_the_cluster_of_etcdutl() {
     let list = |members: &Members| {
         let words = "--user root:secret member list -w fields";
         let lines = etcdctl(members, words);
-        let is_fixed = |line: &&str| {
-            ["\"ID", "ClusterID", "PeerURL"]
-                .iter()
-                .any(|one| line.contains(one))
-        };
-        lines
-            .lines()
-            .filter(is_fixed)
-            .collect::<Vec<_>>()
-            .join("\n")
+        let is_fixed = |line: &&str| line.contains("ClusterID") || line.contains("PeerURL");
+        BTreeSet::from_iter(lines.lines().filter(is_fixed).map(str::to_owned))
     };
     let ours = until("all members", || {
-        Some(list(&new)).filter(|list| list.matches("PeerURL").count() == 3)
+        Some(list(&new)).filter(|list| list.len() == 4)
     });
     new.running.clear();
-    twin.running.clear();
-    new.program = twin.program.clone();
+    new.program = built("server");
     for member in 0..2 {
         new.flags = format!("--data-dir copy{member} --log-level=error");
         new.start(member);
