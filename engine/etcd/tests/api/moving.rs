@@ -172,7 +172,7 @@ fn stalling_relay(listener: TcpListener, port: u16) {
     let mut server = TcpStream::connect(("127.0.0.1", port)).unwrap();
     let [mut from, mut to] = [&server, &client].map(|one| one.try_clone().unwrap());
     thread::spawn(move || std::io::copy(&mut from, &mut to));
-    let (mut bytes, mut seen) = ([0; 4096], Vec::new());
+    let (mut bytes, mut seen) = ([0; 4096], Vec::<u8>::new());
     while let Ok(count @ 1..) = client.read(&mut bytes) {
         seen.extend(&bytes[..count]);
         if !seen.windows(5).any(|part| part == b"stall") {

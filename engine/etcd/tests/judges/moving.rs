@@ -2,6 +2,7 @@
 
 use crate::clients::etcdctl;
 use crate::common::members::Members;
+use crate::common::script::Session;
 use crate::common::{PROGRAM, assert_has, block_on, output, pause, until};
 use crate::kubernetes::Kubernetes;
 use crate::{built, real_etcd};
@@ -50,7 +51,7 @@ pub fn contents(members: &Members) -> Vec<String> {
         })
         .ok()
     });
-    let mut session = crate::common::script::Session::new(client.clone());
+    let mut session = Session::new(client.clone());
     session.run(
         "get {key: a, revision: 157} => 11 mvcc: required revision has been compacted
          get {key: a} => {rev: 164}
@@ -72,8 +73,7 @@ pub fn contents(members: &Members) -> Vec<String> {
         &format!("{ROOT} user get reader --detail"),
     ));
     block_on(client.log_in("reader:other")).unwrap();
-    crate::common::script::Session::new(client)
-        .run("get {key: a} => {count: 1} \n get {key: c} => 7 permission denied");
+    Session::new(client).run("get {key: a} => {count: 1} \n get {key: c} => 7 permission denied");
     all
 }
 
@@ -95,7 +95,7 @@ fn a_snapshot_of_etcd_keeps_history_leases_and_users() {
     fill(&old);
     etcdctl(&old, &format!("{ROOT} snapshot save {}", new.path("file")));
     let said = new.run("restore file --data-dir m0.etcd").unwrap();
-    assert_has(&said, "2 users and 1 roles, and authentication is on");
+    assert_has(&said, "2 users and 2 roles, and authentication is on");
     new.start(0);
     assert!(contents(&new) == contents(&old));
 }

@@ -2,11 +2,12 @@
 
 use crate::clients::etcdctl;
 use crate::common::members::Members;
+use crate::common::script::Session;
 use crate::common::{assert_has, block_on, output, pause, until};
 use crate::moving::{contents, etcdutl_restore, fill};
 use crate::{built, real_etcd};
-use quorate_etcd::api::messages::{Empty, StatusResponse};
 use quorate_etcd::transfer::client::Client;
+use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -29,7 +30,7 @@ fn shell(members: &Members, script: &str) -> String {
 fn serves(members: &Members, member: u16) -> bool {
     let client = block_on(Client::connect(&members.url(member), &members.tls));
     client.is_ok_and(|client| {
-        let session = crate::common::script::Session::new(client);
+        let session = Session::new(client);
         session.call("get {key: a}").is_ok()
     })
 }
@@ -142,7 +143,10 @@ fn other_directories_of_etcd_stay_untouched() {
         assert_eq!(list(), before);
     };
     refuses(&old.path("m0.etcd"), "another process");
-    old.stop(0);
+    let mut process = old.running.remove(&0).unwrap();
+    process.signal(Signal::TERM);
+    process.0.wait().unwrap();
+    drop(process);
     refuses(&old.path("m0.etcd"), "etcd has run on it");
     // The copy of a stopped member's database needs no hash.
     let copy = old.run("restore m0.etcd/member/snap/db --data-dir copy --skip-hash-check");
@@ -194,27 +198,19 @@ fn an_empty_or_differing_member_gives_no_majority() {
 }
 
 #[test]
-fn an_empty_or_differing_member_never_votes() {
+fn a_differing_member_never_votes_beside_two_equal_ones() {
     let (_old, [one, two]) = snapshots();
-    for third in [None, Some(&two)] {
-        let mut members = started_on(&[Some(&one), Some(&one)]);
-        members.session(0).run("get {key: a} => {rev: 2}");
-        third.inspect(|file| etcdutl_restore(&members, 2, file, ""));
-        // It may end.
-        let _third = members.spawn(
-            "m2",
-            members
-                .command("env", &members.program)
-                .args(members.words(2).split_whitespace()),
-        );
-        pause(4000);
-        if serves(&members, 2) {
-            members.session(2).run("get {key: a} => {rev: 2}");
-            let status = members.session(2).download("Maintenance/Status", &Empty {});
-            let status: StatusResponse = status.unwrap().remove(0);
-            assert!(status.is_learner);
-        }
-        members.kill(1);
-        assert!(members.session(0).call("put {key: b}").is_err());
-    }
+    let mut members = started_on(&[Some(&one), Some(&one), Some(&two)]);
+    members.session(0).run("get {key: a} => {rev: 2}");
+    until("the refusal", || members.log("m2").find("another history"));
+    members.kill(1);
+    assert!(!serves(&members, 2));
+    assert!(members.session(0).call("put {key: b}").is_err());
+}
+
+#[test]
+fn an_empty_member_copies_the_store_of_two_equal_ones() {
+    let (_old, [one, _]) = snapshots();
+    let members = started_on(&[Some(&one), Some(&one), None]);
+    members.session(2).run("get {key: a} => {rev: 2, count: 1}");
 }

@@ -205,8 +205,8 @@ fn checked(kv: &KeyValue, revision: i64, is_delete: bool) -> Result<Fields<'_>, 
             && (1..=revision).contains(&kv.create_revision)
             && (1..NUMBER_END).contains(&kv.version);
     match is_delete {
-        _ if !is_sound || kv.key.is_empty() || revision == 0 => Err(format!(
-            "a version of revision {revision} has no key or a wrong number"
+        _ if !is_sound || revision == 0 => Err(format!(
+            "a version of revision {revision} has a wrong number"
         )),
         true => Ok(Fields {
             key: &kv.key,
