@@ -125,7 +125,7 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
         founders: cluster.founders(),
         is_forced,
     };
-    let machine = Machine::default();
+    let (machine, config) = (Machine::default(), setup.config.clone());
     let node = node::start(flags, dir, &cluster, setup, machine.clone())?;
     let member = Arc::new(Member::new(
         node.clone(),
@@ -141,7 +141,15 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
         .map(|port| Arc::clone(&server).listen(port))
         .collect();
     let serving = async {
-        member.cluster.wait().await;
+        let (id, _) = tokio::select! {
+            ids = member.cluster.wait() => *ids,
+            () = joining::look_for_other_cluster(config, &cluster) => return,
+        };
+        if cluster.first.cluster_id != Some(id)
+            && let Err(error) = directory::update(dir, |first| first.cluster_id = Some(id))
+        {
+            tracing::warn!("{error}. The next start tries again");
+        }
         let has_folder = member_folder::make_if_due(&member, dir).await;
         news::tell_of_readiness(&member);
         tokio::join!(

@@ -26,6 +26,9 @@ pub struct FirstFlags {
     pub moved: Option<[String; 2]>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,
+    /// That of its responses, once it has served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<u64>,
     /// This program has made the folder `member`, so a directory without it has been wiped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_member_folder: bool,

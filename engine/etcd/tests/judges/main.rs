@@ -11,6 +11,7 @@ mod moving;
 mod restored;
 mod robustness;
 mod same_responses;
+mod same_rights;
 
 use common::members::Members;
 use std::process::Command;
