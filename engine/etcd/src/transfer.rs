@@ -177,11 +177,11 @@ async fn import(source: &Source, end: End<'_>, file: &Path, drop_auth: bool) -> 
     store.cluster.bump = (!source.no_wait).then_some(0);
     directory::write_whole(file, |out| backup::write(&store, BufWriter::new(out)))?;
     println!(
-        "{} has {}.{} They take {} bytes of the quota",
+        "{} has {}. They take {} bytes of the quota{}",
         file.display(),
         describe(&store),
-        describe_auth(&store),
-        store.bytes()
+        store.bytes(),
+        describe_auth(&store)
     );
     warn_of_quota(&store, if quota > 0 { quota } else { DEFAULT_QUOTA });
     Ok(())
@@ -230,8 +230,8 @@ async fn upgrade(Endpoint { endpoint, access }: &Endpoint) -> Result<(), String>
     let call = client.call::<Done>("quorate.Quorate/Upgrade", &Empty {});
     call.await.map_err(|error| match error.code {
         error::UNIMPLEMENTED => format!(
-            "{endpoint} does not know this command. Run this release of quorate-etcd on all members \
-             first"
+            "{endpoint} does not know this command. Run this release of quorate-etcd on all \
+             members first"
         ),
         _ => format!("cannot upgrade {endpoint}: {}", explained(&error)),
     })?;

@@ -18,13 +18,13 @@ pub fn describe(store: &Store) -> String {
     )
 }
 
-/// A sentence about the users, if there are any.
+/// Ends a sentence, and adds one about the users. It is empty without users and roles.
 pub fn describe_auth(store: &Store) -> String {
     let switch = if store.auth.is_enabled { "on" } else { "off" };
     match (store.auth.users().count(), store.auth.roles().count()) {
         (0, 0) => String::new(),
         (users, roles) => {
-            format!(" It has {users} users and {roles} roles, and authentication is {switch}.")
+            format!(". It has {users} users and {roles} roles, and authentication is {switch}")
         }
     }
 }
@@ -67,7 +67,7 @@ pub fn restore(
         None => "a revision that follows the clock at its first start".to_owned(),
     };
     println!(
-        "{} has {}.{} The new cluster begins at {begin}. Start all its members with the same \
+        "{} has {}{}. The new cluster begins at {begin}. Start all its members with the same \
          --initial-cluster: without that flag, each one is a cluster of its own",
         dir.display(),
         describe(store),
