@@ -5,6 +5,7 @@
 mod admission;
 mod auth;
 mod authority;
+mod backups;
 mod budget;
 mod call;
 pub mod chores;

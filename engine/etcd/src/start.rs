@@ -2,9 +2,11 @@
 
 pub mod cluster;
 mod config_file;
+mod conversion;
 pub mod directory;
 pub mod flags;
 mod joining;
+mod member_folder;
 mod news;
 mod node;
 mod peer_tls;
@@ -13,6 +15,7 @@ mod rules;
 mod self_signed;
 mod settings;
 mod tls_flags;
+pub mod wal;
 mod yaml;
 
 use crate::api::messages::MemberInfo;
@@ -82,7 +85,9 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
     let connections_max =
         (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 2).min(CONNECTIONS_MAX);
     let dir = &settings.dir;
-    let mut cluster = cluster::Cluster::of(flags, directory::first_flags(dir)?)?;
+    let found = conversion::prepare(dir)?;
+    let mut cluster = cluster::Cluster::of(flags, found.flags)?;
+    cluster.is_first_start = found.is_first_start;
     let (rules, is_forced) = (
         rules::of(flags)?,
         flags.switch("force-new-cluster")? == Some(true),
@@ -152,8 +157,12 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
         {
             tracing::warn!("{error}. The next start tries again");
         }
+        let has_folder = member_folder::make_if_due(&member, dir).await;
         news::tell_of_readiness(&member);
-        news::follow_updates(&member, dir, &cluster.flagged).await;
+        tokio::join!(
+            news::follow_updates(&member, dir, &cluster.flagged),
+            member_folder::make_later(&member, dir, has_folder),
+        );
     };
     let mut condition = member.condition.subscribe();
     tokio::select! {

@@ -17,6 +17,8 @@ macro_rules! scripts {
 
 mod cluster;
 mod config_file;
+mod directories;
+mod files;
 mod growth;
 mod grpc;
 mod keys;

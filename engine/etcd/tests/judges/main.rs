@@ -9,6 +9,8 @@ mod clients;
 mod kubeadm;
 mod kubernetes;
 mod monitoring;
+mod moving;
+mod restored;
 mod robustness;
 mod same_responses;
 mod same_rights;

@@ -1,0 +1,91 @@
+//! The folder `member`, in which etcd keeps its data.
+//!
+//! Installers take `member/wal` for the sign of an earlier start, and remove `member` to wipe a
+//! member. So our directories have one too. Its `snap` is a plain file, on which etcd fails before
+//! it writes anything.
+
+use super::directory::{self, sync_dir};
+use crate::server::member::Member;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+use std::time::Duration;
+use tokio::task::block_in_place;
+use tokio::time::sleep;
+
+pub const MEMBER: &str = "member";
+const TICK: Duration = Duration::from_millis(100);
+const RETRY: Duration = Duration::from_secs(10);
+const UNFINISHED: &str = "member.unfinished";
+const NOTE: &str = "This is a data directory of quorate-etcd, on which etcd cannot start. The data \
+                    is in the\nfiles beside the folder `member`. If you remove that folder, the \
+                    next start moves the data\naside, and the member begins empty.\n";
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Owner {
+    /// The folder is missing or empty.
+    Nobody,
+    Quorate,
+    Etcd,
+}
+
+pub fn owner(dir: &Path) -> Result<Owner, String> {
+    let member = dir.join(MEMBER);
+    match member.read_dir().map(|mut names| names.next()) {
+        // A link to a disk that is not mounted is no wipe.
+        Err(error) if error.kind() == io::ErrorKind::NotFound && !member.is_symlink() => {
+            Ok(Owner::Nobody)
+        }
+        Err(error) => Err(format!("cannot read {}: {error}", member.display())),
+        Ok(None) => Ok(Owner::Nobody),
+        Ok(_) if member.join("snap").is_file() => Ok(Owner::Quorate),
+        Ok(_) => Ok(Owner::Etcd),
+    }
+}
+
+/// Returns whether the folder has been made. Release 0.3.0 would refuse the directory with it, so a
+/// cluster of version 1 gets none.
+pub async fn make_if_due(member: &Member, dir: &Path) -> bool {
+    while member.version() == 0 {
+        sleep(TICK).await;
+    }
+    if member.version() < 2 {
+        return false;
+    }
+    let made = block_in_place(|| make(dir));
+    made.inspect_err(|error| tracing::warn!("{error}")).is_ok()
+}
+
+/// Waits for the upgrade of the cluster, or for room on the disk.
+pub async fn make_later(member: &Member, dir: &Path, mut is_made: bool) {
+    while !is_made {
+        sleep(if member.version() < 2 { TICK } else { RETRY }).await;
+        is_made = make_if_due(member, dir).await;
+    }
+}
+
+/// The note comes last, so that a kill never looks like a wipe.
+fn make(dir: &Path) -> Result<(), String> {
+    // If the folder has gone since the note, the next start must see that.
+    if directory::first_flags(dir)?.is_some_and(|first| first.has_member_folder) {
+        return Ok(());
+    }
+    if owner(dir)? != Owner::Quorate {
+        write(dir).map_err(|error| format!("cannot make {}/{MEMBER}: {error}", dir.display()))?;
+    }
+    directory::update(dir, |first| first.has_member_folder = true)
+}
+
+fn write(dir: &Path) -> io::Result<()> {
+    let new = dir.join(UNFINISHED);
+    fs::create_dir_all(new.join("wal"))?;
+    for name in ["snap", "wal/quorate-etcd.wal"] {
+        let mut file = File::create(new.join(name))?;
+        file.write_all(NOTE.as_bytes())?;
+        file.sync_all()?;
+    }
+    sync_dir(&new.join("wal"))?;
+    sync_dir(&new)?;
+    fs::rename(new, dir.join(MEMBER))?;
+    sync_dir(dir)
+}
