@@ -28,8 +28,10 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use settings::Settings;
 use std::error::Error;
 use std::io;
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
@@ -147,36 +149,60 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
         .into_iter()
         .map(|port| Arc::clone(&server).listen(port))
         .collect();
-    let serving = async {
-        let (id, _) = tokio::select! {
-            ids = member.cluster.wait() => *ids,
-            () = joining::look_for_other_cluster(config, &cluster) => return,
-        };
-        if cluster.first.cluster_id != Some(id)
-            && let Err(error) = directory::update(dir, |first| first.cluster_id = Some(id))
-        {
-            tracing::warn!("{error}. The next start tries again");
-        }
-        let has_folder = member_folder::make_if_due(&member, dir).await;
-        news::tell_of_readiness(&member);
-        tokio::join!(
-            news::follow_updates(&member, dir, &cluster.flagged),
-            member_folder::make_later(&member, dir, has_folder),
-        );
-    };
     let mut condition = member.condition.subscribe();
     tokio::select! {
         () = signalled => {}
-        () = serving => {}
+        () = accompany(&member, flags, dir, (&config, &cluster)) => {}
         _ = node.stopped() => {}
         _ = condition.wait_for(|now| now.is_removed) => {}
     }
     listeners.abort_all();
     server.stop().await;
-    node.stop().await?;
+    if let Err(error) = node.stop().await {
+        // The node may have stopped for that very reason.
+        if !member.cluster.initialized() {
+            joining::look_for_other_cluster(&config, &cluster).await;
+        }
+        return Err(error.into());
+    }
     if member.condition().is_removed {
         directory::update(dir, |first| first.is_removed = true)?;
         news::tell_of_removal(dir);
     }
     Ok(())
+}
+
+/// Keeps the log and the data directory up to date with a running member. It never ends.
+async fn accompany(
+    member: &Member,
+    flags: &Flags,
+    dir: &Path,
+    (config, cluster): (&quorate_engine::Config, &cluster::Cluster),
+) {
+    let looking = async {
+        loop {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            joining::look_for_other_cluster(config, cluster).await;
+        }
+    };
+    let (id, _) = tokio::select! {
+        ids = member.cluster.wait() => *ids,
+        never = looking => never,
+    };
+    if cluster.first.cluster_id != Some(id)
+        && let Err(error) = directory::update(dir, |first| first.cluster_id = Some(id))
+    {
+        tracing::warn!("{error}. The next start tries again");
+    }
+    if flags.has_root_password() && !member.machine.is_guarded() {
+        tracing::warn!(
+            "ETCD_ROOT_PASSWORD is set, but authentication is off. Run `etcdctl auth enable`"
+        );
+    }
+    let has_folder = member_folder::make_if_due(member, dir).await;
+    news::tell_of_readiness(member);
+    tokio::join!(
+        news::follow_updates(member, dir, &cluster.flagged),
+        member_folder::make_later(member, dir, has_folder),
+    );
 }

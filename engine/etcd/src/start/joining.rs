@@ -40,24 +40,22 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<Option<i32>, 
     }
 }
 
-/// Tells when the other members have formed a cluster that this directory is not from. It never ends.
-pub async fn look_for_other_cluster(config: Config, cluster: &Cluster) {
+/// Tells if the other members have formed a cluster that this directory is not from.
+pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
     let addresses = Vec::from_iter(cluster.others.values().map(Url::address));
-    let config = config.set("controller.quorum.bootstrap.servers", addresses.join(","));
-    let own = cluster.first.cluster_id.filter(|_| !addresses.is_empty());
-    loop {
-        tokio::time::sleep(Duration::from_secs(5)).await;
-        let Some(own) = own else { continue };
-        let response = config.ask_leader(question(cluster.id)).await;
-        let listing = Listing::decode(&*response.unwrap_or_default()).unwrap_or_default();
-        if ![0, own].contains(&listing.cluster_id) {
-            // The scripts of installers look for the first words.
-            tracing::error!(
-                "\"error\":\"cluster ID mismatch\": this directory is of the cluster {own:x}, and its \
-                 peers are of {:x}. Correct their URLs, or empty the directory and add the member",
-                listing.cluster_id
-            );
-        }
+    let Some(own) = cluster.first.cluster_id.filter(|_| !addresses.is_empty()) else {
+        return;
+    };
+    let config = (config.clone()).set("controller.quorum.bootstrap.servers", addresses.join(","));
+    let response = config.ask_leader(question(cluster.id)).await;
+    let listing = Listing::decode(&*response.unwrap_or_default()).unwrap_or_default();
+    if ![0, own].contains(&listing.cluster_id) {
+        // The scripts of installers look for the first words.
+        tracing::error!(
+            "\"error\":\"cluster ID mismatch\": this directory is of the cluster {own:x}, and its \
+             peers are of {:x}. Correct their URLs, or empty the directory and add the member",
+            listing.cluster_id
+        );
     }
 }
 
