@@ -4,7 +4,9 @@ use super::schema::messages;
 use bytes::Bytes;
 
 /// Clients choose their features by this text, so it has no suffix.
-pub const VERSION: &str = "3.7.0";
+pub const VERSION: &str = "3.7.4";
+/// The version of the cluster and of its storage, which etcd gives without a patch number.
+pub const CLUSTER_VERSION: &str = "3.7.0";
 
 macro_rules! enumeration {
     ($module:ident, $names:ident: $($number:literal $name:ident),*) => {

@@ -3,7 +3,7 @@
 use super::call::Call;
 use super::sink::Sink;
 use crate::api::error::{Error, INTERNAL, Result};
-use crate::api::messages::{Empty, SnapshotResponse, VERSION};
+use crate::api::messages::{CLUSTER_VERSION, Empty, SnapshotResponse};
 use crate::state::backup::{Plan, sort_bytes};
 use std::io::{self, BufWriter, Write};
 use tokio::sync::mpsc;
@@ -24,7 +24,7 @@ impl Write for Blobs {
         let response = SnapshotResponse {
             remaining_bytes,
             blob: blob.to_vec().into(),
-            version: VERSION.to_owned(),
+            version: CLUSTER_VERSION.to_owned(),
         };
         (self.responses.blocking_send(response)).map_err(io::Error::other)?;
         self.remaining_bytes = remaining_bytes;

@@ -5,8 +5,8 @@ use super::member::{Member, TIMEOUT, member_id};
 use crate::api::error::{Error, FAILED_PRECONDITION, Result, UNAVAILABLE, UNIMPLEMENTED};
 use crate::api::interval::Interval;
 use crate::api::messages::{
-    Alarm, AlarmRequest, AlarmResponse, Done, Empty, HashResponse, MoveLeaderRequest, Revision,
-    StatusResponse, VERSION, action, alarm,
+    Alarm, AlarmRequest, AlarmResponse, CLUSTER_VERSION, Done, Empty, HashResponse,
+    MoveLeaderRequest, Revision, StatusResponse, VERSION, action, alarm,
 };
 use crate::state::keys::Steps;
 use crate::state::machine::Machine;
@@ -74,7 +74,7 @@ pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
     let loading = is_loading.then(|| "this member is loading a snapshot".to_owned());
     Ok(call.answer(&StatusResponse {
         version: VERSION.to_owned(),
-        storage_version: VERSION.to_owned(),
+        storage_version: CLUSTER_VERSION.to_owned(),
         db_size: bytes,
         db_size_in_use: bytes,
         db_size_quota: member.limits.quota,

@@ -3,8 +3,9 @@
 use super::member::Member;
 use super::sink::Page;
 use super::{metrics, probes};
-use crate::api::messages::VERSION;
+use crate::api::messages::{CLUSTER_VERSION, VERSION};
 use hyper::Uri;
+use rustix::process::{Resource, getrlimit};
 use serde_json::json;
 
 const JSON: &str = "application/json";
@@ -15,8 +16,20 @@ pub async fn serve(member: &Member, uri: &Uri) -> Page {
     let query = probes::Query(uri.query().unwrap_or_default());
     let (content_type, (status, text)) = match uri.path() {
         "/version" => {
-            let all = json!({ "etcdserver": VERSION, "etcdcluster": VERSION, "storage": VERSION });
+            let all = json!({
+                "etcdserver": VERSION,
+                "etcdcluster": CLUSTER_VERSION,
+                "storage": CLUSTER_VERSION,
+            });
             (JSON, (200, all.to_string()))
+        }
+        // etcd also shows its command line there, which can have secrets.
+        "/debug/vars" => {
+            let limit = getrlimit(Resource::Nofile).current;
+            (
+                JSON,
+                (200, json!({ "file_descriptor_limit": limit }).to_string()),
+            )
         }
         "/metrics" => (PROMETHEUS, (200, metrics::text(member).await)),
         "/health" => (JSON, probes::health(member, query).await),

@@ -8,8 +8,8 @@ use tokio::sync::{Semaphore, oneshot};
 
 /// bcrypt ignores the rest.
 const PASSWORD_BYTES_MAX: usize = 72;
-/// A busy thread of the node gets ten times as much of a CPU.
-const NICENESS: i32 = 10;
+/// A busy thread of the node gets three times as much of a CPU.
+const NICENESS: i32 = 5;
 
 pub struct Passwords {
     cost: u32,

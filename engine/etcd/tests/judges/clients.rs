@@ -26,7 +26,7 @@ fn etcdctl_works_over_mutual_tls() {
         ("lease grant 60", "TTL(60s)"),
         ("lease list", "found 1"),
         ("member list", "started, m2"),
-        ("endpoint status --cluster", "3.7.0"),
+        ("endpoint status --cluster", "3.7.4"),
         ("endpoint health -w json", "\"health\":true"),
         ("endpoint hashkv", "127"),
         ("alarm disarm", ""),
