@@ -15,6 +15,7 @@ mod rules;
 mod self_signed;
 mod settings;
 mod tls_flags;
+mod updates;
 pub mod wal;
 mod yaml;
 
@@ -28,10 +29,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use settings::Settings;
 use std::error::Error;
 use std::io;
-use std::path::Path;
-use std::pin::pin;
+use std::path::{Path, PathBuf};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
@@ -70,36 +70,19 @@ pub fn run(flags: &Flags) -> Result<(), Box<dyn Error>> {
         .thread_name("clients")
         .enable_all()
         .build()?;
-    let result = runtime.block_on(serve(flags, Settings::of(flags)?));
+    let result = runtime.block_on(serve_until_end(flags));
     runtime.shutdown_background();
     result
 }
 
-async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: maximum,
-            maximum,
-        },
-    );
-    let connections_max =
-        (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 2).min(CONNECTIONS_MAX);
-    let dir = &settings.dir;
-    let found = conversion::prepare(dir)?;
-    let mut cluster = cluster::Cluster::of(flags, found.flags)?;
-    cluster.is_first_start = found.is_first_start;
-    let (rules, is_forced) = (
-        rules::of(flags)?,
-        flags.switch("force-new-cluster")? == Some(true),
-    );
-    if cluster.first.is_removed && !is_forced {
-        news::tell_of_removal(dir);
-        return Ok(());
-    }
-    let (ports, _socket_files) = ports::open(&settings).await?;
-    let setup = node::configure(flags, dir, &cluster)?;
+#[derive(PartialEq)]
+enum Next {
+    End,
+    /// The member has got another peer URL.
+    StartAgain,
+}
+
+async fn serve_until_end(flags: &Flags) -> Result<(), Box<dyn Error>> {
     let (mut terminate, mut interrupt) = (
         signal(SignalKind::terminate())?,
         signal(SignalKind::interrupt())?,
@@ -111,10 +94,50 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
             _ = interrupt.recv() => {}
         }
     });
+    let mut is_forced = flags.switch("force-new-cluster")? == Some(true);
+    while serve(flags, is_forced, signalled.as_mut()).await? == Next::StartAgain {
+        is_forced = false;
+    }
+    Ok(())
+}
+
+async fn serve(
+    flags: &Flags,
+    is_forced: bool,
+    mut signalled: Pin<&mut impl Future<Output = ()>>,
+) -> Result<Next, Box<dyn Error>> {
+    let settings = Settings::of(flags)?;
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: maximum,
+            maximum,
+        },
+    );
+    let connections_max =
+        (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 2).min(CONNECTIONS_MAX);
+    let dir = &settings.dir;
+    let found = conversion::prepare(dir, flags.get::<PathBuf>("wal-dir")?.as_deref())?;
+    let mut cluster = cluster::Cluster::of(flags, found.flags)?;
+    cluster.is_first_start = found.is_first_start;
+    if is_forced && found.is_first_start && dir.join(directory::BACKUP).exists() {
+        cluster.leave_others_out();
+    }
+    let rules = rules::of(flags)?;
+    if cluster.first.is_removed && !is_forced {
+        news::tell_of_removal(dir);
+        return Ok(Next::End);
+    }
+    let (ports, _socket_files) = ports::open(&settings).await?;
+    let mut setup = node::configure(flags, dir, &cluster)?;
+    if is_forced {
+        setup.config = setup.config.recover_alone();
+    }
     if cluster.is_first_start && cluster.first.joins {
         cluster.first.id = tokio::select! {
             id = joining::find_id(&setup.config, &cluster) => id?,
-            () = &mut signalled => return Ok(()),
+            () = &mut signalled => return Ok(Next::End),
         };
         cluster.id = cluster.first.id.unwrap_or(cluster.id);
     }
@@ -143,21 +166,27 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
         rules,
         place,
     ));
-    chores::start(&member, settings.retention);
+    let _chores = chores::start(&member, settings.retention);
     let server = Server::new(Arc::clone(&member), connections_max as u32);
     let mut listeners: JoinSet<_> = ports
         .into_iter()
         .map(|port| Arc::clone(&server).listen(port))
         .collect();
     let mut condition = member.condition.subscribe();
-    tokio::select! {
-        () = signalled => {}
-        () = accompany(&member, flags, dir, (&config, &cluster)) => {}
-        _ = node.stopped() => {}
-        _ = condition.wait_for(|now| now.is_removed) => {}
-    }
-    listeners.abort_all();
+    let (next, is_removed) = tokio::select! {
+        () = signalled => (Ok(Next::End), false),
+        next = accompany(&member, flags, dir, (&config, &cluster)) => (next, false),
+        _ = node.stopped() => (Ok(Next::End), false),
+        _ = condition.wait_for(|now| now.is_removed) => (Ok(Next::End), true),
+        () = joining::hear_of_removal(&member, &config, &cluster) => (Ok(Next::End), true),
+    };
+    listeners.shutdown().await;
     server.stop().await;
+    if member.cluster.initialized()
+        && let Err(error) = updates::note(&member, dir, &cluster, &mut cluster.first.clone())
+    {
+        tracing::warn!("{error}");
+    }
     if let Err(error) = node.stop().await {
         // The node may have stopped for that very reason.
         if !member.cluster.initialized() {
@@ -165,23 +194,24 @@ async fn serve(flags: &Flags, settings: Settings) -> Result<(), Box<dyn Error>> 
         }
         return Err(error.into());
     }
-    if member.condition().is_removed {
+    if is_removed || member.condition().is_removed {
         directory::update(dir, |first| first.is_removed = true)?;
         news::tell_of_removal(dir);
     }
-    Ok(())
+    Ok(next?)
 }
 
-/// Keeps the log and the data directory up to date with a running member. It never ends.
+/// Keeps the log and the data directory up to date with a running member. It ends when the node
+/// must start again.
 async fn accompany(
     member: &Member,
     flags: &Flags,
     dir: &Path,
     (config, cluster): (&quorate_engine::Config, &cluster::Cluster),
-) {
+) -> Result<Next, String> {
     let looking = async {
         loop {
-            tokio::time::sleep(Duration::from_secs(5)).await;
+            tokio::time::sleep(joining::LOOK_INTERVAL).await;
             joining::look_for_other_cluster(config, cluster).await;
         }
     };
@@ -189,6 +219,7 @@ async fn accompany(
         ids = member.cluster.wait() => *ids,
         never = looking => never,
     };
+    joining::check_seat_is_taken(member, cluster, dir)?;
     if cluster.first.cluster_id != Some(id)
         && let Err(error) = directory::update(dir, |first| first.cluster_id = Some(id))
     {
@@ -201,8 +232,10 @@ async fn accompany(
     }
     let has_folder = member_folder::make_if_due(member, dir).await;
     news::tell_of_readiness(member);
-    tokio::join!(
-        news::follow_updates(member, dir, &cluster.flagged),
-        member_folder::make_later(member, dir, has_folder),
-    );
+    let mut updates = pin!(updates::follow(member, dir, cluster));
+    tokio::select! {
+        () = &mut updates => {}
+        () = member_folder::make_later(member, dir, has_folder) => updates.await,
+    }
+    Ok(Next::StartAgain)
 }

@@ -25,6 +25,7 @@ mod machine;
 mod process;
 mod prometheus;
 mod status;
+mod traffic_metrics;
 
 use crate::clock::Clock;
 use crate::metrics::{BackgroundCounts, LogQueue, Metrics};

@@ -64,8 +64,13 @@ pub async fn add_user(call: &Call, request: UserAddRequest) -> Result<Answer> {
 }
 
 pub async fn set_password(call: &Call, request: PasswordRequest) -> Result<Answer> {
+    // As in etcd, an empty password locks the user out: no login matches an empty hash.
+    let hash = match request.password.is_empty() && request.hashed_password.is_empty() {
+        true => Bytes::new(),
+        false => hash(call, request.password, &request.hashed_password).await?,
+    };
     let user = User {
-        hash: hash(call, request.password, &request.hashed_password).await?,
+        hash,
         name: request.name,
         ..User::default()
     };

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 const TICK: Duration = Duration::from_millis(100);
@@ -27,19 +28,21 @@ pub enum Retention {
     Revisions(i64),
 }
 
-pub fn start(member: &Arc<Member>, retention: Option<Retention>) {
-    let [own, leading] = [member; 2].map(Arc::clone);
-    tokio::spawn(async move { presence::keep(&own).await });
-    tokio::spawn(async move { voters::follow_wishes(&leading).await });
-    tokio::spawn(mind_users(Arc::clone(member)));
-    tokio::spawn(follow_leader(Arc::clone(member)));
-    tokio::spawn(expire(Arc::clone(member)));
-    tokio::spawn(super::round_trips::measure(Arc::clone(member)));
-    tokio::spawn(memory::keep_tidy(Arc::clone(member)));
+/// They end when the result is dropped.
+pub fn start(member: &Arc<Member>, retention: Option<Retention>) -> JoinSet<()> {
+    let (mut all, [own, leading]) = (JoinSet::new(), [member; 2].map(Arc::clone));
+    all.spawn(async move { presence::keep(&own).await });
+    all.spawn(async move { voters::follow_wishes(&leading).await });
+    all.spawn(mind_users(Arc::clone(member)));
+    all.spawn(follow_leader(Arc::clone(member)));
+    all.spawn(expire(Arc::clone(member)));
+    all.spawn(super::round_trips::measure(Arc::clone(member)));
+    all.spawn(memory::keep_tidy(Arc::clone(member)));
     for member in std::iter::repeat_n(Arc::clone(member), renewals::ASKERS) {
-        tokio::spawn(async move { renewals::keep_asking(&member).await });
+        all.spawn(async move { renewals::keep_asking(&member).await });
     }
-    retention.map(|retention| tokio::spawn(compact(Arc::clone(member), retention)));
+    retention.map(|retention| all.spawn(compact(Arc::clone(member), retention)));
+    all
 }
 
 /// Forgets tokens that have ended, and warns of a peer port that bypasses the users.

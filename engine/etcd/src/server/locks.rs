@@ -15,6 +15,7 @@ use crate::api::messages::{
 };
 use crate::api::reply::{Field, Reply};
 use crate::state::entry::Entry;
+use crate::state::rights::Caller;
 use crate::state::shown::Shown;
 use crate::state::txn::Effect;
 use crate::state::watches::Progress;
@@ -153,8 +154,8 @@ async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64)
             watcher.take_due(call, Progress::None).await
         };
         let (due, _) = call.until_interrupted(woken).await?;
-        if let Some((_, error)) = due.refused.first() {
-            return Err(error.clone());
+        if let Some(error) = due.refused {
+            return Err(error);
         }
         let first = due.queued.iter().find_map(|(_, changes)| changes.first());
         if let Some(revision) = first
@@ -209,7 +210,9 @@ struct Waiting(Option<(Call, TxnRequest)>);
 
 impl Drop for Waiting {
     fn drop(&mut self) {
-        if let Some((call, txn)) = self.0.take() {
+        if let Some((mut call, txn)) = self.0.take() {
+            // The call may have ended because its user has lost the right.
+            call.caller = Caller::member();
             tokio::spawn(async move { kv::run_txn(&call, txn).await });
         }
     }

@@ -143,8 +143,15 @@ pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer
 
 /// Raises the state to its newest version. No member can go back to an older release afterwards.
 pub async fn upgrade(call: &Call, _: Empty) -> Result<Answer> {
-    let raised = call.member.node.raise_version(Machine::VERSION).await;
-    raised.map_err(|error| Error::new(FAILED_PRECONDITION, error))?;
+    if let Err(error) = call.member.node.raise_version(Machine::VERSION).await {
+        let mut text = error.to_string().replace("quorate-engine", "quorate-etcd");
+        let voters = Vec::from_iter(call.member.node.status().voters.into_iter().map(member_id));
+        let all = super::members::listed(&call.member);
+        if (all.iter()).any(|one| one.is_learner && voters.contains(&one.id)) {
+            text += ". A member that has lost its disk needs `quorate quorum reassign` first";
+        }
+        return Err(Error::new(FAILED_PRECONDITION, text));
+    }
     nothing(call, Empty {}).await
 }
 

@@ -2,7 +2,7 @@
 
 use super::call::{Answer, Call};
 use super::member::{Member, in_time, member_id, node_id_of, random_id};
-use crate::api::error::{Error, Result};
+use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{
     MemberAddRequest, MemberAddResponse, MemberInfo, MemberListRequest, MemberListResponse,
     MemberRequest,
@@ -65,9 +65,38 @@ async fn change(call: &Call, change: RosterChange) -> Result<()> {
     proposal.await.map(drop)
 }
 
-fn check_urls(urls: &[String]) -> Result<()> {
-    let is_sound = |url: &String| url.len() <= URL_BYTES_MAX && url.parse::<Url>().is_ok();
-    Error::BAD_URLS.unless((1..=URLS_MAX).contains(&urls.len()) && urls.iter().all(is_sound))
+/// As etcd stores them. Installers find their member by this text.
+fn tidy_urls(urls: &[String]) -> Result<Vec<String>> {
+    Error::BAD_URLS.unless((1..=URLS_MAX).contains(&urls.len()))?;
+    let tidy = |url: &String| {
+        let (scheme, address) = url.trim().split_once("://")?;
+        let url = format!("{}://{address}", scheme.to_lowercase());
+        let is_sound = url.len() <= URL_BYTES_MAX && !address.contains('/');
+        (is_sound && url.parse::<Url>().is_ok()).then_some(url)
+    };
+    let all: Option<Vec<_>> = urls.iter().map(tidy).collect();
+    let mut all = all.ok_or(Error::BAD_URLS)?;
+    all.sort();
+    Ok(all)
+}
+
+/// The voters cannot grow before each first one has run, because the log must name its directory.
+async fn check_founders_have_run(call: &Call) -> Result<()> {
+    let peers = in_time(call.member.node.peers()).await?;
+    let announced = call.member.machine.lock().store.cluster.members.clone();
+    let silent = peers
+        .iter()
+        .filter(|peer| peer.is_voter && !peer.is_reachable);
+    let mut silent = silent.map(|peer| member_id(peer.id));
+    match silent.find(|id| announced.iter().all(|one| one.id != *id)) {
+        None => Ok(()),
+        Some(id) => Err(Error::new(
+            UNAVAILABLE,
+            format!(
+                "etcdserver: unhealthy cluster: member {id:x} has never run. Start or remove it"
+            ),
+        )),
+    }
 }
 
 /// Most of these voters must have run before.
@@ -78,11 +107,11 @@ fn check_started<'a>(call: &Call, voters: impl Iterator<Item = &'a MemberInfo>) 
 }
 
 pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
-    check_urls(&request.peer_urls)?;
+    let peer_urls = tidy_urls(&request.peer_urls)?;
     let all = current(call).await?;
     let new = MemberInfo {
         id: member_id((100_000_000 + random_id() % 900_000_000) as i32),
-        peer_urls: request.peer_urls,
+        peer_urls,
         is_learner: request.is_learner,
         ..MemberInfo::default()
     };
@@ -100,6 +129,9 @@ pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
         },
     };
     check_urls_are_free(&seat, &all)?;
+    if !new.is_learner {
+        check_founders_have_run(call).await?;
+    }
     let addition = RosterChange {
         add: Some(seat),
         learners_max: call.member.learners_max,
@@ -114,7 +146,7 @@ pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
 }
 
 pub async fn update(call: &Call, MemberRequest { id, peer_urls }: MemberRequest) -> Result<Answer> {
-    check_urls(&peer_urls)?;
+    let peer_urls = tidy_urls(&peer_urls)?;
     let all = current(call).await?;
     Error::NO_MEMBER.unless(all.iter().any(|one| one.id == id))?;
     let seat = Seat {
@@ -147,6 +179,7 @@ pub async fn promote(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Re
     Error::LEARNER_BEHIND.unless(!learner.name.is_empty() && peers.iter().any(is_ready))?;
     let voters = all.iter().filter(|one| !one.is_learner || one.id == id);
     check_started(call, voters)?;
+    check_founders_have_run(call).await?;
     let roster = fulfil(call, id, wish::VOTE).await?;
     Error::NO_MEMBER.unless(!roster.removed.contains(&id))?;
     list_now(call).await
@@ -160,7 +193,7 @@ pub async fn remove(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Res
         check_staying(call, &all, id).await?;
     }
     let roster = fulfil(call, id, wish::LEAVE).await?;
-    Error::TOO_FEW_STARTED.unless(roster.removed.contains(&id))?;
+    Error::UNHEALTHY.unless(roster.removed.contains(&id))?;
     list_now(call).await
 }
 

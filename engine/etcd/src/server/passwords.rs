@@ -25,9 +25,9 @@ impl Passwords {
         }
     }
 
-    /// A client gives either a password, or a hash in base64.
+    /// A client gives a password, or else a hash in base64.
     pub async fn hash(&self, password: String, hashed: &str) -> Result<Bytes> {
-        if !hashed.is_empty() {
+        if password.is_empty() && !hashed.is_empty() {
             let wrong = |_| Error::new(INVALID_ARGUMENT, "hashedPassword is not in base64");
             return BASE64_STANDARD
                 .decode(hashed)

@@ -80,15 +80,21 @@ async fn announce(member: &Member, is_voter: bool, wish: i32, round: u64) -> Res
     proposal.await.map(drop)
 }
 
-/// A member that was the only voter already needs no recovery, but its learners must go.
+/// A recovery only forgets the others, and one that was the only voter already keeps its learners.
+/// All of them must be removed, so that they end if they come back.
 async fn is_alone_if_forced(member: &Member) -> bool {
     if !member.is_forced || member.version() < 2 {
         return true;
     }
-    let mut others = super::members::listed(member);
-    others.retain(|other| other.id != member.info.id);
-    for other in &others {
-        let change = RosterChange::wish(other.id, wish::LEAVE);
+    let mut others = Vec::from_iter(super::members::listed(member).iter().map(|one| one.id));
+    {
+        let state = member.machine.lock();
+        let is_open = |id: &&u64| !state.store.roster.removed.contains(id);
+        others.extend(state.former_members.iter().filter(is_open));
+    }
+    others.retain(|id| *id != member.info.id);
+    for id in &others {
+        let change = RosterChange::wish(*id, wish::LEAVE);
         let _ = (member.propose(|command| command.roster = Some(change.into()))).await;
     }
     others.is_empty()

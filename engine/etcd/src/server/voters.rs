@@ -4,22 +4,28 @@
 use super::member::{Member, member_id, node_id_of};
 use crate::api::messages::MemberInfo;
 use crate::state::roster::{Roster, RosterChange, Seat, wish};
+use std::collections::BTreeMap;
 use std::error::Error;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 const TICK: Duration = Duration::from_millis(50);
 /// A step that takes longer is tried again, after those for the other members.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+/// A removal that has not succeeded by then is given up, before its call times out. Otherwise it
+/// would take a voter away long after the operator has seen an error.
+const REMOVAL_PATIENCE: Duration = Duration::from_secs(4);
 
 type Step = Result<(), Box<dyn Error + Send + Sync>>;
 
 /// It runs as long as the member.
 pub async fn follow_wishes(member: &Member) {
+    let mut leaving_since = BTreeMap::new();
     loop {
         sleep(TICK).await;
         let status = member.node.status();
         if !status.leads {
+            leaving_since.clear();
             continue;
         }
         let (roster, announced) = {
@@ -33,8 +39,15 @@ pub async fn follow_wishes(member: &Member) {
         wishes.extend(roster.seats.iter().map(|seat| (seat.wish, seat.id)));
         // New voters come first, so that the last old one can leave.
         wishes.sort_unstable();
+        leaving_since.retain(|id, _| roster.wish_of(*id) == wish::LEAVE);
         for (wish, id) in wishes.into_iter().filter(|(wish, _)| *wish != 0) {
-            let step = take_step(member, (&roster, &announced), id, wish);
+            let is_overdue = wish == wish::LEAVE
+                && leaving_since
+                    .entry(id)
+                    .or_insert_with(Instant::now)
+                    .elapsed()
+                    > REMOVAL_PATIENCE;
+            let step = take_step(member, (&roster, &announced), (id, wish), is_overdue);
             if let Ok(Err(error)) = timeout(STEP_TIMEOUT, step).await {
                 tracing::debug!(%error, "a change of member {id:x} must wait");
                 sleep(4 * TICK).await;
@@ -46,8 +59,8 @@ pub async fn follow_wishes(member: &Member) {
 async fn take_step(
     member: &Member,
     (roster, announced): (&Roster, &[MemberInfo]),
-    id: u64,
-    wish: i32,
+    (id, wish): (u64, i32),
+    is_overdue: bool,
 ) -> Step {
     let (node_id, voters) = (node_id_of(id).unwrap_or(-1), member.node.status().voters);
     let own_word = announced.iter().find(|one| one.id == id);
@@ -64,6 +77,7 @@ async fn take_step(
             };
             propose(member, removal).await
         }
+        (wish::LEAVE, _) if is_overdue => settle(member, id, wish).await,
         (wish::LEAVE, _) if voters.len() > 1 => remove_voter(member, node_id, voters).await,
         (wish::LEAVE, _) if has_joiner() => Ok(()),
         // The last voter stays.

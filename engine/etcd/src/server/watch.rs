@@ -4,7 +4,7 @@ use super::budget::{Charge, Pool};
 use super::call::Call;
 use super::sink::Sink;
 use super::source::Source;
-use crate::api::error::{Error, Result};
+use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::interval::Interval;
 use crate::api::messages::{WatchCreate, WatchRequest, WatchResponse};
 use crate::api::reply::Field;
@@ -75,16 +75,18 @@ impl Watcher {
         let mut due = {
             let State { store, watches, .. } = &mut *call.member.loaded().await;
             let stamp = store.auth.stamp();
-            let refused = match std::mem::replace(&mut *self.checked.lock(), stamp) == stamp {
-                true => Vec::new(),
-                false => {
-                    watches.cancel_refused(self.number, |keys| check_right(call, &store.auth, keys))
+            if std::mem::replace(&mut *self.checked.lock(), stamp) != stamp {
+                let mut all = watches.intervals(self.number);
+                let refused = all.find_map(|keys| check_right(call, &store.auth, keys).err());
+                if refused.is_some() {
+                    let due = Due {
+                        refused,
+                        ..Due::default()
+                    };
+                    return Ok((due, Charge::default()));
                 }
-            };
-            Due {
-                refused,
-                ..watches.take_due(self.number, &store.keys, progress)
             }
+            watches.take_due(self.number, &store.keys, progress)
         };
         let Some(span) = due.span.take() else {
             return Ok((due, Charge::default()));
@@ -144,6 +146,9 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
             }
         };
         let (due, lists) = watcher.take_due(call, progress).await?;
+        if let Some(cause) = &due.refused {
+            return Err(must_watch_again(cause));
+        }
         let sent = async {
             for (watch, changes) in &due.queued {
                 send_events(call, watch, changes, (sink, &lists)).await?;
@@ -156,14 +161,6 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
             error = too_much_is_compacted(call, &due) => return Err(error),
         }
         drop((due.queued, lists));
-        for (id, error) in due.refused {
-            sink.send(call.reply(&WatchResponse {
-                canceled: true,
-                cancel_reason: error.in_full(),
-                ..response(call, id, 0)
-            }))
-            .await?;
-        }
         if let Some((id, compact_revision)) = due.compacted {
             sink.send(call.reply(&WatchResponse {
                 canceled: true,
@@ -177,6 +174,13 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
                 .await?;
         }
     }
+}
+
+/// Go's client closes a cancelled watch without a word, even if a new login would give it the
+/// right. After this error it logs in and resumes each watch, and reports those that are refused.
+fn must_watch_again(cause: &Error) -> Error {
+    let text = format!("a watch has lost its right ({cause}). Log in, and resume the watches");
+    Error::new(UNAVAILABLE, text)
 }
 
 /// Unsent events share their memory with the history. They count against the budget when Compact

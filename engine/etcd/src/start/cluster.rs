@@ -5,7 +5,7 @@ use super::flags::Flags;
 use crate::api::messages::MemberInfo;
 use crate::server::member::member_id;
 use crate::url::Url;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub struct Cluster {
     pub id: i32,
@@ -184,6 +184,13 @@ impl Cluster {
         Ok(())
     }
 
+    /// Makes this member the only first one.
+    pub fn leave_others_out(&mut self) {
+        self.others.clear();
+        self.first.cluster = format!("{}={}", self.first.name, self.flagged);
+        self.first.joins = false;
+    }
+
     /// The members that the engine gets in its configuration, as `ID@HOST:PORT,..`.
     pub fn listed(&self) -> String {
         let others = self.others.iter().map(|(name, url)| (node_id(name), url));
@@ -193,6 +200,13 @@ impl Cluster {
             .iter()
             .map(|(id, url)| format!("{id}@{}", url.address()));
         Vec::from_iter(all).join(",")
+    }
+
+    /// Each address at which another member may listen, from the flags and from the member calls.
+    pub fn addresses(&self) -> BTreeSet<String> {
+        let told = self.first.peers.iter().filter_map(|url| url.parse().ok());
+        let all = self.others.values().cloned().chain(told);
+        all.map(|url| url.address()).collect()
     }
 
     /// The others, with the ids that they have if they are first voters.

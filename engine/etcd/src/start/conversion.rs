@@ -7,7 +7,7 @@
 //! 2. It also has the flags of the founders, and then the backup for the engine.
 //! 3. `member` has moved aside. The first start now goes on as after `quorate-etcd restore`.
 
-use super::directory::{self, BACKUP, FIRST_FLAGS, FOUNDERS, FirstFlags, sync_dir};
+use super::directory::{self, BACKUP, FIRST_FLAGS, FOUNDERS, FirstFlags, RESTORING, sync_dir};
 use super::member_folder::{self, MEMBER, Owner};
 use super::wal::{self, Founding};
 use crate::state::backup::{self, Backup};
@@ -30,14 +30,23 @@ pub struct Found {
     pub is_first_start: bool,
 }
 
-pub fn prepare(dir: &Path) -> Result<Found, String> {
+/// `wal_dir` is where the flags put etcd's WAL, if not into `member`.
+pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
     if ["snap", "wal"].iter().any(|name| dir.join(name).exists()) {
         return Err(refusal(dir, "it has the layout of etcd 2"));
+    }
+    if dir.join(RESTORING).exists() {
+        return Err(format!(
+            "`quorate-etcd restore` has not finished in {}. Wait for it, or empty the directory \
+             and run it again",
+            dir.display()
+        ));
     }
     if member_folder::owner(dir)? == Owner::Etcd || is_wiped(dir)? {
         let _locks = lock(dir)?;
         // Another process may have done the work before the lock.
-        let restored = (member_folder::owner(dir)? == Owner::Etcd).then(|| read_restored(dir));
+        let restored =
+            (member_folder::owner(dir)? == Owner::Etcd).then(|| read_restored(dir, wal_dir));
         let restored = restored.transpose()?;
         if is_wiped(dir)? {
             set_own_files_aside(dir)?;
@@ -46,6 +55,7 @@ pub fn prepare(dir: &Path) -> Result<Found, String> {
             convert(dir, &founders, &backup)?;
         }
     }
+    check_folder_fits(dir)?;
     let (flags, is_first_start) = match directory::first_flags(dir)? {
         None => (directory::read_flags(&dir.join(FOUNDERS))?, true),
         stored => (stored, false),
@@ -63,9 +73,32 @@ pub fn prepare(dir: &Path) -> Result<Found, String> {
     })
 }
 
+/// With etcd, a copy of `member` is a backup. Ours has no data, so a start must not look as if the
+/// copy had been restored.
+fn check_folder_fits(dir: &Path) -> Result<(), String> {
+    if member_folder::owner(dir)? != Owner::Quorate {
+        return Ok(());
+    }
+    let fits = match directory::first_flags(dir)?.and_then(|first| first.member_folder) {
+        Some(mark) => mark == member_folder::mark(dir)?,
+        None => [ENGINE_META, BACKUP]
+            .iter()
+            .any(|name| dir.join(name).exists()),
+    };
+    match fits {
+        true => Ok(()),
+        false => Err(format!(
+            "the folder `member` in {} is from another data directory, and holds no data itself. \
+             Use the whole directory that it came from, or put it into the folder `wiped-N` that \
+             has its files and start on that. To start empty, remove it",
+            dir.display()
+        )),
+    }
+}
+
 /// We had made the folder `member`, and it is gone or replaced.
 fn is_wiped(dir: &Path) -> Result<bool, String> {
-    let had_ours = directory::first_flags(dir)?.is_some_and(|first| first.has_member_folder);
+    let had_ours = directory::first_flags(dir)?.is_some_and(|first| first.member_folder.is_some());
     Ok(had_ours && member_folder::owner(dir)? != Owner::Quorate)
 }
 
@@ -105,8 +138,10 @@ fn lock(dir: &Path) -> Result<Vec<File>, String> {
 }
 
 /// Reads a folder `member` of etcdutl, and changes nothing.
-fn read_restored(dir: &Path) -> Result<(FirstFlags, Backup), String> {
-    let founding = wal::read(&dir.join("member/wal")).map_err(|cause| refusal(dir, &cause))?;
+fn read_restored(dir: &Path, wal_dir: Option<&Path>) -> Result<(FirstFlags, Backup), String> {
+    let inner = dir.join("member/wal");
+    let wal_dir = wal_dir.filter(|_| !inner.exists()).unwrap_or(&inner);
+    let founding = wal::read(wal_dir).map_err(|cause| refusal(dir, &cause))?;
     let path = dir.join(DATABASE);
     let unreadable = |error| format!("cannot restore {}: {error}", path.display());
     let open = || File::open(&path);
@@ -192,7 +227,7 @@ fn set_own_files_aside(dir: &Path) -> Result<(), String> {
     };
     let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
     tracing::warn!(
-        "the folder `member` was removed or replaced, so this member starts anew. Its old data is \
+        "the folder `member` was removed or replaced, so this member starts empty. Its old data is \
          in {}. Remove that folder once the cluster serves",
         aside.display()
     );

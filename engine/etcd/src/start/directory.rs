@@ -10,6 +10,8 @@ use std::path::{Path, absolute};
 pub const BACKUP: &str = "restore.backup";
 /// The members that `etcdutl snapshot restore` has named. The first start removes it too.
 pub const FOUNDERS: &str = "restore.json";
+/// A folder that exists while `restore` runs.
+pub const RESTORING: &str = "restore.unfinished";
 pub const FIRST_FLAGS: &str = "first-flags.json";
 
 /// As with etcd, later starts need not repeat them.
@@ -29,9 +31,13 @@ pub struct FirstFlags {
     /// That of its responses, once it has served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<u64>,
-    /// This program has made the folder `member`, so a directory without it has been wiped.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_member_folder: bool,
+    /// The mark in the folder `member` that this program has made. A directory without that folder
+    /// has been wiped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member_folder: Option<String>,
+    /// The peer URLs that the member calls have given to the others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<String>,
 }
 
 /// `None` before the first start.

@@ -12,7 +12,7 @@ pub const USAGE: &str = include_str!("usage.txt");
 const TUNING: &str = "snapshot-count heartbeat-interval election-timeout max-snapshots max-wals \
     initial-election-tick-advance memory-mlock backend-bbolt-freelist-type backend-batch-interval \
     backend-batch-limit max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval \
-    grpc-keepalive-timeout socket-reuse-port socket-reuse-address raft-read-timeout wal-dir \
+    grpc-keepalive-timeout socket-reuse-port socket-reuse-address raft-read-timeout \
     raft-write-timeout feature-gates pre-vote v2-deprecation enable-v2 \
     enable-pprof metrics logger log-outputs \
     enable-log-rotation log-rotation-config-json warning-unary-request-duration unsafe-no-fsync \

@@ -1,15 +1,22 @@
 //! Asks the other members about their cluster, without being a part of it.
 
 use super::cluster::Cluster;
+use super::node::BOOTSTRAP;
 use crate::api::messages::MemberInfo;
-use crate::server::member::{member_id, node_id_of};
+use crate::server::member::{Member, member_id, node_id_of};
+use crate::server::members::listed;
 use crate::state::machine::{Listing, Question};
 use crate::url::Url;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use prost::Message;
-use quorate_engine::{Config, Error};
+use quorate_engine::{Config, Error, Peer};
 use std::collections::BTreeSet;
 use std::net::ToSocketAddrs;
+use std::path::Path;
 use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+pub const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The id that MemberAdd has given to its peer URL, or that of the member with its name. `None`:
 /// the cluster knows neither, so the id is derived from the name.
@@ -19,11 +26,7 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<Option<i32>, 
         is_removed,
         ..
     } = ask(config, cluster.id).await?;
-    let is_seat = |one: &&MemberInfo| {
-        let mut urls = one.peer_urls.iter().filter_map(|url| url.parse().ok());
-        one.name.is_empty() && urls.any(|url| is_same_place(&url, &cluster.advertised))
-    };
-    let found = members.iter().find(is_seat);
+    let found = members.iter().find(|one| is_free_seat(one, cluster));
     match found.or(members.iter().find(|one| one.name == cluster.name)) {
         Some(own) => Ok(node_id_of(own.id)),
         None if is_removed => Err(format!(
@@ -40,15 +43,34 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<Option<i32>, 
     }
 }
 
+/// MemberAdd has made this entry for the member's peer URL, and no member has taken it.
+fn is_free_seat(entry: &MemberInfo, cluster: &Cluster) -> bool {
+    let mut urls = entry.peer_urls.iter().filter_map(|url| url.parse().ok());
+    entry.name.is_empty() && urls.any(|url| is_same_place(&url, &cluster.advertised))
+}
+
+/// A member that starts as a first one does not ask for its id, so it would never get its vote.
+pub fn check_seat_is_taken(member: &Member, cluster: &Cluster, dir: &Path) -> Result<(), String> {
+    let is_missed = |one: &&MemberInfo| one.id != member.info.id && is_free_seat(one, cluster);
+    match listed(member).iter().find(is_missed) {
+        Some(seat) if !member.node.status().is_voter => Err(format!(
+            "`etcdctl member add` has given {} the id {:x}, but this member has another one. Empty \
+             {}, and start with --initial-cluster-state=existing",
+            cluster.advertised,
+            seat.id,
+            dir.display()
+        )),
+        _ => Ok(()),
+    }
+}
+
 /// Tells if the other members have formed a cluster that this directory is not from.
 pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
-    let addresses = Vec::from_iter(cluster.others.values().map(Url::address));
+    let addresses = Vec::from_iter(cluster.addresses());
     let Some(own) = cluster.first.cluster_id.filter(|_| !addresses.is_empty()) else {
         return;
     };
-    let config = (config.clone()).set("controller.quorum.bootstrap.servers", addresses.join(","));
-    let response = config.ask_leader(question(cluster.id)).await;
-    let listing = Listing::decode(&*response.unwrap_or_default()).unwrap_or_default();
+    let listing = listing_at(config, addresses.join(","), cluster.id).await;
     if ![0, own].contains(&listing.cluster_id) {
         // The scripts of installers look for the first words.
         tracing::error!(
@@ -57,6 +79,43 @@ pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
             listing.cluster_id
         );
     }
+}
+
+/// Returns when another member says that this one is removed. After `--force-new-cluster` only the
+/// survivor knows that, and the old members could otherwise go on as a second cluster.
+pub async fn hear_of_removal(member: &Member, config: &Config, cluster: &Cluster) {
+    loop {
+        let pause = sleep(LOOK_INTERVAL);
+        let own = member.cluster.get().map(|(id, _)| *id);
+        if let Some(own) = own.or(cluster.first.cluster_id)
+            && misses_a_voter(member).await
+        {
+            let ask = |address| timeout(LOOK_INTERVAL, listing_at(config, address, cluster.id));
+            let mut asked = FuturesUnordered::from_iter(cluster.addresses().into_iter().map(ask));
+            while let Some(listing) = asked.next().await {
+                if listing.is_ok_and(|told| told.is_removed && told.cluster_id == own) {
+                    return;
+                }
+            }
+        }
+        pause.await;
+    }
+}
+
+async fn misses_a_voter(member: &Member) -> bool {
+    let status = member.node.status();
+    let is_missed = |peer: &Peer| peer.is_voter && !peer.is_reachable;
+    match status.leads {
+        true => (member.node.peers().await).is_ok_and(|all| all.iter().any(is_missed)),
+        false => status.leader.is_none(),
+    }
+}
+
+/// It is empty if no leader responds.
+async fn listing_at(config: &Config, addresses: String, id: i32) -> Listing {
+    let config = config.clone().set(BOOTSTRAP, addresses);
+    let response = config.ask_leader(question(id)).await;
+    Listing::decode(&*response.unwrap_or_default()).unwrap_or_default()
 }
 
 fn question(id: i32) -> Vec<u8> {
@@ -77,11 +136,11 @@ async fn ask(config: &Config, id: i32) -> Result<Listing, String> {
             Err(Error::Setup(text)) => return Err(text),
             Err(error) => tracing::warn!("this member waits for the cluster to join: {error}"),
         }
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        sleep(Duration::from_millis(500)).await;
     }
 }
 
-fn is_same_place(one: &Url, other: &Url) -> bool {
+pub fn is_same_place(one: &Url, other: &Url) -> bool {
     let addresses =
         |url: &Url| BTreeSet::from_iter(url.address().to_socket_addrs().into_iter().flatten());
     one == other || one.port == other.port && !addresses(one).is_disjoint(&addresses(other))

@@ -5,7 +5,7 @@
 //! it writes anything.
 
 use super::directory::{self, sync_dir};
-use crate::server::member::Member;
+use crate::server::member::{Member, random_id};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
@@ -17,9 +17,12 @@ pub const MEMBER: &str = "member";
 const TICK: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(10);
 const UNFINISHED: &str = "member.unfinished";
+/// It has a random mark, which ties the folder to the data beside it.
+const MARKED: &str = "wal/quorate-etcd.wal";
 const NOTE: &str = "This is a data directory of quorate-etcd, on which etcd cannot start. The data \
                     is in the\nfiles beside the folder `member`. If you remove that folder, the \
-                    next start moves the data\naside, and the member begins empty.\n";
+                    next start moves the data\naside, and the member begins empty. A copy \
+                    of this folder is NO BACKUP.\n";
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Owner {
@@ -67,21 +70,30 @@ pub async fn make_later(member: &Member, dir: &Path, mut is_made: bool) {
 /// The note comes last, so that a kill never looks like a wipe.
 fn make(dir: &Path) -> Result<(), String> {
     // If the folder has gone since the note, the next start must see that.
-    if directory::first_flags(dir)?.is_some_and(|first| first.has_member_folder) {
+    if directory::first_flags(dir)?.is_some_and(|first| first.member_folder.is_some()) {
         return Ok(());
     }
     if owner(dir)? != Owner::Quorate {
         write(dir).map_err(|error| format!("cannot make {}/{MEMBER}: {error}", dir.display()))?;
     }
-    directory::update(dir, |first| first.has_member_folder = true)
+    let mark = mark(dir)?;
+    directory::update(dir, |first| first.member_folder = Some(mark))
+}
+
+pub fn mark(dir: &Path) -> Result<String, String> {
+    let path = dir.join(MEMBER).join(MARKED);
+    let text = fs::read_to_string(&path);
+    let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    Ok(text.lines().last().unwrap_or_default().to_owned())
 }
 
 fn write(dir: &Path) -> io::Result<()> {
     let new = dir.join(UNFINISHED);
     fs::create_dir_all(new.join("wal"))?;
-    for name in ["snap", "wal/quorate-etcd.wal"] {
+    let text = format!("{NOTE}{:016x}\n", random_id());
+    for name in ["snap", MARKED] {
         let mut file = File::create(new.join(name))?;
-        file.write_all(NOTE.as_bytes())?;
+        file.write_all(text.as_bytes())?;
         file.sync_all()?;
     }
     sync_dir(&new.join("wal"))?;

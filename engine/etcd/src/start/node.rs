@@ -8,6 +8,7 @@ use quorate_engine::{Config, Node};
 use std::error::Error;
 use std::path::Path;
 
+pub const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 const ANY_FILE_SYSTEM: &str = "log.dirs.any.file.system";
 
 /// The configuration without the choice for an empty directory.
@@ -18,6 +19,15 @@ pub struct Setup {
 
 pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, Box<dyn Error>> {
     let (own, joins) = (cluster.advertised.address(), cluster.first.joins);
+    let backup = dir.join(directory::BACKUP);
+    if backup.exists() && (joins || !cluster.is_first_start) {
+        return Err(format!(
+            "{} needs an empty directory and --initial-cluster-state=new. Give all members the \
+             same --initial-cluster",
+            backup.display()
+        )
+        .into());
+    }
     let listed = cluster.listed();
     let config = match joins {
         _ if cluster.takes_free_port() => {
@@ -35,12 +45,16 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
             .set("listeners", format!("CONTROLLER://{listener}"))
             .set("advertised.listeners", format!("CONTROLLER://{own}"));
     }
+    // The log may name addresses at which none of the others listens any more.
+    if !cluster.first.peers.is_empty() {
+        config = config.set(BOOTSTRAP, Vec::from_iter(cluster.addresses()).join(","));
+    }
     // Later starts often lack the flag, so etcd's default must mean the same as none.
     match flags.text("initial-cluster-token") {
         "" | "etcd-cluster" => {}
         token => config = config.name(token),
     }
-    let (mut config, peers) = peer_tls::configure(config, flags, dir, cluster)?;
+    let (mut config, mut peers) = peer_tls::configure(config, flags, dir, cluster)?;
     // The store has the same bytes again, so the log keeps the least in memory.
     config = config.set("log.tail.bytes", 16 << 20);
     for setting in &flags.engine {
@@ -48,10 +62,10 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
         let (key, value) = setting
             .split_once(['=', ':'])
             .ok_or("--quorate needs KEY=VALUE")?;
+        if key.trim() == "quorate.plaintext.peers" && !value.trim().eq_ignore_ascii_case("false") {
+            peers.need_certificate = false;
+        }
         config = config.set(key, value);
-    }
-    if flags.switch("force-new-cluster")? == Some(true) {
-        config = config.recover_alone();
     }
     Ok(Setup { config, peers })
 }
@@ -62,19 +76,12 @@ pub fn start(
     Setup { mut config, peers }: Setup,
     machine: Machine,
 ) -> Result<Node<Machine>, Box<dyn Error>> {
-    let (backup, joins) = (dir.join(directory::BACKUP), cluster.first.joins);
     config = config.set("node.id", cluster.id);
+    let backup = dir.join(directory::BACKUP);
     config = match (cluster.is_first_start, backup.exists()) {
+        (true, true) => config.restore_if_empty(backup),
         (true, false) => config.format_if_empty(),
-        (false, false) => config,
-        (true, true) if !joins => config.restore_if_empty(backup),
-        (_, true) => {
-            return Err(format!(
-                "{} needs an empty directory and --initial-cluster-state=new",
-                backup.display()
-            )
-            .into());
-        }
+        (false, _) => config,
     };
     directory::create(dir)?;
     let node = Node::start(config, machine)

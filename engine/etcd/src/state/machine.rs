@@ -41,6 +41,8 @@ pub struct State {
     pub sessions: Sessions,
     /// Only a leader has them.
     pub deadlines: Option<Deadlines>,
+    /// The ids of the members before the last recovery, if this process has applied it.
+    pub former_members: Vec<u64>,
     /// So many keys have made room for those of a snapshot. Only their revisions and their size are
     /// left, and nothing may read them.
     freed_keys: Option<usize>,
@@ -174,6 +176,8 @@ impl StateMachine for Machine {
 
     fn on_backup_restored(&mut self, offset: u64) -> io::Result<()> {
         let mut store = self.lock().store.clone();
+        let former = store.roster.list(&store.cluster.members, &[]);
+        self.lock().former_members = former.iter().map(|one| one.id).collect();
         store.on_restored(offset.cast_signed());
         self.replace(store);
         Ok(())

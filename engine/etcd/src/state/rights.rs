@@ -2,12 +2,16 @@
 
 use super::auth::{Auth, ROOT, User};
 use super::keys::Keys;
-use super::spans::End;
+use super::spans::{End, Spans};
 use crate::api::error::{Error, Result};
 use crate::api::interval::Interval;
 use crate::api::messages::{Op, RequestOp};
 use crate::api::schema::messages;
 use bytes::Bytes;
+use std::cell::OnceCell;
+
+/// Each step of a check asks all roles. After so many, one union of them costs less.
+const STEPS_BEFORE_UNION: usize = 8;
 
 messages! {
     /// Who makes a call. Without a name it is nobody. `login_revision` is the auth revision of its
@@ -33,7 +37,8 @@ pub enum Access {
 /// The rights of one caller to keys.
 pub enum Rights<'a> {
     All,
-    Of(&'a Auth, &'a User),
+    /// With the union of its roles for each [`Access`], if a check has needed that.
+    Of(&'a Auth, &'a User, [OnceCell<Spans>; 2]),
     /// Each check fails so.
     None(Error),
 }
@@ -74,36 +79,40 @@ impl Auth {
         }
         match self.user_of(caller) {
             Ok(Some(user)) if user.has_role(ROOT) => Rights::All,
-            Ok(Some(user)) => Rights::Of(self, user),
+            Ok(Some(user)) => Rights::Of(self, user, Default::default()),
             Ok(None) => Rights::None(Error::DENIED),
             Err(error) => Rights::None(error),
         }
     }
 }
 
-impl<'a> Rights<'a> {
-    /// How far one role allows all keys from `key` on.
-    fn end_from(&self, access: Access, key: &[u8]) -> Result<&'a End> {
-        let (auth, user) = match self {
+impl Rights<'_> {
+    /// An end up to which all keys from `key` on are allowed. `step` counts the calls of one check.
+    fn end_from(&self, access: Access, key: &[u8], step: usize) -> Result<&End> {
+        let (auth, user, union) = match self {
             Self::All => return Ok(const { &End::Never }),
-            Self::Of(auth, user) => (*auth, *user),
+            Self::Of(auth, user, unions) => (*auth, *user, &unions[access as usize]),
             Self::None(error) => return Err(error.clone()),
         };
         let roles = user.roles.iter().filter_map(|role| auth.reach(role));
-        let ends = roles.filter_map(|role| match access {
-            Access::Read => role.readable.end_from(key),
-            Access::Write => role.writable.end_from(key),
+        let all = roles.map(|role| match access {
+            Access::Read => &role.readable,
+            Access::Write => &role.writable,
         });
-        ends.max().ok_or(Error::DENIED)
+        let end = match step >= STEPS_BEFORE_UNION || union.get().is_some() {
+            true => union.get_or_init(|| Spans::union(all)).end_from(key),
+            false => all.filter_map(|spans| spans.end_from(key)).max(),
+        };
+        end.ok_or(Error::DENIED)
     }
 
     /// The roles together must cover the whole interval.
     pub fn check_keys(&self, access: Access, keys: Interval<'_>) -> Result<()> {
-        let mut end = self.end_from(access, keys.0)?;
-        while let End::Before(next) = end
+        let (mut from, mut step) = (keys.0, 0);
+        while let End::Before(next) = self.end_from(access, from, step)?
             && keys.has(next)
         {
-            end = self.end_from(access, next)?;
+            (from, step) = (next, step + 1);
         }
         Ok(())
     }
@@ -113,11 +122,11 @@ impl<'a> Rights<'a> {
         if lease == 0 || matches!(self, Self::All) {
             return Ok(());
         }
-        let mut from: &[u8] = &[];
+        let (mut from, mut step): (&[u8], _) = (&[], 0);
         while let Some(entry) = keys.of_lease_from(lease, from).next()
-            && let End::Before(next) = self.end_from(access, entry.key())?
+            && let End::Before(next) = self.end_from(access, entry.key(), step)?
         {
-            from = next;
+            (from, step) = (next, step + 1);
         }
         Ok(())
     }

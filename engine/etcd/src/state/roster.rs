@@ -65,7 +65,8 @@ impl Roster {
             one.is_learner = match self.wish_of(one.id) {
                 wish::LEARN => true,
                 wish::VOTE => false,
-                _ => one.is_learner || !voters.contains(&one.id),
+                // A new member knows no voters until the log names them.
+                _ => one.is_learner || !voters.is_empty() && !voters.contains(&one.id),
             };
             if let Some(seat) = self.seat(one.id).filter(|seat| !seat.peer_urls.is_empty()) {
                 one.peer_urls.clone_from(&seat.peer_urls);

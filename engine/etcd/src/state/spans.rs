@@ -1,4 +1,4 @@
-//! A set of keys, as sorted intervals that do not overlap.
+//! A set of keys, as sorted intervals that neither overlap nor touch.
 
 use bytes::Bytes;
 
@@ -23,14 +23,21 @@ impl Spans {
             };
             (key.clone(), end)
         });
-        let mut all = Vec::from_iter(with_end);
+        Self::joined(with_end.collect())
+    }
+
+    pub fn union<'a>(all: impl Iterator<Item = &'a Self>) -> Self {
+        Self::joined(all.flat_map(|one| one.0.iter().cloned()).collect())
+    }
+
+    fn joined(mut all: Vec<(Bytes, End)>) -> Self {
         all.sort();
         all.dedup_by(|(key, end), (_, earlier_end)| {
-            let overlaps = earlier_end.is_after(key);
-            if overlaps && end > earlier_end {
+            let touches = *earlier_end >= End::Before(key.clone());
+            if touches && end > earlier_end {
                 std::mem::swap(end, earlier_end);
             }
-            overlaps
+            touches
         });
         Self(all)
     }

@@ -57,8 +57,8 @@ struct Stream {
 /// The next responses of a stream, in the order of the fields.
 #[derive(Default)]
 pub struct Due {
-    /// These watches have lost their right, and have ended.
-    pub refused: Vec<(i64, Error)>,
+    /// A watch has lost its right for this reason. Then nothing else is due.
+    pub refused: Option<Error>,
     pub queued: Vec<(Arc<Watch>, Vec<Change>)>,
     /// One watch that is behind must read the history, and then [`Watches::advance`].
     pub span: Option<Span>,
@@ -171,19 +171,9 @@ impl Watches {
         (self.streams.values()).for_each(|stream| stream.wake.notify_one());
     }
 
-    /// Ends the watches of a stream whose keys `check` refuses, with their queued events.
-    pub fn cancel_refused(
-        &mut self,
-        number: u64,
-        check: impl Fn(Interval<'_>) -> Result<(), Error>,
-    ) -> Vec<(i64, Error)> {
-        let watches = self.streams[&number].watches.iter();
-        let refused = watches.filter_map(|(id, watch)| Some((*id, check(watch.interval()).err()?)));
-        let refused = Vec::from_iter(refused);
-        for (id, _) in &refused {
-            self.remove(number, *id);
-        }
-        refused
+    /// The keys of each watch of a stream.
+    pub fn intervals(&self, number: u64) -> impl Iterator<Item = Interval<'_>> {
+        (self.streams[&number].watches.values()).map(|watch| watch.interval())
     }
 
     fn remove(&mut self, number: u64, id: i64) -> Option<()> {

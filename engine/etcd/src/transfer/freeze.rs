@@ -75,7 +75,7 @@ impl Freeze {
         let request = self.request(action::GET);
         let AlarmResponse { alarms, .. } = client.call("Maintenance/Alarm", &request).await?;
         let is_active = alarms.iter().any(|one| one.member_id == self.member_id);
-        Error::new(FAILED_PRECONDITION, "somebody has disarmed the alarm").unless(is_active)
+        Error::new(FAILED_PRECONDITION, "a client has disarmed the alarm").unless(is_active)
     }
 
     /// Runs `work`, which raises the alarm. After a failure or a signal, it ends only that alarm.
@@ -86,10 +86,12 @@ impl Freeze {
         let listen = |kind| signal(kind).map_err(|error| format!("cannot catch signals: {error}"));
         let mut interrupt = listen(SignalKind::interrupt())?;
         let mut terminate = listen(SignalKind::terminate())?;
+        let mut hangup = listen(SignalKind::hangup())?;
         let result = tokio::select! {
             result = work => result,
             _ = interrupt.recv() => Err("stopped by SIGINT".to_owned()),
             _ = terminate.recv() => Err("stopped by SIGTERM".to_owned()),
+            _ = hangup.recv() => Err("stopped by SIGHUP".to_owned()),
         };
         let Err(failure) = result else {
             return Ok(());

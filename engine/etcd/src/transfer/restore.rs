@@ -1,9 +1,10 @@
 //! Prepares a data directory from a file, and describes a store to the operator.
 
-use crate::start::directory;
+use crate::start::directory::{self, BACKUP, RESTORING, sync_dir};
 use crate::state::backup;
 use crate::state::store::Store;
-use std::fs::File;
+use std::ffi::OsString;
+use std::fs::{self, File};
 use std::path::Path;
 
 /// The default of `--quota-backend-bytes`.
@@ -48,19 +49,35 @@ pub fn restore(
     checks_hash: bool,
 ) -> Result<(), String> {
     let mut names = dir.read_dir().into_iter().flatten().flatten();
-    if names.any(|entry| entry.file_name() != "lost+found") {
+    if names.any(|entry| {
+        !["lost+found", RESTORING]
+            .map(OsString::from)
+            .contains(&entry.file_name())
+    }) {
         return Err(format!(
             "{} is not empty. Move it away, or name another directory",
             dir.display()
         ));
     }
-    let mut backup = File::open(file)
-        .and_then(|file| backup::read(file, checks_hash))
-        .map_err(|error| format!("cannot restore {}: {error}", file.display()))?;
-    backup.store.cluster.bump = bump.or(backup.store.cluster.bump);
-    directory::create(dir)?;
-    (backup.write_for_engine(&dir.join(directory::BACKUP)))
-        .map_err(|error| format!("cannot write to {}: {error}", dir.display()))?;
+    // After a kill this folder stays, so no member takes the directory for a new one.
+    let scratch = dir.join(RESTORING);
+    let unwritable = |error| format!("cannot write to {}: {error}", dir.display());
+    directory::create(&scratch)?;
+    sync_dir(dir).map_err(unwritable)?;
+    let steps = || {
+        let mut backup = File::open(file)
+            .and_then(|file| backup::read(file, checks_hash))
+            .map_err(|error| format!("cannot restore {}: {error}", file.display()))?;
+        backup.store.cluster.bump = bump.or(backup.store.cluster.bump);
+        (backup.write_for_engine(&scratch.join(BACKUP)))
+            .and_then(|()| fs::rename(scratch.join(BACKUP), dir.join(BACKUP)))
+            .and_then(|()| sync_dir(dir))
+            .map_err(unwritable)?;
+        Ok::<_, String>(backup)
+    };
+    let (result, removed) = (steps(), fs::remove_dir_all(&scratch));
+    let backup = result?;
+    removed.and_then(|()| sync_dir(dir)).map_err(unwritable)?;
     let store = &backup.store;
     let begin = match store.cluster.bump {
         Some(bump) => format!("revision {}", store.keys.revision + bump),

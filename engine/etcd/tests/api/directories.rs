@@ -1,7 +1,7 @@
 //! The folder `member` in our data directories. `judges` has the directories of etcdutl.
 
 use crate::common::members::Members;
-use crate::common::{assert_has, until};
+use crate::common::{assert_has, output, until};
 use std::fs;
 use std::path::PathBuf;
 
@@ -32,7 +32,7 @@ fn filled() -> Members {
 fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
     let mut members = filled();
     fs::write(data(&members, "notes"), "").unwrap();
-    fs::remove_dir_all(data(&members, "member")).unwrap();
+    fs::rename(data(&members, "member"), members.path("wiped-1")).unwrap();
     let second = members.words(0).replace(&members.url(0), &members.url(1));
     assert_has(&members.run(&second).unwrap_err(), "another process");
     members.kill(0);
@@ -47,7 +47,7 @@ fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
 
     // A kill has interrupted the second wipe.
     members.kill(0);
-    fs::remove_dir_all(data(&members, "member")).unwrap();
+    fs::rename(data(&members, "member"), members.path("wiped-2")).unwrap();
     fs::create_dir(data(&members, "member")).unwrap();
     fs::create_dir(data(&members, "wiped-2")).unwrap();
     let [from, to] = ["meta.properties", "wiped-2/meta.properties"].map(|one| data(&members, one));
@@ -58,12 +58,43 @@ fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
     // Each folder is a whole data directory, once it has `member` again.
     for (folder, key) in [("wiped-1", "a"), ("wiped-2", "b")] {
         members.kill(0);
-        fs::create_dir(data(&members, folder).join("member")).unwrap();
-        fs::write(data(&members, folder).join("member/snap"), "").unwrap();
+        fs::rename(members.path(folder), data(&members, folder).join("member")).unwrap();
         members.flags = format!("--data-dir m0.etcd/{folder}");
         members.start(0);
         (members.session(0)).run(&format!("get {{key: a, end: z}} => {{kvs: [{key}]}}"));
     }
+}
+
+#[test]
+fn a_folder_from_another_directory_is_refused_because_it_has_no_data() {
+    let mut members = filled();
+    members.kill(0);
+    fs::rename(data(&members, "member"), members.path("copy")).unwrap();
+    restart(&mut members);
+    members.kill(0);
+    fs::remove_dir_all(data(&members, "member")).unwrap();
+    fs::rename(members.path("copy"), data(&members, "member")).unwrap();
+    let refusal = members.run(&members.words(0)).unwrap_err();
+    assert_has(&refusal, "is from another data directory");
+
+    fs::create_dir(members.path("new")).unwrap();
+    fs::rename(data(&members, "member"), members.path("new/member")).unwrap();
+    let refusal = members.run(&format!("{} --data-dir new", members.words(0)));
+    assert_has(&refusal.unwrap_err(), "holds no data itself");
+}
+
+#[test]
+fn a_member_refuses_a_directory_whose_restore_was_killed() {
+    let members = Members::new(1, "");
+    output(&mut members.command("mkfifo", "file")).unwrap();
+    let mut command = members.command(&members.program, "restore file --data-dir m0.etcd");
+    let restore = members.spawn("restore", &mut command);
+    until("its begin", || {
+        fs::read_dir(data(&members, "")).ok()?.next()?.ok()
+    });
+    drop(restore);
+    let refusal = members.run(&members.words(0)).unwrap_err();
+    assert_has(&refusal, "has not finished");
 }
 
 #[test]
@@ -72,8 +103,8 @@ fn a_kill_while_the_folder_is_made_wipes_nothing() {
     for is_renamed in [true, false] {
         members.kill(0);
         let flags = fs::read_to_string(data(&members, "first-flags.json")).unwrap();
-        assert_has(&flags, r#""has_member_folder":true"#);
-        let earlier = flags.replace(r#"_folder":true"#, r#"_folder":false"#);
+        assert_has(&flags, "member_folder");
+        let earlier = flags.replace("member_folder", "unknown");
         fs::write(data(&members, "first-flags.json"), earlier).unwrap();
         if !is_renamed {
             let [from, to] = ["member", "member.unfinished"].map(|one| data(&members, one));

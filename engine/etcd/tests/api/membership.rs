@@ -145,13 +145,22 @@ fn a_first_member_that_never_ran_is_listed_and_can_be_removed() {
         &session.call("members {}").unwrap().to_string(),
         &members.url(102),
     );
+    let voter = session.call("MemberAdd {peerURLs: ['http://127.0.0.1:1']}");
+    assert_has(&voter.unwrap_err().text, "has never run");
     session.run(&format!(
-        "MemberAdd {{peerURLs: ['{}']}} => 9 Peer URLs already exists
+        "MemberAdd {{peerURLs: [' {}']}} => 9 Peer URLs already exists
          MemberAdd {{peerURLs: [nowhere]}} => 3 given member URLs are invalid
          MemberAdd {{}} => 3 given member URLs are invalid
-         MemberUpdate {{ID: 5, peerURLs: ['http://127.0.0.1:1']}} => 5 member not found
-         until MemberRemove {{ID: {absent}}} => {{members: [{{}}, {{}}]}}",
-        members.url(102)
+         MemberAdd {{peerURLs: ['http://127.0.0.1:1/']}} => 3 given member URLs are invalid
+         MemberUpdate {{ID: 5, peerURLs: ['http://127.0.0.1:1']}} => 5 member not found",
+        members.url(102).to_uppercase()
+    ));
+    let learner = add(&members, &session, 3, true);
+    join(&mut members, 3);
+    let list = members.session(3).call("members {}").unwrap().to_string();
+    assert_eq!(list.matches("isLearner").count(), 1, "{list}");
+    session.run(&format!(
+        "until MemberRemove {{ID: {absent}}} \n until MemberPromote {{ID: {learner}}}"
     ));
 }
 
@@ -205,6 +214,99 @@ fn a_member_keeps_its_id_under_a_new_name_and_takes_an_updated_url() {
         (members.roles()[0] == 2).then_some(())
     });
     members.session(0).run("puts a");
+}
+
+#[test]
+fn an_only_member_with_a_wrong_url_is_updated_and_joined_without_a_restart() {
+    let mut members = Members::new(1, "");
+    let wrong = members.url(100).replace("127.0.0.1", "127.0.0.9");
+    members.flags = format!("--initial-advertise-peer-urls={wrong} --initial-cluster=m0={wrong}");
+    members.start(0);
+    let (id, right) = (own_id(&members, 0), members.url(100));
+    (members.session(0)).run(&format!("MemberUpdate {{ID: {id}, peerURLs: ['{right}']}}"));
+    until("the second start", || {
+        members.log("m0").matches("ready to serve").nth(1).map(drop)
+    });
+    add(&members, &members.session(0), 1, false);
+    join(&mut members, 1);
+    (members.session(1)).run("until status {} => {isLearner: ~} \n puts a");
+}
+
+#[test]
+fn members_that_all_move_at_once_find_each_other() {
+    let mut members = Members::new(3, "").started();
+    for member in 0..3 {
+        let (id, moved) = (own_id(&members, member), members.url(110 + member));
+        (members.session(0)).run(&format!("MemberUpdate {{ID: {id}, peerURLs: ['{moved}']}}"));
+    }
+    (0..3).for_each(|member| members.session(member).run("get {key: a}"));
+    (0..3).for_each(|member| members.stop(member));
+    for member in 0..2 {
+        members.flags = format!("--listen-peer-urls={}", members.url(110 + member));
+        members.start(member);
+    }
+    members.session(0).run("until puts a");
+}
+
+#[test]
+fn peers_turn_to_https_one_at_a_time() {
+    let mut members = Members::new(3, "").started();
+    members.write_certificates();
+    let tls = "--peer-cert-file=cert.pem --peer-key-file=key.pem --peer-trusted-ca-file=ca.pem";
+    let urls = [100, 101, 102].map(|port| members.url(port).replace("http", "https"));
+    for is_mixed in [true, false] {
+        for (member, url) in (0..).zip(&urls) {
+            let id = own_id(&members, member);
+            let update = format!("until MemberUpdate {{ID: {id}, peerURLs: ['{url}']}}");
+            members.session(member).run(&update);
+            members.stop(member);
+            members.flags = format!(
+                "{tls} --listen-peer-urls={url} --quorate quorate.plaintext.peers={is_mixed}"
+            );
+            members.start(member);
+            members.session(member).run("until puts a");
+        }
+    }
+}
+
+#[test]
+fn an_added_member_that_starts_as_a_first_one_is_told_what_to_do() {
+    let mut members = Members::new(1, "").started();
+    add(&members, &members.session(0), 1, false);
+    members.count = 2;
+    members.start(1);
+    assert!(!members.end_of(1));
+    assert_has(&members.log("m1"), "--initial-cluster-state=existing");
+}
+
+#[test]
+fn a_refused_removal_does_not_happen_later() {
+    let mut members = Members::new(3, "").started();
+    let [leader, dead, alive] = members.roles();
+    let [dead_id, alive_id] = [dead, alive].map(|member| own_id(&members, member));
+    let mut session = members.session(leader);
+    members.kill(dead);
+    session.run(&format!(
+        "MemberRemove {{ID: {alive_id}}} => 14 unhealthy cluster
+         until MemberRemove {{ID: {dead_id}}}
+         pause 1000
+         members {{}} => {{members: [{{isLearner: ~}}, {{isLearner: ~}}]}}"
+    ));
+}
+
+#[test]
+fn old_members_that_return_to_a_forced_cluster_end() {
+    let mut members = Members::new(3, "").started();
+    members.running.clear();
+    "--force-new-cluster".clone_into(&mut members.flags);
+    members.start(0);
+    members.session(0).run("puts a");
+    members.flags.clear();
+    (1..3).for_each(|member| members.start(member));
+    for member in 1..3 {
+        assert!(members.end_of(member));
+        assert_has(&members.log(&format!("m{member}")), "permanently removed");
+    }
 }
 
 #[test]

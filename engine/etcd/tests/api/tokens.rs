@@ -103,9 +103,8 @@ fn a_signed_token_outlasts_a_restart_but_no_change_of_users_and_no_other_key() {
         "put {{key: a}} => {old} \n status {{}} \n next => {{events: [a]}}"
     ));
     root(&members, 0).run("UserChangePassword {Name: ann, password: new}");
-    session.run(&format!(
-        "status {{}} => {old} \n next => {{canceled: true}}"
-    ));
+    session.run(&format!("status {{}} => {old}"));
+    assert_has(&session.response().unwrap_err().text, "lost its right");
 }
 
 #[test]

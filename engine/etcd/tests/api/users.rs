@@ -3,6 +3,7 @@
 use crate::common::members::Members;
 use crate::common::script::Session;
 use crate::common::{assert_has, output, until};
+use quorate_etcd::api::error::UNAVAILABLE;
 use quorate_etcd::api::messages::*;
 use std::fs;
 
@@ -167,32 +168,82 @@ fn roles_together_cover_an_interval_and_an_empty_permission_is_refused() {
 }
 
 #[test]
+fn a_waiting_lock_that_loses_its_right_leaves_the_queue() {
+    let members = guarded(1, "");
+    let (mut root, ann) = (root(&members, 0), ann(&members, 0));
+    root.run("lock {name: alock}");
+    let waiting = std::thread::spawn(move || ann.call("lock {name: alock}").unwrap_err());
+    root.run(
+        "until get {key: alock/, end: alock0} => {count: 2}
+         UserRevokeRole {Name: ann, role: own}
+         until get {key: alock/, end: alock0} => {count: 1}",
+    );
+    assert_has(&waiting.join().unwrap().to_string(), "permission denied");
+}
+
+#[test]
+fn a_change_to_the_empty_password_locks_the_user_out() {
+    let members = guarded(1, "");
+    root(&members, 0).run("UserChangePassword {Name: ann}");
+    for password in ["''", "ann-secret"] {
+        let login = format!("Authenticate {{Name: ann, password: {password}}}");
+        let refusal = members.session(0).call(&login).unwrap_err();
+        assert_has(&refusal.text, "invalid user ID or password");
+    }
+}
+
+#[test]
+fn many_roles_cover_a_range_and_a_lease_together_unless_one_key_is_missing() {
+    let members = guarded(1, "");
+    let (mut root, mut ann) = (root(&members, 0), ann(&members, 0));
+    root.run("grant {ID: 2, TTL: 600}");
+    for number in 10..40 {
+        let keys = format!("key: k{number}, end: k{}", number + 1);
+        root.run(&format!(
+            "RoleAdd {{Name: r{number}}}
+             RoleGrantPermission {{Name: r{number}, perm: {{permType: READWRITE, {keys}}}}}
+             UserGrantRole {{user: ann, role: r{number}}}
+             put {{key: k{number}, lease: 2}}"
+        ));
+    }
+    ann.run(&format!(
+        "get {{key: k10, end: k40}} => {{count: 30}}
+         get {{key: k10, end: k400}} => {DENIED}
+         put {{key: a, lease: 2}}"
+    ));
+    root.run("UserRevokeRole {Name: ann, role: r35}");
+    ann.run(&format!(
+        "del {{key: k10, end: k40}} => {DENIED} \n revoke {{ID: 2}} => {DENIED}"
+    ));
+}
+
+#[test]
 fn a_watch_ends_when_its_right_does() {
     let members = guarded(3, "");
     let mut root = root(&members, 0);
     let mut watcher = ann(&members, 1);
     watcher.run("watch {key: r} \n watch {key: a}");
     root.run("RoleRevokePermission {role: own, key: r} \n puts r a");
-    // The two responses may come in either order.
-    let [one, other] = [0; 2].map(|_| watcher.response().unwrap());
-    let (ended, event) = if one.canceled {
-        (one, other)
-    } else {
-        (other, one)
+    // Clients resume their watches after this code, and then learn which of them are refused.
+    let assert_ended = |watcher: &mut Session, cause| loop {
+        match watcher.response() {
+            Ok(response) => assert!(response.events.is_empty() && !response.canceled),
+            Err(error) => {
+                assert_eq!(error.code, UNAVAILABLE);
+                break assert_has(&error.to_string(), cause);
+            }
+        }
     };
-    assert_has(&ended.cancel_reason, "permission denied");
-    assert!(
-        ended.watch_id == 0
-            && ended.events.is_empty()
-            && event.events[0].kv.as_ref().unwrap().key == "a"
-    );
+    assert_ended(&mut watcher, "permission denied");
+    let mut watcher = ann(&members, 1);
+    watcher.run("watch {key: r} => {canceled: true} \n watch {key: a} => {canceled: ~}");
     root.run("UserChangePassword {Name: ann, password: new} \n puts a");
-    watcher.run("next => {watch_id: 1, canceled: true, events: ~} \n quiet");
+    assert_ended(&mut watcher, "invalid auth token");
     root.run("AuthDisable {}");
     let mut nobody = members.session(2);
     nobody.run("get {key: a} \n watch {key: a} => {canceled: ~} \n AuthEnable {}");
     self::root(&members, 0).run("puts a");
-    nobody.run("next => {canceled: true, events: ~}");
+    assert_ended(&mut nobody, "user name is empty");
 }
 
 #[test]

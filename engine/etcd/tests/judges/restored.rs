@@ -83,6 +83,25 @@ fn a_member_with_default_names_takes_those_of_its_flags() {
 }
 
 #[test]
+fn a_forced_member_leaves_the_others_out_and_reads_a_wal_elsewhere() {
+    let (_old, [file, _]) = snapshots();
+    let mut new = Members::new(3, "--force-new-cluster --wal-dir log");
+    let cluster = [0, 1, 2].map(|member| format!("m{member}={}", new.url(100 + member)));
+    let words = format!(
+        "snapshot restore {file} --data-dir m0.etcd --wal-dir log --name m0 \
+         --initial-advertise-peer-urls {} --initial-cluster {}",
+        new.url(100),
+        cluster.join(",")
+    );
+    output(&mut new.command(&built("etcdutl"), &words)).unwrap();
+    for _ in 0..2 {
+        new.start(0);
+        (new.session(0)).run("get {key: a} => {rev: 2} \n members {} => {members: [{}]}");
+        new.flags.clear();
+    }
+}
+
+#[test]
 fn a_conversion_goes_on_after_a_kill_at_each_step() {
     let ((_old, [file, _]), mut members) = (snapshots(), Members::new(1, ""));
     etcdutl_restore(&members, 0, &file, "--data-dir fresh");

@@ -70,6 +70,8 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     ("docs/etcd.md", "Backups", ETCD),
     ("docs/etcd.md", "Move in", ETCD),
     ("docs/etcd.md", "Move out", ETCD),
+    ("docs/etcd.md", "Users and roles", ETCD),
+    ("docs/etcd.md", "Versions of the state", ETCD),
     (
         "CONTRIBUTING.md",
         "Build and test",

@@ -12,6 +12,7 @@ use super::log_metrics::{
     write_snapshot_failures,
 };
 use super::process::{LogFiles, Process};
+use super::traffic_metrics::write_channel;
 use super::{Facts, FileSystemFacts, Shared, health};
 use crate::metrics::{
     CommitStages, Histogram, LogQueue, Metrics, ROLES, RaftMetrics, ReplicationStages, SetMetrics,
@@ -536,32 +537,6 @@ fn write_kafka_sensors(page: &mut Exposition, now: Instant, metrics: &Metrics) {
         ),
     ] {
         page.one(name, Kind::Gauge, help, value);
-    }
-}
-
-/// Kafka's group raft-channel-metrics.
-fn write_channel(page: &mut Exposition, traffic: &Traffic) {
-    for (name, what, total) in [
-        ("incoming_byte", "Bytes received", &traffic.received_bytes),
-        ("outgoing_byte", "Bytes sent", &traffic.sent_bytes),
-        ("request", "Requests sent", &traffic.requests),
-        ("response", "Responses received", &traffic.responses),
-    ] {
-        let name = format!("kafka_server_raftchannelmetrics_{name}_total");
-        let help = format!("{what} on the connections that this node opens to other nodes.");
-        page.one(&name, Kind::Counter, &help, total.get());
-    }
-    for (verb, opened, accepted) in [
-        (
-            "received",
-            &traffic.received_bytes,
-            &traffic.accepted_received_bytes,
-        ),
-        ("sent", &traffic.sent_bytes, &traffic.accepted_sent_bytes),
-    ] {
-        let name = format!("quorate_peer_{verb}_bytes_total");
-        let help = format!("Bytes {verb} on those connections and on the controller listeners.");
-        page.one(&name, Kind::Counter, &help, opened.get() + accepted.get());
     }
 }
 

@@ -1,0 +1,80 @@
+//! Keeps the peer URLs that the member calls have set, because a start needs them before the log.
+
+use super::cluster::Cluster;
+use super::directory::{self, FirstFlags};
+use super::joining::is_same_place;
+use crate::server::member::Member;
+use crate::url::Url;
+use std::path::Path;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+const TICK: Duration = Duration::from_millis(100);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY: Duration = Duration::from_secs(10);
+
+/// Returns when this member has got a new URL at which it already listens. The node must then
+/// start again to advertise it.
+pub async fn follow(member: &Member, dir: &Path, cluster: &Cluster) {
+    let (mut noted, mut own) = (cluster.first.clone(), None);
+    loop {
+        match note(member, dir, cluster, &mut noted) {
+            Ok(Some(new)) if own.as_ref() != Some(&new) => {
+                if !is_same_place(&new, &cluster.advertised) && listens_at(cluster, &new).await {
+                    tracing::warn!("this member restarts its node, to be called at {new}");
+                    return;
+                }
+                tracing::warn!("the peers call this member at {new} from its next start");
+                own = Some(new);
+            }
+            Ok(_) => {}
+            Err(error) => {
+                tracing::error!("{error}. Put the peer URLs of `member list` into the flags");
+                sleep(RETRY).await;
+            }
+        }
+        sleep(TICK).await;
+    }
+}
+
+/// Writes the URLs if they differ from those in `noted`. Returns the member's own one, if the node
+/// advertises another.
+pub fn note(
+    member: &Member,
+    dir: &Path,
+    cluster: &Cluster,
+    noted: &mut FirstFlags,
+) -> Result<Option<Url>, String> {
+    let seats = {
+        let state = member.machine.lock();
+        if state.is_loading() {
+            return Ok(None);
+        }
+        state.store.roster.seats.clone()
+    };
+    let (own, others): (Vec<_>, _) = seats.iter().partition(|seat| seat.id == member.info.id);
+    let peers = Vec::from_iter(others.iter().flat_map(|seat| seat.peer_urls.clone()));
+    let urls = own.iter().flat_map(|seat| &seat.peer_urls);
+    let urls: Vec<Url> = urls.filter_map(|url| url.parse().ok()).collect();
+    let is_advertised = urls.contains(&cluster.advertised);
+    let new = urls.first().filter(|_| !is_advertised);
+    let moved = match new {
+        Some(new) => Some([&cluster.flagged, new].map(Url::to_string)),
+        // A second update may have taken the first one back.
+        None => cluster.first.moved.clone(),
+    };
+    if (&moved, &peers) != (&noted.moved, &noted.peers) {
+        directory::update(dir, |first| {
+            (first.moved, first.peers) = (moved.clone(), peers.clone());
+        })?;
+        (noted.moved, noted.peers) = (moved, peers);
+    }
+    Ok(new.cloned())
+}
+
+async fn listens_at(cluster: &Cluster, url: &Url) -> bool {
+    let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(url.address()));
+    (url.is_tls, url.port) == (cluster.listener.is_tls, cluster.listener.port)
+        && matches!(connected.await, Ok(Ok(_)))
+}
