@@ -133,6 +133,9 @@ async fn serve(
     let mut setup = node::configure(flags, dir, &cluster)?;
     if is_forced {
         setup.config = setup.config.recover_alone();
+    } else if let Some(address) = joining::find_remover(&setup.config, &cluster).await {
+        news::tell_of_remover(dir, &address);
+        return Ok(Next::End);
     }
     if cluster.is_first_start && cluster.first.joins {
         cluster.first.id = tokio::select! {
@@ -173,12 +176,11 @@ async fn serve(
         .map(|port| Arc::clone(&server).listen(port))
         .collect();
     let mut condition = member.condition.subscribe();
-    let (next, is_removed) = tokio::select! {
-        () = signalled => (Ok(Next::End), false),
-        next = accompany(&member, flags, dir, (&config, &cluster)) => (next, false),
-        _ = node.stopped() => (Ok(Next::End), false),
-        _ = condition.wait_for(|now| now.is_removed) => (Ok(Next::End), true),
-        () = joining::hear_of_removal(&member, &config, &cluster) => (Ok(Next::End), true),
+    let next = tokio::select! {
+        () = signalled => Ok(Next::End),
+        next = accompany(&member, flags, dir, (&config, &cluster)) => next,
+        _ = node.stopped() => Ok(Next::End),
+        _ = condition.wait_for(|now| now.is_removed) => Ok(Next::End),
     };
     listeners.shutdown().await;
     server.stop().await;
@@ -194,7 +196,7 @@ async fn serve(
         }
         return Err(error.into());
     }
-    if is_removed || member.condition().is_removed {
+    if member.condition().is_removed {
         directory::update(dir, |first| first.is_removed = true)?;
         news::tell_of_removal(dir);
     }
@@ -232,10 +234,15 @@ async fn accompany(
     }
     let has_folder = member_folder::make_if_due(member, dir).await;
     news::tell_of_readiness(member);
-    let mut updates = pin!(updates::follow(member, dir, cluster));
+    let endless = async {
+        tokio::join!(
+            member_folder::make_later(member, dir, has_folder),
+            joining::watch_for_split(member, config, cluster, id),
+        )
+    };
     tokio::select! {
-        () = &mut updates => {}
-        () = member_folder::make_later(member, dir, has_folder) => updates.await,
+        () = updates::follow(member, dir, cluster) => {}
+        _ = endless => {}
     }
     Ok(Next::StartAgain)
 }

@@ -28,7 +28,7 @@ pub async fn admit(call: &mut Call, right: Right, token: Option<&HeaderValue>) -
     if let Some(token) = token.filter(|_| right != Right::Nothing) {
         // Few clusters come here, so the other calls do not carry its state.
         match Box::pin(owner(&call.member, token, right)).await {
-            Ok(owner) => call.caller = owner,
+            Ok(owner) => (call.caller, call.token) = (owner, Some(token.clone().into())),
             Err(_) if !call.member.machine.is_guarded() => {}
             Err(error) if right == Right::Watches => call.login_error = Some(error.into()),
             Err(error) => return Err(error),
@@ -48,6 +48,16 @@ pub async fn admit(call: &mut Call, right: Right, token: Option<&HeaderValue>) -
     }
 }
 
+/// A further request of a stream needs a token that has not ended meanwhile.
+pub async fn check_token_again(call: &Call, right: Right) -> Result<()> {
+    match &call.token {
+        Some(token) if call.member.machine.is_guarded() => {
+            Box::pin(owner(&call.member, token, right)).await.map(drop)
+        }
+        _ => Ok(()),
+    }
+}
+
 async fn owner(member: &Member, token: &HeaderValue, right: Right) -> Result<Caller> {
     let token = token.to_str().map_err(|_| Error::INVALID_TOKEN)?;
     let token = token.strip_prefix("Bearer ").unwrap_or(token);
@@ -55,7 +65,12 @@ async fn owner(member: &Member, token: &HeaderValue, right: Right) -> Result<Cal
         return owner_of_simple(member, token).await;
     };
     let caller = signer.verify(token).ok_or(Error::INVALID_TOKEN)?;
+    if caller.login_revision > member.machine.lock().store.auth.revision {
+        member.catch_up().await?;
+    }
     let auth = &member.machine.lock().store.auth;
+    // A token from before a restore would outlast each new password.
+    Error::OLD_TOKEN.unless(caller.login_revision <= auth.revision)?;
     // As in etcd, each change of users or roles ends a signed token's right to keys.
     let is_old = caller.login_revision < auth.revision;
     let is_enough = matches!(right, Right::Login | Right::Root) && auth.user_of(&caller).is_ok();

@@ -16,6 +16,7 @@ use bytes::Bytes;
 
 /// Those of a simple token. They have 125 random bits.
 const SECRET_LETTERS: usize = 22;
+const LOGIN_TRIES: usize = 20;
 
 async fn change(call: &Call, fill: impl FnOnce(&mut AuthChange)) -> Result<Answer> {
     let mut change = AuthChange::default();
@@ -161,35 +162,43 @@ pub async fn roles(call: &Call, _: Empty) -> Result<Answer> {
 }
 
 pub async fn log_in(call: &Call, LoginRequest { name, password }: LoginRequest) -> Result<Answer> {
+    // The password may be set during its check, and even to the same one.
+    for _ in 0..LOGIN_TRIES {
+        let since = check_password(call, &name, password.clone()).await?;
+        if let Some(token) = token_for(call, &name, since).await? {
+            let header = call.member.header_of_now();
+            return Ok(call.answer(&LoginResponse { header, token }));
+        }
+    }
+    Err(Error::TIMEOUT)
+}
+
+/// `None` if the user no longer has the password of the auth revision `since`.
+async fn token_for(call: &Call, name: &str, since: u64) -> Result<Option<String>> {
     let member = &call.member;
-    let since = check_password(call, &name, password).await?;
-    let token = match &member.tokens {
-        Tokens::Signed(signer) => {
-            // The token names the newest revision, so the password must still be the same.
-            let auth = current(call).await?;
-            Error::WRONG_LOGIN.unless(auth.user(&name).is_ok_and(|user| user.since == since))?;
-            signer.sign(&name, auth.revision)?
-        }
-        Tokens::Simple(_) => {
-            let secret = secret();
-            let login = Login {
-                caller: Some(Caller {
-                    name: name.into(),
-                    login_revision: since.max(1),
-                    is_member: false,
-                }),
-                token_hash: hash_of(&secret),
-            };
-            (member.propose(|command| command.login = Some(login.into()))).await?;
-            // No earlier offset than that of its record.
-            format!(
-                "{secret}.{}",
-                member.node.status().applied.saturating_sub(1)
-            )
-        }
+    if let Tokens::Signed(signer) = &member.tokens {
+        let auth = current(call).await?;
+        let is_same = auth.user(name).is_ok_and(|user| user.since == since);
+        return is_same
+            .then(|| signer.sign(name, auth.revision))
+            .transpose();
+    }
+    let secret = secret();
+    let login = Login {
+        caller: Some(Caller {
+            name: name.to_owned().into(),
+            login_revision: since.max(1),
+            is_member: false,
+        }),
+        token_hash: hash_of(&secret),
     };
-    let header = member.header_of_now();
-    Ok(call.answer(&LoginResponse { header, token }))
+    match (member.propose(|command| command.login = Some(login.into()))).await {
+        Err(error) if error == Error::WRONG_LOGIN => return Ok(None),
+        result => result?,
+    };
+    // No earlier offset than that of its record.
+    let offset = member.node.status().applied.saturating_sub(1);
+    Ok(Some(format!("{secret}.{offset}")))
 }
 
 /// Returns the auth revision of the password.

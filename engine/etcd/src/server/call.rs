@@ -10,6 +10,7 @@ use crate::state::machine::State;
 use crate::state::rights::Caller;
 use crate::state::store::Command;
 use crate::state::txn::Outcome;
+use hyper::header::HeaderValue;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ pub struct Call {
     /// The client has sent the metadata `hasleader`.
     pub needs_leader: bool,
     pub caller: Caller,
+    /// The token that has named the caller. A stream can outlast it.
+    pub token: Option<Box<HeaderValue>>,
     /// Why the token of a stream of watches does not count.
     pub login_error: Option<Box<Error>>,
 }

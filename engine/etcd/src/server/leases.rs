@@ -1,5 +1,6 @@
 //! The service Lease. Grants and revokes are commands, and only the leader knows the time left.
 
+use super::admission::{Right, check_token_again};
 use super::call::{Answer, Call};
 use super::member::random_id;
 use super::sink::Sink;
@@ -63,6 +64,7 @@ pub async fn keep_alive(call: &Call, source: &Source, sink: &Sink) -> Result<()>
                 leases.iter().copied(),
             )
         };
+        check_token_again(call, Right::Login).await?;
         call.check(may_renew).await?;
         let (header, ttls) = renewals::renew(&call.member, leases.clone()).await?;
         for (id, ttl) in leases.into_iter().zip(ttls) {

@@ -8,6 +8,7 @@ use super::sink::Sink;
 use super::watch::Watcher;
 use super::{kv, leases, member};
 use crate::api::error::{Error, Result, UNKNOWN};
+use crate::api::interval::Interval;
 use crate::api::messages::{
     CampaignResponse, Claim, Compare, DeleteRequest, Done, GrantRequest, LeaderKey, LockResponse,
     Op, Proclamation, PutRequest, RangeRequest, TxnRequest, UnlockRequest, WatchCreate, order,
@@ -15,7 +16,7 @@ use crate::api::messages::{
 };
 use crate::api::reply::{Field, Reply};
 use crate::state::entry::Entry;
-use crate::state::rights::Caller;
+use crate::state::rights::{Access, Caller};
 use crate::state::shown::Shown;
 use crate::state::txn::Effect;
 use crate::state::watches::Progress;
@@ -299,6 +300,10 @@ async fn enter(call: Call, claim: Claim) -> Result<(LeaderKey, Waiting)> {
 }
 
 async fn acquire(call: &Call, claim: Claim) -> Result<(i64, LeaderKey)> {
+    let queue = claims(&claim.name, order::NONE);
+    let keys = Interval(&queue.key, &queue.range_end);
+    call.check(|state| (state.store.auth.rights(&call.caller)).check_keys(Access::Read, keys))
+        .await?;
     // The task goes on if the client leaves during the write, and then withdraws the claim.
     let (own, mut waiting) = tokio::spawn(enter(call.clone(), claim))
         .await

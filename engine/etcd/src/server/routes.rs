@@ -114,6 +114,7 @@ fn asked_by(connection: &Connection, request: &Request<Inlet>) -> Asked {
         format,
         needs_leader: headers.get(leader_key).is_some_and(|value| value == "true"),
         caller,
+        token: None,
         login_error: None,
     };
     let order = found.and_then(|route| {

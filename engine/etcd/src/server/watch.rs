@@ -1,5 +1,6 @@
 //! The service Watch. `state/watches.rs` decides what is due.
 
+use super::admission::{Right, check_token_again};
 use super::budget::{Charge, Pool};
 use super::call::Call;
 use super::sink::Sink;
@@ -141,13 +142,18 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
             request = source.next(), if has_requests => {
                 let request = request?;
                 has_requests = request.is_some();
-                let request = call.format.decode(request.unwrap_or_default())?;
+                let request: WatchRequest = call.format.decode(request.unwrap_or_default())?;
+                if request.create_request.is_some()
+                    && let Err(cause) = check_token_again(call, Right::Watches).await
+                {
+                    return ask_to_resume(call, &watcher, sink, &cause).await;
+                }
                 obey(call, &watcher, request, sink).await?
             }
         };
         let (due, lists) = watcher.take_due(call, progress).await?;
         if let Some(cause) = &due.refused {
-            return Err(must_watch_again(cause));
+            return ask_to_resume(call, &watcher, sink, cause).await;
         }
         let sent = async {
             for (watch, changes) in &due.queued {
@@ -176,11 +182,24 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
     }
 }
 
-/// Go's client closes a cancelled watch without a word, even if a new login would give it the
-/// right. After this error it logs in and resumes each watch, and reports those that are refused.
-fn must_watch_again(cause: &Error) -> Error {
+/// Ends the stream. Go's client closes a cancelled watch without a word, even if a new login would
+/// give it the right. After this error it logs in, resumes each watch after the revision that it
+/// has heard of last, and reports those that are refused.
+async fn ask_to_resume(call: &Call, watcher: &Watcher, sink: &Sink, cause: &Error) -> Result<()> {
+    let reached = {
+        let State { store, watches, .. } = &*call.member.loaded().await;
+        let may_resume = |(watch, _): &(&Watch, i64)| {
+            check_right(call, &store.auth, watch.interval()) != Err(Error::DENIED)
+        };
+        let all = watches.reached(watcher.number, store.keys.revision);
+        let all = all.filter(may_resume);
+        Vec::from_iter(all.map(|(watch, revision)| (watch.0.watch_id, revision)))
+    };
+    for (id, revision) in reached.into_iter().filter(|(_, revision)| *revision > 0) {
+        sink.send(call.reply(&response(call, id, revision))).await?;
+    }
     let text = format!("a watch has lost its right ({cause}). Log in, and resume the watches");
-    Error::new(UNAVAILABLE, text)
+    Err(Error::new(UNAVAILABLE, text))
 }
 
 /// Unsent events share their memory with the history. They count against the budget when Compact

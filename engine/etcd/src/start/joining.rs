@@ -7,16 +7,20 @@ use crate::server::member::{Member, member_id, node_id_of};
 use crate::server::members::listed;
 use crate::state::machine::{Listing, Question};
 use crate::url::Url;
-use futures_util::stream::{FuturesUnordered, StreamExt};
+use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use prost::Message;
 use quorate_engine::{Config, Error, Peer};
 use std::collections::BTreeSet;
 use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout_at};
 
 pub const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+/// A start waits so long for members that listen, but have no leader.
+const FIRST_WORD: Duration = Duration::from_millis(300);
+const SECOND_WORD: Duration = Duration::from_secs(2);
 
 /// The id that MemberAdd has given to its peer URL, or that of the member with its name. `None`:
 /// the cluster knows neither, so the id is derived from the name.
@@ -81,25 +85,55 @@ pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
     }
 }
 
-/// Returns when another member says that this one is removed. After `--force-new-cluster` only the
-/// survivor knows that, and the old members could otherwise go on as a second cluster.
-pub async fn hear_of_removal(member: &Member, config: &Config, cluster: &Cluster) {
+/// The address of a member that says that this one is removed, if no member says otherwise. After
+/// `--force-new-cluster` only the survivor knows that, and the old members would form a second
+/// cluster. But the flag may have been a mistake, so a cluster that serves them counts more.
+pub async fn find_remover(config: &Config, cluster: &Cluster) -> Option<String> {
+    let own = cluster.first.cluster_id?;
+    let (mut verdicts, mut remover) = (verdicts(config, cluster, own), None);
+    let mut deadline = Instant::now() + FIRST_WORD;
+    while let Ok(Some(verdict)) = timeout_at(deadline, verdicts.next()).await {
+        match verdict {
+            Some((address, true)) => (remover, deadline) = (Some(address), deadline + SECOND_WORD),
+            Some((_, false)) => return None,
+            None => {}
+        }
+    }
+    remover
+}
+
+/// Reports a survivor that has forced a new cluster while this member runs. It never ends.
+pub async fn watch_for_split(member: &Member, config: &Config, cluster: &Cluster, own: u64) {
     loop {
-        let pause = sleep(LOOK_INTERVAL);
-        let own = member.cluster.get().map(|(id, _)| *id);
-        if let Some(own) = own.or(cluster.first.cluster_id)
-            && misses_a_voter(member).await
-        {
-            let ask = |address| timeout(LOOK_INTERVAL, listing_at(config, address, cluster.id));
-            let mut asked = FuturesUnordered::from_iter(cluster.addresses().into_iter().map(ask));
-            while let Some(listing) = asked.next().await {
-                if listing.is_ok_and(|told| told.is_removed && told.cluster_id == own) {
-                    return;
-                }
+        sleep(LOOK_INTERVAL).await;
+        if !misses_a_voter(member).await {
+            continue;
+        }
+        let (mut verdicts, deadline) =
+            (verdicts(config, cluster, own), Instant::now() + SECOND_WORD);
+        while let Ok(Some(verdict)) = timeout_at(deadline, verdicts.next()).await {
+            if let Some((address, true)) = verdict {
+                tracing::error!(
+                    "the member at {address} is of a cluster that has removed this one. If it was \
+                     started with --force-new-cluster, there are two clusters. Stop one of them"
+                );
             }
         }
-        pause.await;
     }
+}
+
+/// For each other address that leads to the cluster `own`, whether this member is removed there.
+fn verdicts(
+    config: &Config,
+    cluster: &Cluster,
+    own: u64,
+) -> impl Stream<Item = Option<(String, bool)>> + Unpin {
+    let ask = move |address: String| async move {
+        TcpStream::connect(&address).await.ok()?;
+        let listing = listing_at(config, address.clone(), cluster.id).await;
+        (listing.cluster_id == own).then_some((address, listing.is_removed))
+    };
+    FuturesUnordered::from_iter(cluster.addresses().into_iter().map(ask))
 }
 
 async fn misses_a_voter(member: &Member) -> bool {

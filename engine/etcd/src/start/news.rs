@@ -14,6 +14,15 @@ pub fn tell_of_removal(dir: &Path) {
     );
 }
 
+pub fn tell_of_remover(dir: &Path, address: &str) {
+    tracing::warn!(
+        "the member has been permanently removed from the cluster at {address}. If that member was \
+         given --force-new-cluster by mistake, stop it and start this one again. Otherwise empty \
+         {} and run `etcdctl member add`",
+        dir.display()
+    );
+}
+
 pub fn tell_of_readiness(member: &Member) {
     let id = format!("{:x}", member.info.id);
     if listed(member).len() > 1 {

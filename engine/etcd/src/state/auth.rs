@@ -72,7 +72,8 @@ pub(super) struct Reach {
 impl Reach {
     fn of(role: Role) -> Arc<Self> {
         let spans = |wanted| {
-            let all = role.permissions.iter();
+            // Old releases of etcd stored permissions with an empty key. They allow nothing there.
+            let all = role.permissions.iter().filter(|one| !one.key.is_empty());
             let fitting = all.filter(|one| [wanted, access::READWRITE].contains(&one.access));
             Spans::of(fitting.map(|one| (&one.key, &one.range_end)))
         };

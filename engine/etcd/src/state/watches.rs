@@ -176,6 +176,19 @@ impl Watches {
         (self.streams[&number].watches.values()).map(|watch| watch.interval())
     }
 
+    /// Each watch that has begun by `revision`, with the revision up to which it has got its events.
+    pub fn reached(&self, number: u64, revision: i64) -> impl Iterator<Item = (&Watch, i64)> {
+        let stream = &self.streams[&number];
+        let all = stream.watches.iter();
+        let begun = all.filter(move |(_, watch)| watch.0.start_revision <= revision);
+        begun.map(move |(id, watch)| {
+            let queued = stream.queues.get(id).and_then(|queue| queue.first());
+            let next = queued.map(|change| change.new.mod_revision());
+            let next = next.or(stream.behind.get(id).map(|behind| behind.next));
+            (&**watch, next.map_or(revision, |next| next - 1))
+        })
+    }
+
     fn remove(&mut self, number: u64, id: i64) -> Option<()> {
         let stream = self.streams.get_mut(&number).expect(OPEN);
         let watch = stream.watches.remove(&id)?;

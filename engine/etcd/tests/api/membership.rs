@@ -295,7 +295,7 @@ fn a_refused_removal_does_not_happen_later() {
 }
 
 #[test]
-fn old_members_that_return_to_a_forced_cluster_end() {
+fn old_members_do_not_start_beside_a_forced_cluster_but_those_that_run_stay() {
     let mut members = Members::new(3, "").started();
     members.running.clear();
     "--force-new-cluster".clone_into(&mut members.flags);
@@ -307,6 +307,15 @@ fn old_members_that_return_to_a_forced_cluster_end() {
         assert!(members.end_of(member));
         assert_has(&members.log(&format!("m{member}")), "permanently removed");
     }
+    // The flag was a mistake. The old cluster serves again, and nothing takes its members away.
+    members.kill(0);
+    (1..3).for_each(|member| members.start(member));
+    members.session(1).run("until puts b");
+    members.start(0);
+    until("the error", || {
+        (members.log("m1") + &members.log("m2")).find("there are two clusters")
+    });
+    (1..3).for_each(|member| members.session(member).run("get {key: b} => {kvs: [b]}"));
 }
 
 #[test]

@@ -4,8 +4,11 @@ use crate::common::random::Random;
 use crate::common::script::message;
 use prost::Message;
 use quorate_etcd::api::error::Error;
+use quorate_etcd::api::interval::Interval;
 use quorate_etcd::api::messages::*;
+use quorate_etcd::state::auth::{Auth, Role, User};
 use quorate_etcd::state::machine::Machine;
+use quorate_etcd::state::rights::{Access, Caller};
 use quorate_etcd::state::store::{Command, Store};
 use quorate_etcd::state::watches::{Progress, Watches};
 
@@ -109,4 +112,24 @@ fn repacking_moves_each_compacted_key_and_changes_nothing_else() {
             assert!(new.lease() == 0 || store.keys.of_lease(new.lease()).any(|one| one.is(new)));
         }
     }
+}
+
+#[test]
+fn a_stored_permission_with_an_empty_key_allows_nothing() {
+    let role = Role {
+        name: "old".to_owned(),
+        permissions: vec![message("{permType: READWRITE, end: z}")],
+    };
+    let user = User {
+        name: "ann".to_owned(),
+        roles: vec![role.name.clone()],
+        ..User::default()
+    };
+    let ann = Caller {
+        name: "ann".into(),
+        ..Caller::default()
+    };
+    let auth = Auth::of(true, 1, vec![user], vec![role]);
+    let checked = (auth.rights(&ann)).check_keys(Access::Read, Interval(b"a", b""));
+    assert_eq!(checked, Err(Error::DENIED));
 }

@@ -35,7 +35,12 @@ fn a_simple_token_counts_on_each_member_until_its_password_or_user_is_gone() {
 #[test]
 fn a_simple_token_ends_when_it_is_not_used() {
     let members = guarded(1, "--auth-token-ttl=3");
-    ann(&members, 0).run(&format!("pause 3100 \n get {{key: a}} => {INVALID}"));
+    let mut session = ann(&members, 0);
+    session.run(&format!(
+        "watch {{key: r}} \n pause 3100 \n get {{key: a}} => {INVALID}
+         watch {{key: a}} => {{created: ~, watch_id: ~}}"
+    ));
+    assert_has(&session.response().unwrap_err().text, "invalid auth token");
 }
 
 #[test]
@@ -104,6 +109,7 @@ fn a_signed_token_outlasts_a_restart_but_no_change_of_users_and_no_other_key() {
     ));
     root(&members, 0).run("UserChangePassword {Name: ann, password: new}");
     session.run(&format!("status {{}} => {old}"));
+    session.run("next => {events: ~}");
     assert_has(&session.response().unwrap_err().text, "lost its right");
 }
 
@@ -129,4 +135,17 @@ fn wrong_options_of_jwt_stop_the_start() {
         let words = format!("{} --auth-token={options}", members.words(0));
         assert_has(&members.run(&words).unwrap_err(), cause);
     }
+}
+
+#[test]
+fn a_signed_token_from_a_later_state_is_refused() {
+    let key = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+    let flags = format!("--auth-token=jwt,priv-key={key},sign-method=HS256");
+    let [restored, later] = [0; 2].map(|_| guarded(1, &flags));
+    let mut session = restored.session(0);
+    session.client.metadata = ann(&later, 0).client.metadata.clone();
+    session.run("puts a");
+    root(&later, 0).run("RoleAdd {Name: more}");
+    session.client.metadata = ann(&later, 0).client.metadata.clone();
+    session.run("put {key: a} => 3 revision of auth store is old");
 }

@@ -193,6 +193,32 @@ fn a_change_to_the_empty_password_locks_the_user_out() {
 }
 
 #[test]
+fn a_login_succeeds_while_the_same_password_is_set() {
+    let members = guarded(1, "");
+    let mut root = root(&members, 0);
+    let setter = std::thread::spawn(move || {
+        for _ in 0..40 {
+            root.run("UserChangePassword {Name: ann, password: ann-secret} \n pause 20");
+        }
+    });
+    let mut session = members.session(0);
+    while !setter.is_finished() {
+        session.run("Authenticate {Name: ann, password: ann-secret}");
+    }
+    setter.join().unwrap();
+}
+
+#[test]
+fn a_lock_needs_its_whole_queue_before_it_writes() {
+    let members = guarded(1, "");
+    let mut root = root(&members, 0);
+    root.run("grant {ID: 2, TTL: 600}");
+    root.run("RoleGrantPermission {Name: own, perm: {permType: READWRITE, key: x/2}}");
+    ann(&members, 0).run(&format!("lock {{name: x, lease: 2}} => {DENIED}"));
+    root.run("get {key: x/2} => {count: ~}");
+}
+
+#[test]
 fn many_roles_cover_a_range_and_a_lease_together_unless_one_key_is_missing() {
     let members = guarded(1, "");
     let (mut root, mut ann) = (root(&members, 0), ann(&members, 0));
@@ -237,7 +263,11 @@ fn a_watch_ends_when_its_right_does() {
     assert_ended(&mut watcher, "permission denied");
     let mut watcher = ann(&members, 1);
     watcher.run("watch {key: r} => {canceled: true} \n watch {key: a} => {canceled: ~}");
+    root.run("puts other");
+    let before = root.call("get {key: a}").unwrap()["header"]["revision"].clone();
     root.run("UserChangePassword {Name: ann, password: new} \n puts a");
+    // So a client resumes here, and neither repeats an event nor meets a Compact.
+    watcher.run(&format!("next => {{rev: {before}, events: ~}}"));
     assert_ended(&mut watcher, "invalid auth token");
     root.run("AuthDisable {}");
     let mut nobody = members.session(2);
