@@ -156,6 +156,7 @@ async fn serve(
         },
         founders: cluster.founders(),
         is_forced,
+        follows_update: cluster.advertised != cluster.flagged,
     };
     let (machine, config) = (Machine::default(), setup.config.clone());
     let node = node::start(dir, &cluster, setup, machine.clone())?;
@@ -203,6 +204,18 @@ async fn serve(
     Ok(next?)
 }
 
+/// Whether a start would find what this one has found. A running member can do without it.
+fn check_start(flags: &Flags, dir: &Path, cluster: &cluster::Cluster) -> Result<(), String> {
+    if conversion::is_wiped(dir)? {
+        return Err("its folder `member` is gone".to_owned());
+    }
+    if let Some(files) = Settings::of(flags).map_err(|error| error.to_string())?.tls {
+        files.check()?;
+    }
+    node::configure(flags, dir, cluster).map_err(|error| error.to_string())?;
+    Ok(())
+}
+
 /// Keeps the log and the data directory up to date with a running member. It ends when the node
 /// must start again.
 async fn accompany(
@@ -241,7 +254,7 @@ async fn accompany(
         )
     };
     tokio::select! {
-        () = updates::follow(member, dir, cluster) => {}
+        () = updates::follow(member, dir, cluster, || check_start(flags, dir, cluster)) => {}
         _ = endless => {}
     }
     Ok(Next::StartAgain)

@@ -122,6 +122,17 @@ impl Files {
         Ok(config)
     }
 
+    /// Fails if a file is missing or unusable.
+    pub fn check(&self) -> Result<(), String> {
+        if !self.cert.is_empty() {
+            self.identity()?;
+        }
+        if !self.authority.is_empty() {
+            read(&self.authority)?;
+        }
+        self.rules().map(drop)
+    }
+
     /// Calls `load` now, and on a thread whenever the files have changed.
     pub fn follow(
         self,

@@ -47,6 +47,8 @@ pub struct Place {
     pub open_peer_port: Option<String>,
     /// It has `--force-new-cluster`, so all other members must go.
     pub is_forced: bool,
+    /// Its peer URL is that of a MemberUpdate, and its flags have another one.
+    pub follows_update: bool,
 }
 
 /// What makes calls end or fail.
@@ -75,6 +77,8 @@ pub struct Member {
     pub founders: Vec<MemberInfo>,
     pub open_peer_port: Option<String>,
     pub is_forced: bool,
+    /// Its peer URL is that of a MemberUpdate, and its flags have another one.
+    pub follows_update: bool,
     pub tokens: Tokens,
     pub passwords: Passwords,
     pub learners_max: u32,
@@ -142,6 +146,7 @@ impl Member {
             founders: place.founders,
             open_peer_port: place.open_peer_port,
             is_forced: place.is_forced,
+            follows_update: place.follows_update,
             tokens: rules.tokens,
             passwords: Passwords::new(rules.bcrypt_cost),
             learners_max: rules.learners_max,

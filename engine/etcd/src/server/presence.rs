@@ -75,6 +75,7 @@ async fn announce(member: &Member, is_voter: bool, wish: i32, round: u64) -> Res
     let announcement = Announcement {
         member: Some(own),
         cluster_id: random_id().unsigned_abs(),
+        follows_update: member.follows_update,
     };
     let proposal = member.propose(|command| command.announce = Some(announcement.into()));
     proposal.await.map(drop)

@@ -146,11 +146,14 @@ impl Cluster {
         if first.cluster.is_empty() {
             first.cluster = format!("{name}={flagged}");
         }
+        let mut advertised = first.after_move(flagged.clone());
+        // The member may not have heard yet of the MemberUpdate that turns it to https.
+        advertised.is_tls |= listener.is_tls && !is_first_start;
         let cluster = Self {
             id: first.id.unwrap_or(node_id(&first.name)),
             name,
             listener,
-            advertised: first.after_move(flagged.clone()),
+            advertised,
             flagged,
             others,
             first,

@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 const DATABASE: &str = "member/snap/db";
 /// The engine has a log from the moment that this file exists.
 const ENGINE_META: &str = "meta.properties";
+const ENGINE_LOG: &str = "__cluster_metadata-0";
 const SCRATCH: &str = "conversion.unfinished";
 
 /// What the directory says about this member.
@@ -56,6 +57,7 @@ pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
         }
     }
     check_folder_fits(dir)?;
+    set_unfinished_log_aside(dir)?;
     let (flags, is_first_start) = match directory::first_flags(dir)? {
         None => (directory::read_flags(&dir.join(FOUNDERS))?, true),
         stored => (stored, false),
@@ -73,6 +75,25 @@ pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
     })
 }
 
+/// A first start makes the log from the backup. After a kill in the middle it begins again.
+fn set_unfinished_log_aside(dir: &Path) -> Result<(), String> {
+    let has = |name: &str| dir.join(name).exists();
+    let is_unfinished = || has(BACKUP) && has(ENGINE_LOG) && !has(ENGINE_META) && !has(FIRST_FLAGS);
+    if !is_unfinished() {
+        return Ok(());
+    }
+    let _locks = lock(dir)?;
+    if is_unfinished() {
+        let aside = move_aside(dir, "unfinished", &[ENGINE_LOG.into()]);
+        let aside = aside.map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
+        tracing::warn!(
+            "the first start was interrupted, and begins again. Remove {} once the cluster serves",
+            aside.display()
+        );
+    }
+    Ok(())
+}
+
 /// With etcd, a copy of `member` is a backup. Ours has no data, so a start must not look as if the
 /// copy had been restored.
 fn check_folder_fits(dir: &Path) -> Result<(), String> {
@@ -80,7 +101,7 @@ fn check_folder_fits(dir: &Path) -> Result<(), String> {
         return Ok(());
     }
     let fits = match directory::first_flags(dir)?.and_then(|first| first.member_folder) {
-        Some(mark) => mark == member_folder::mark(dir)?,
+        Some(noted) => member_folder::mark(dir)?.follows(noted),
         None => [ENGINE_META, BACKUP]
             .iter()
             .any(|name| dir.join(name).exists()),
@@ -88,7 +109,7 @@ fn check_folder_fits(dir: &Path) -> Result<(), String> {
     match fits {
         true => Ok(()),
         false => Err(format!(
-            "the folder `member` in {} is from another data directory, and holds no data itself. \
+            "the folder `member` in {} is an older copy or from another data directory, and holds no data itself. \
              Use the whole directory that it came from, or put it into the folder `wiped-N` that \
              has its files and start on that. To start empty, remove it",
             dir.display()
@@ -97,7 +118,7 @@ fn check_folder_fits(dir: &Path) -> Result<(), String> {
 }
 
 /// We had made the folder `member`, and it is gone or replaced.
-fn is_wiped(dir: &Path) -> Result<bool, String> {
+pub fn is_wiped(dir: &Path) -> Result<bool, String> {
     let had_ours = directory::first_flags(dir)?.is_some_and(|first| first.member_folder.is_some());
     Ok(had_ours && member_folder::owner(dir)? != Owner::Quorate)
 }
@@ -207,7 +228,7 @@ fn convert(dir: &Path, founders: &FirstFlags, backup: &Backup) -> Result<(), Str
 fn is_own(name: &str) -> bool {
     let whole = [
         ENGINE_META,
-        "__cluster_metadata-0",
+        ENGINE_LOG,
         "commands.properties",
         "flush-method",
         FOUNDERS,

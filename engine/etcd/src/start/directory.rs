@@ -14,6 +14,21 @@ pub const FOUNDERS: &str = "restore.json";
 pub const RESTORING: &str = "restore.unfinished";
 pub const FIRST_FLAGS: &str = "first-flags.json";
 
+/// It ties the folder `member` to the data beside it.
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct Mark {
+    pub random: i64,
+    /// It rises with each start, so an older copy of the folder shows.
+    pub starts: u64,
+}
+
+impl Mark {
+    /// The folder gets a new mark before the stored flags do.
+    pub fn follows(self, noted: Self) -> bool {
+        self.random == noted.random && self.starts >= noted.starts
+    }
+}
+
 /// As with etcd, later starts need not repeat them.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FirstFlags {
@@ -34,7 +49,7 @@ pub struct FirstFlags {
     /// The mark in the folder `member` that this program has made. A directory without that folder
     /// has been wiped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub member_folder: Option<String>,
+    pub member_folder: Option<Mark>,
     /// The peer URLs that the member calls have given to the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<String>,

@@ -4,7 +4,7 @@
 //! member. So our directories have one too. Its `snap` is a plain file, on which etcd fails before
 //! it writes anything.
 
-use super::directory::{self, sync_dir};
+use super::directory::{self, Mark, sync_dir};
 use crate::server::member::{Member, random_id};
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -17,7 +17,7 @@ pub const MEMBER: &str = "member";
 const TICK: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(10);
 const UNFINISHED: &str = "member.unfinished";
-/// It has a random mark, which ties the folder to the data beside it.
+/// Its last line is a [`Mark`].
 const MARKED: &str = "wal/quorate-etcd.wal";
 const NOTE: &str = "This is a data directory of quorate-etcd, on which etcd cannot start. The data \
                     is in the\nfiles beside the folder `member`. If you remove that folder, the \
@@ -69,31 +69,55 @@ pub async fn make_later(member: &Member, dir: &Path, mut is_made: bool) {
 
 /// The note comes last, so that a kill never looks like a wipe.
 fn make(dir: &Path) -> Result<(), String> {
-    // If the folder has gone since the note, the next start must see that.
-    if directory::first_flags(dir)?.is_some_and(|first| first.member_folder.is_some()) {
-        return Ok(());
-    }
-    if owner(dir)? != Owner::Quorate {
-        write(dir).map_err(|error| format!("cannot make {}/{MEMBER}: {error}", dir.display()))?;
-    }
-    let mark = mark(dir)?;
+    let is_noted = directory::first_flags(dir)?.is_some_and(|first| first.member_folder.is_some());
+    let mark = match owner(dir)? {
+        Owner::Quorate => {
+            let mut mark = mark(dir)?;
+            mark.starts += 1;
+            let path = dir.join(MEMBER).join(MARKED);
+            directory::write_whole(&path, |file| write_note(file, mark))?;
+            mark
+        }
+        // The folder has gone since the note, and the next start must see that.
+        _ if is_noted => return Ok(()),
+        _ => {
+            let (random, starts) = (random_id(), 0);
+            let mark = Mark { random, starts };
+            write(dir, mark)
+                .map_err(|error| format!("cannot make {}/{MEMBER}: {error}", dir.display()))?;
+            mark
+        }
+    };
     directory::update(dir, |first| first.member_folder = Some(mark))
 }
 
-pub fn mark(dir: &Path) -> Result<String, String> {
+pub fn mark(dir: &Path) -> Result<Mark, String> {
     let path = dir.join(MEMBER).join(MARKED);
-    let text = fs::read_to_string(&path);
-    let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    Ok(text.lines().last().unwrap_or_default().to_owned())
+    let read = || {
+        let text = fs::read_to_string(&path)?;
+        io::Result::Ok(serde_json::from_str(
+            text.lines().last().unwrap_or_default(),
+        )?)
+    };
+    read().map_err(|error| {
+        format!(
+            "cannot read {}: {error}. Its last line must be the value of `member_folder` in {}",
+            path.display(),
+            directory::FIRST_FLAGS
+        )
+    })
 }
 
-fn write(dir: &Path) -> io::Result<()> {
+fn write_note(mut file: &File, mark: Mark) -> io::Result<()> {
+    writeln!(file, "{NOTE}{}", serde_json::to_string(&mark)?)
+}
+
+fn write(dir: &Path, mark: Mark) -> io::Result<()> {
     let new = dir.join(UNFINISHED);
     fs::create_dir_all(new.join("wal"))?;
-    let text = format!("{NOTE}{:016x}\n", random_id());
     for name in ["snap", MARKED] {
-        let mut file = File::create(new.join(name))?;
-        file.write_all(text.as_bytes())?;
+        let file = File::create(new.join(name))?;
+        write_note(&file, mark)?;
         file.sync_all()?;
     }
     sync_dir(&new.join("wal"))?;

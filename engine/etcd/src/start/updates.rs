@@ -15,15 +15,28 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(10);
 
 /// Returns when this member has got a new URL at which it already listens. The node must then
-/// start again to advertise it.
-pub async fn follow(member: &Member, dir: &Path, cluster: &Cluster) {
+/// start again to advertise it, if `check_start` allows that.
+pub async fn follow(
+    member: &Member,
+    dir: &Path,
+    cluster: &Cluster,
+    check_start: impl Fn() -> Result<(), String>,
+) {
     let (mut noted, mut own) = (cluster.first.clone(), None);
     loop {
         match note(member, dir, cluster, &mut noted) {
             Ok(Some(new)) if own.as_ref() != Some(&new) => {
                 if !is_same_place(&new, &cluster.advertised) && listens_at(cluster, &new).await {
-                    tracing::warn!("this member restarts its node, to be called at {new}");
-                    return;
+                    match check_start() {
+                        Ok(()) => {
+                            return tracing::warn!(
+                                "this member restarts its node, to be called at {new}"
+                            );
+                        }
+                        Err(cause) => {
+                            tracing::error!("this member cannot restart its node: {cause}")
+                        }
+                    }
                 }
                 tracing::warn!("the peers call this member at {new} from its next start");
                 own = Some(new);

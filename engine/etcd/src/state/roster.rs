@@ -106,14 +106,19 @@ impl Roster {
         Ok(())
     }
 
-    /// A member tells its name and URLs. One that has moved is listed at its new peer URL.
-    pub fn announce(&mut self, new: &MemberInfo, announced: &mut Vec<MemberInfo>) {
+    /// A member tells its name and URLs. One whose flags have moved it is listed at its new URL.
+    pub fn announce(
+        &mut self,
+        new: &MemberInfo,
+        follows_update: bool,
+        announced: &mut Vec<MemberInfo>,
+    ) {
         if self.removed.contains(&new.id) {
             return;
         }
         let has_moved = |old: &MemberInfo| old.id == new.id && old.peer_urls != new.peer_urls;
         let seat = self.seats.iter_mut().find(|seat| seat.id == new.id);
-        if let Some(seat) = seat.filter(|_| announced.iter().any(has_moved))
+        if let Some(seat) = seat.filter(|_| !follows_update && announced.iter().any(has_moved))
             && !new.peer_urls.iter().all(|url| seat.peer_urls.contains(url))
         {
             seat.peer_urls.clear();

@@ -39,8 +39,9 @@ messages! {
         17 announce: boxed(Announcement), 18 forget_member: uint64, 19 caller: one(Caller),
         20 auth: boxed(AuthChange), 21 login: boxed(Login), 22 roster: boxed(RosterChange)
     }
-    /// The first announcement gives the cluster its id.
-    Announcement { 1 member: one(MemberInfo), 2 cluster_id: uint64 }
+    /// The first announcement gives the cluster its id. With `follows_update`, the peer URL is that
+    /// of an earlier MemberUpdate, and not the operator's choice.
+    Announcement { 1 member: one(MemberInfo), 2 cluster_id: uint64, 3 follows_update: bool }
     /// `serial` tells it from a later lease with the same id.
     Lease { 1 id: int64, 2 ttl: int64, 3 serial: uint64 }
     /// `earlier_terms` are those before a restore or an import. `bump` is for the next restore.
@@ -249,12 +250,13 @@ impl Store {
         Ok(())
     }
 
-    fn announce(&mut self, Announcement { member, cluster_id }: &Announcement) {
+    fn announce(&mut self, announcement: &Announcement) {
         if self.cluster.id == 0 {
-            self.cluster.id = *cluster_id;
+            self.cluster.id = announcement.cluster_id;
         }
-        if let Some(member) = member {
-            self.roster.announce(member, &mut self.cluster.members);
+        if let Some(member) = &announcement.member {
+            let announced = &mut self.cluster.members;
+            (self.roster).announce(member, announcement.follows_update, announced);
         }
     }
 }

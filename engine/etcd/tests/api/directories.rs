@@ -75,12 +75,24 @@ fn a_folder_from_another_directory_is_refused_because_it_has_no_data() {
     fs::remove_dir_all(data(&members, "member")).unwrap();
     fs::rename(members.path("copy"), data(&members, "member")).unwrap();
     let refusal = members.run(&members.words(0)).unwrap_err();
-    assert_has(&refusal, "is from another data directory");
+    assert_has(&refusal, "from another data directory");
 
     fs::create_dir(members.path("new")).unwrap();
     fs::rename(data(&members, "member"), members.path("new/member")).unwrap();
     let refusal = members.run(&format!("{} --data-dir new", members.words(0)));
     assert_has(&refusal.unwrap_err(), "holds no data itself");
+}
+
+#[test]
+fn an_older_copy_of_the_folder_is_refused() {
+    let mut members = filled();
+    let marked = data(&members, "member/wal/quorate-etcd.wal");
+    let older = fs::read(&marked).unwrap();
+    restart(&mut members);
+    members.kill(0);
+    fs::write(marked, older).unwrap();
+    let refusal = members.run(&members.words(0)).unwrap_err();
+    assert_has(&refusal, "is an older copy");
 }
 
 #[test]

@@ -233,6 +233,22 @@ fn an_only_member_with_a_wrong_url_is_updated_and_joined_without_a_restart() {
 }
 
 #[test]
+fn a_member_that_was_down_does_not_undo_an_update() {
+    let mut members = Members::new(3, "").started();
+    let (id, right) = (own_id(&members, 2), members.url(102));
+    let update = |url: &str| format!("until MemberUpdate {{ID: {id}, peerURLs: ['{url}']}}");
+    (members.session(2)).run(&update(&right.replace("127.0.0.1", "127.0.0.9")));
+    members.stop(2);
+    members.session(0).run(&update(&right));
+    members.start(2);
+    until("its second start", || {
+        members.log("m2").matches("ready to serve").nth(2).map(drop)
+    });
+    let list = members.session(0).call("members {linearizable: true}");
+    assert_has(&list.unwrap().to_string(), &right);
+}
+
+#[test]
 fn members_that_all_move_at_once_find_each_other() {
     let mut members = Members::new(3, "").started();
     for member in 0..3 {
@@ -258,8 +274,8 @@ fn peers_turn_to_https_one_at_a_time() {
         for (member, url) in (0..).zip(&urls) {
             let id = own_id(&members, member);
             let update = format!("until MemberUpdate {{ID: {id}, peerURLs: ['{url}']}}");
-            members.session(member).run(&update);
             members.stop(member);
+            members.session((member + 1) % 3).run(&update);
             members.flags = format!(
                 "{tls} --listen-peer-urls={url} --quorate quorate.plaintext.peers={is_mixed}"
             );

@@ -102,6 +102,24 @@ fn a_forced_member_leaves_the_others_out_and_reads_a_wal_elsewhere() {
 }
 
 #[test]
+fn a_first_start_that_was_killed_after_it_made_the_log_begins_again() {
+    let ((_old, [file, _]), mut new) = (snapshots(), Members::new(1, ""));
+    let restore = format!("restore {file} --data-dir m0.etcd");
+    new.run(&restore).unwrap();
+    shell(&new, "cp m0.etcd/restore.backup kept");
+    new.start(0);
+    new.session(0);
+    new.kill(0);
+    shell(
+        &new,
+        "cd m0.etcd; rm -r member meta.properties first-flags.json; mv ../kept restore.backup",
+    );
+    new.start(0);
+    new.session(0).run("get {key: a} => {rev: 2, count: 1}");
+    assert!(new.log("m0").contains("unfinished-1"));
+}
+
+#[test]
 fn a_conversion_goes_on_after_a_kill_at_each_step() {
     let ((_old, [file, _]), mut members) = (snapshots(), Members::new(1, ""));
     etcdutl_restore(&members, 0, &file, "--data-dir fresh");
