@@ -156,7 +156,7 @@ async fn serve(
         },
         founders: cluster.founders(),
         is_forced,
-        follows_update: cluster.advertised != cluster.flagged,
+        follows_update: cluster.follows_update(),
     };
     let (machine, config) = (Machine::default(), setup.config.clone());
     let node = node::start(dir, &cluster, setup, machine.clone())?;

@@ -47,7 +47,7 @@ pub struct Place {
     pub open_peer_port: Option<String>,
     /// It has `--force-new-cluster`, so all other members must go.
     pub is_forced: bool,
-    /// Its peer URL is that of a MemberUpdate, and its flags have another one.
+    /// Its peer URL is that of a MemberUpdate, and not the choice of its flags.
     pub follows_update: bool,
 }
 
@@ -77,7 +77,7 @@ pub struct Member {
     pub founders: Vec<MemberInfo>,
     pub open_peer_port: Option<String>,
     pub is_forced: bool,
-    /// Its peer URL is that of a MemberUpdate, and its flags have another one.
+    /// Its peer URL is that of a MemberUpdate, and not the choice of its flags.
     pub follows_update: bool,
     pub tokens: Tokens,
     pub passwords: Passwords,

@@ -187,6 +187,12 @@ impl Cluster {
         Ok(())
     }
 
+    /// Its peer URL is that of a MemberUpdate, and its flags have not changed since.
+    pub fn follows_update(&self) -> bool {
+        let moved = self.first.moved.as_ref();
+        moved.is_some_and(|[from, _]| *from == self.flagged.to_string())
+    }
+
     /// Makes this member the only first one.
     pub fn leave_others_out(&mut self) {
         self.others.clear();
