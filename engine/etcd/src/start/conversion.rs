@@ -109,9 +109,9 @@ fn check_folder_fits(dir: &Path) -> Result<(), String> {
     match fits {
         true => Ok(()),
         false => Err(format!(
-            "the folder `member` in {} is an older copy or from another data directory, and holds no data itself. \
-             Use the whole directory that it came from, or put it into the folder `wiped-N` that \
-             has its files and start on that. To start empty, remove it",
+            "the folder `member` in {} is an older copy or from another data directory, and \
+             holds no data itself. Use the whole directory that it came from, or put it into the \
+             folder `wiped-N` that has its files and start on that. To start empty, remove it",
             dir.display()
         )),
     }

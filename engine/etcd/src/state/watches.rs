@@ -176,7 +176,7 @@ impl Watches {
         (self.streams[&number].watches.values()).map(|watch| watch.interval())
     }
 
-    /// Each watch that has begun by `revision`, with the revision up to which it has got its events.
+    /// Each watch that has begun by `revision`, and the last revision that it has got.
     pub fn reached(&self, number: u64, revision: i64) -> impl Iterator<Item = (&Watch, i64)> {
         let stream = &self.streams[&number];
         let all = stream.watches.iter();
