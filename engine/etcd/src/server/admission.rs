@@ -8,7 +8,7 @@ use crate::state::rights::Caller;
 use crate::state::sessions::hash_of;
 use hyper::header::HeaderValue;
 
-/// What a call needs while authentication is enabled.
+/// The right that a call needs while authentication is enabled.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Right {
     Nothing,

@@ -29,7 +29,7 @@ pub struct Limits {
     pub progress_interval: Duration,
 }
 
-/// What the flags say of users and of the other members.
+/// The settings for logins and for the member calls.
 pub struct Rules {
     pub tokens: Tokens,
     pub bcrypt_cost: u32,

@@ -65,13 +65,16 @@ fn listener(flags: &Flags, called: Option<&Url>) -> Result<Url, String> {
 }
 
 impl FirstFlags {
-    /// The URL that MemberUpdate has put in the place of `url`, or else that one.
+    /// The URL that MemberUpdate has put in the place of `url`.
+    fn update_of(&self, url: &Url) -> Option<&str> {
+        let [from, to] = self.moved.as_ref()?;
+        (*from == url.to_string()).then_some(to)
+    }
+
+    /// That URL, or else `url`.
     fn after_move(&self, url: Url) -> Url {
-        let moved = self
-            .moved
-            .as_ref()
-            .filter(|[from, _]| *from == url.to_string());
-        moved.and_then(|[_, to]| to.parse().ok()).unwrap_or(url)
+        let updated = self.update_of(&url).and_then(|to| to.parse().ok());
+        updated.unwrap_or(url)
     }
 }
 
@@ -189,8 +192,7 @@ impl Cluster {
 
     /// Its peer URL is that of a MemberUpdate, and its flags have not changed since.
     pub fn follows_update(&self) -> bool {
-        let moved = self.first.moved.as_ref();
-        moved.is_some_and(|[from, _]| *from == self.flagged.to_string())
+        self.first.update_of(&self.flagged).is_some()
     }
 
     /// Makes this member the only first one.

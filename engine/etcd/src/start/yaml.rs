@@ -13,7 +13,7 @@ const EXPANSION_MAX: usize = 1 << 20;
 /// Each repair reads the text again. All of them together read at most so many bytes.
 const REPAIR_BYTES_MAX: usize = 4 << 20;
 
-/// Of two equal keys the last one stays. The keys are in the order in which etcd applies them.
+/// A repeated key keeps its last value. The keys are in the order in which etcd applies them.
 pub type Section = BTreeMap<String, Rc<Node>>;
 
 pub enum Node {

@@ -1,4 +1,4 @@
-//! What the member calls have asked for. The engine alone knows the voters, and `quorate quorum`
+//! The requests of the member calls. The engine alone knows the voters, and `quorate quorum`
 //! can change them too. So the state holds only wishes, and the leader carries them out.
 
 use crate::api::error::{Error, RESOURCE_EXHAUSTED, Result};
