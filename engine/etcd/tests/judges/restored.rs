@@ -108,7 +108,8 @@ fn a_first_start_that_was_killed_after_it_made_the_log_begins_again() {
     new.run(&restore).unwrap();
     shell(&new, "cp m0.etcd/restore.backup kept");
     new.start(0);
-    new.session(0);
+    // A member serves before it has made its folder.
+    until("the ready line", || new.log("m0").find("ready to serve"));
     new.kill(0);
     shell(
         &new,
