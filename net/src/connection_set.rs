@@ -20,6 +20,7 @@ mod origin;
 mod pauses;
 mod pressure;
 mod responses;
+mod review;
 mod sockets;
 mod starved;
 mod waits;
@@ -128,6 +129,8 @@ pub struct ConnectionSet {
     leaving: Leaving,
     pauses: Pauses,
     next_sweep: Instant,
+    /// The slot at which an unfinished review goes on.
+    next_reviewed: usize,
     now: Instant,
     stats: SetStats,
     received_bytes: u64,
@@ -168,6 +171,7 @@ impl ConnectionSet {
             leaving: Leaving::default(),
             pauses: Pauses::default(),
             next_sweep: Instant(0),
+            next_reviewed: 0,
             now: Instant(0),
             stats: SetStats::default(),
             received_bytes: 0,
@@ -255,6 +259,7 @@ impl ConnectionSet {
             self.close_idle(now);
             self.close_late(now);
             self.relieve(now);
+            self.review(now);
         }
     }
 

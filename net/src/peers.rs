@@ -13,6 +13,7 @@ mod event;
 mod forward;
 mod link;
 pub(crate) mod reach;
+mod review;
 pub(crate) mod round_trip;
 mod sockets;
 mod traffic;
@@ -105,6 +106,7 @@ pub struct Peers {
     pub(crate) round_trip: Option<RoundTrip>,
     pub(crate) traffic: Arc<Traffic>,
     now: Instant,
+    next_review: Instant,
     /// What this process says of itself.
     pub(crate) own: Option<PeerProcess>,
     announcement: Option<Announcement>,
@@ -152,6 +154,7 @@ impl Peers {
             round_trip: options.measures_round_trips.then(RoundTrip::default),
             traffic: options.traffic,
             now: Instant(0),
+            next_review: Instant(0),
             own,
             announcement: None,
             guard: options.guard,

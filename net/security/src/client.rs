@@ -5,9 +5,9 @@ use crate::login::account::{Account, ClientLogin};
 use crate::settings::{Protocol, mechanism};
 use crate::tls::channel::Channel;
 use crate::tls::stores::{Lookup, STORE_KEYS, Stores};
+use crate::tls::trust::ClientSide;
 use crate::{SecurityError, tls};
 use quorate_properties as properties;
-use rustls::ClientConfig;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ fn meant_by(key: &str) -> Option<&'static str> {
 /// What a client shows and whom it trusts. By default nothing is encrypted, and nobody logs in.
 #[derive(Clone, Debug, Default)]
 pub struct ClientSecurity {
-    tls: Option<Arc<ClientConfig>>,
+    tls: Option<Arc<ClientSide>>,
     account: Option<Arc<Account>>,
     /// Servers may still have no encryption.
     takes_plain: bool,
@@ -146,9 +146,18 @@ impl ClientSecurity {
     /// No certificate can have this name.
     pub fn channel(&self, host: &str) -> Result<Channel, SecurityError> {
         match &self.tls {
-            Some(config) => Channel::client(config, host),
+            Some(side) => Channel::client(side, host),
             None => Ok(Channel::default()),
         }
+    }
+
+    /// Checks an open connection to `host` that earlier settings have made.
+    ///
+    /// # Errors
+    /// These settings do not trust the server's certificate.
+    #[doc(hidden)]
+    pub fn review(&self, channel: &mut Channel, host: &str) -> Result<(), SecurityError> {
+        (self.tls.as_ref()).map_or(Ok(()), |side| channel.review_server(side, host))
     }
 
     /// The login, if there is one.

@@ -6,10 +6,12 @@ mod encrypted_key;
 mod pem;
 pub(crate) mod rules;
 pub(crate) mod stores;
+pub(crate) mod trust;
 mod verifier;
 
 use crate::SecurityError;
 use crate::tls::stores::{ClientAuth, Identity, NOT_VERSION_3, Stores};
+use crate::tls::trust::{ClientSide, Fingerprint, ListenerSide};
 use crate::tls::verifier::{AnyServer, ClientVerifier, Refusal, ServerVerifier};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
@@ -75,7 +77,7 @@ fn unusable(error: impl std::fmt::Display) -> SecurityError {
 }
 
 /// What a listener shows and asks for.
-pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ServerConfig>, SecurityError> {
+pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ListenerSide>, SecurityError> {
     let Some(identity) = stores.identity else {
         return Err(SecurityError::new(
             "an encrypted listener needs a certificate. Set ssl.keystore.location",
@@ -96,8 +98,9 @@ pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ServerConfig>, Security
     let builder = ServerConfig::builder_with_provider(provider_with(&stores.suites))
         .with_protocol_versions(&stores.versions)
         .map_err(unusable)?;
-    let builder = if stores.client_auth == ClientAuth::None {
-        builder.with_no_client_auth()
+    let fingerprint = Fingerprint::of(&stores.trusted, &stores.rules);
+    let verifier = if stores.client_auth == ClientAuth::None {
+        WebPkiClientVerifier::no_client_auth()
     } else {
         if stores.trusted.is_empty() {
             return Err(SecurityError::new(
@@ -110,19 +113,27 @@ pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ServerConfig>, Security
         if stores.client_auth == ClientAuth::Requested {
             verifier = verifier.allow_unauthenticated();
         }
-        builder.with_client_cert_verifier(Arc::new(ClientVerifier {
+        Arc::new(ClientVerifier {
             inner: verifier.build().map_err(unusable)?,
             trusted: stores.trusted,
             rules: stores.rules,
-        }))
+        })
     };
-    Ok(Arc::new(builder.with_cert_resolver(certified(identity)?)))
+    let builder = builder.with_client_cert_verifier(Arc::clone(&verifier));
+    Ok(Arc::new(ListenerSide {
+        config: Arc::new(builder.with_cert_resolver(certified(identity)?)),
+        verifier,
+        fingerprint,
+    }))
 }
 
-fn server_verifier(stores: &Stores) -> Result<Arc<dyn ServerCertVerifier>, SecurityError> {
+fn server_verifier(
+    stores: &Stores,
+) -> Result<(Arc<dyn ServerCertVerifier>, Fingerprint), SecurityError> {
     if !stores.verifies_servers {
         let algorithms = provider().signature_verification_algorithms;
-        return Ok(Arc::new(AnyServer(algorithms)));
+        let fingerprint = Fingerprint::of(&[], &stores.rules);
+        return Ok((Arc::new(AnyServer(algorithms)), fingerprint));
     }
     let trusted = match stores.trusted.is_empty() {
         true => rustls_native_certs::load_native_certs().certs,
@@ -134,37 +145,45 @@ fn server_verifier(stores: &Stores) -> Result<Arc<dyn ServerCertVerifier>, Secur
         ));
     }
     let verifier = WebPkiServerVerifier::builder_with_provider(roots(&trusted)?, provider());
-    Ok(Arc::new(ServerVerifier {
+    let fingerprint = Fingerprint::of(&trusted, &stores.rules);
+    let verifier = ServerVerifier {
         inner: verifier.build().map_err(unusable)?,
         trusted,
         checks_names: stores.checks_names,
         rules: stores.rules.clone(),
-    }))
+    };
+    Ok((Arc::new(verifier), fingerprint))
 }
 
 /// What a client shows and whom it trusts.
-pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientConfig>, SecurityError> {
+pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientSide>, SecurityError> {
+    let (verifier, fingerprint) = server_verifier(&stores)?;
     let builder = ClientConfig::builder_with_provider(provider_with(&stores.suites))
         .with_protocol_versions(&stores.versions)
         .map_err(unusable)?
         .dangerous()
-        .with_custom_certificate_verifier(server_verifier(&stores)?);
-    Ok(Arc::new(match stores.identity {
+        .with_custom_certificate_verifier(Arc::clone(&verifier));
+    let config = Arc::new(match stores.identity {
         Some(identity) => builder.with_client_cert_resolver(certified(identity)?),
         None => builder.with_no_client_auth(),
+    });
+    Ok(Arc::new(ClientSide {
+        config,
+        verifier,
+        fingerprint,
     }))
 }
 
 /// Has a client and a listener of this process shake hands.
 pub(crate) fn shake_hands(
-    client: Arc<ClientConfig>,
-    listener: Arc<ServerConfig>,
+    client: Arc<ClientSide>,
+    listener: Arc<ListenerSide>,
     host: &str,
 ) -> Result<(), Error> {
     let host = ServerName::try_from(host.to_owned());
     let host = host.map_err(|_| CertificateError::NotValidForName)?;
-    let mut from = Connection::from(ClientConnection::new(client, host)?);
-    let mut to = Connection::from(ServerConnection::new(listener)?);
+    let mut from = Connection::from(ClientConnection::new(Arc::clone(&client.config), host)?);
+    let mut to = Connection::from(ServerConnection::new(Arc::clone(&listener.config))?);
     while from.wants_write() {
         let mut bytes = Vec::new();
         while from.write_tls(&mut bytes).is_ok_and(|count| count > 0) {}

@@ -25,6 +25,7 @@ use tempfile::TempDir;
 
 mod certificates;
 mod changes;
+mod trust;
 
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 

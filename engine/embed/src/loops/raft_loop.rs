@@ -466,6 +466,7 @@ impl RaftLoop {
     }
 
     fn tick_connections(&mut self, now: Now) {
+        self.peers.on_tick(now.instant);
         self.controllers.on_tick(&mut self.ring, now.instant);
         for (connection, bytes) in self.controllers.take_progress() {
             let replica = &mut self.member.replica;

@@ -43,6 +43,8 @@ struct Known {
     rights: Rights,
     /// The generation of the rules that gave these rights.
     generation: u64,
+    /// The generation at which the connection was last found to be allowed.
+    reviewed: u64,
     /// The node behind the connection.
     node: Option<NodeId>,
     /// When the client must log in again.
@@ -65,6 +67,7 @@ impl ConnectionSecurity {
             principal: None,
             rights: Rights::default(),
             generation: 0,
+            reviewed: 0,
             node: None,
             until: None,
             logins: 0,
@@ -86,9 +89,27 @@ impl ConnectionSecurity {
         match &mut self.known {
             None => Verdict::Pass,
             Some(known) => known
-                .authorize(now, &self.channel, login, request, version)
+                .authorize(now, &mut self.channel, login, request, version)
                 .unwrap_or_else(|error| Verdict::HangUp(Some(error))),
         }
+    }
+
+    /// Checks that the files of now still allow this connection.
+    ///
+    /// # Errors
+    /// The connection must be closed.
+    #[doc(hidden)]
+    pub fn review(&mut self, login: Option<&Login>) -> Result<(), SecurityError> {
+        let Some(known) = &mut self.known else {
+            return Ok(());
+        };
+        let generation = known.gate.guard.generation();
+        // A handshake that is under way uses the trust with which it began.
+        if known.reviewed != generation && self.channel.is_open() {
+            known.review(&mut self.channel, login)?;
+            known.reviewed = generation;
+        }
+        Ok(())
     }
 
     /// The listener and the rights, as of the last request.
@@ -187,7 +208,7 @@ impl Known {
     fn authorize(
         &mut self,
         now: Instant,
-        channel: &Channel,
+        channel: &mut Channel,
         login: Option<&Login>,
         request: &ApiRequest,
         version: i16,
@@ -284,7 +305,11 @@ impl Known {
     }
 
     /// Finds out who the principal is, and what it may do by the rules of now.
-    fn learn_who(&mut self, channel: &Channel, login: Option<&Login>) -> Result<(), SecurityError> {
+    fn learn_who(
+        &mut self,
+        channel: &mut Channel,
+        login: Option<&Login>,
+    ) -> Result<(), SecurityError> {
         let guard = &self.gate.guard;
         if self.principal.is_none() {
             self.principal = match login {
@@ -296,11 +321,21 @@ impl Known {
         if let Some(principal) = &self.principal
             && self.generation != generation
         {
+            self.review(channel, login)?;
             if self.gate.listener().kind == ListenerKind::Client {
                 guard.check_serving(self.gate.listener().protocol.has_login())?;
             }
             self.rights = guard.rights_of(principal, self.host);
             self.generation = generation;
+        }
+        Ok(())
+    }
+
+    #[cold]
+    fn review(&self, channel: &mut Channel, _login: Option<&Login>) -> Result<(), SecurityError> {
+        let state = self.gate.guard.state();
+        if let Some(side) = &state.listeners.gates[self.gate.index].tls {
+            channel.review_client(side)?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! The security of a node: what its listeners ask for, who may do what, and how it reaches others.
 //!
 //! All loops share one [`Guard`]. Its files can change while the node runs; `reloader.rs` reads
-//! them again. A connection keeps the certificates with which it began. Rules count at once.
+//! them again. A connection ends when its certificate is no longer trusted. Rules count at once.
 
 mod addresses;
 mod denials;

@@ -12,12 +12,12 @@ use crate::node::principal::{ANONYMOUS, Principal, parse_principal};
 use crate::node::rules::{Rules, parse_rules};
 use crate::settings::{ListenerSettings, NodeSettings, Protocol};
 use crate::tls::stores::{CertificateFacts, Identity, Stores};
+use crate::tls::trust::ListenerSide;
 use crate::{SecurityError, tls};
 use aws_lc_rs::digest;
 use quorate_raft::NodeId;
 use quorate_wire::ListenerKind;
 use quorate_wire::right::{Operation, Resource};
-use rustls::ServerConfig;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
@@ -28,7 +28,7 @@ pub(super) type KnownVoter = (NodeId, Principal, IpAddr);
 
 /// What one listener asks for.
 pub(super) struct GateState {
-    pub(super) tls: Option<Arc<ServerConfig>>,
+    pub(super) tls: Option<Arc<ListenerSide>>,
     pub(super) names: NameRules,
     pub(super) mechanisms: Option<Arc<[Mechanism]>>,
     pub(super) relogin_ms: u64,

@@ -2,9 +2,10 @@
 //! library use it alike, and what speaks over it does not know which it has.
 
 use super::explain;
+use super::trust::{Basis, ClientSide, Fingerprint, ListenerSide};
 use crate::SecurityError;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection};
+use rustls::{ClientConnection, Connection, ServerConnection};
 use std::io::{BufRead, Write};
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ pub struct Channel {
     /// Nothing is encrypted without it.
     end: Option<Box<Encrypted>>,
     /// The other end decides by its first byte whether anything is encrypted.
-    undecided: Option<Arc<ServerConfig>>,
+    undecided: Option<Arc<ListenerSide>>,
 }
 
 /// The first byte of a TLS handshake. A frame of Kafka's protocol that begins so is too large.
@@ -37,37 +38,41 @@ struct Encrypted {
     spare: Vec<u8>,
     /// No data may follow this end's close_notify.
     is_closed: bool,
+    basis: Basis,
+}
+
+fn server_name(host: &str) -> Result<ServerName<'_>, SecurityError> {
+    ServerName::try_from(host)
+        .map_err(|_| SecurityError::new(format!("{host:?} is no name that a certificate can have")))
 }
 
 impl Channel {
     /// The end of a listener.
-    pub(crate) fn listener(config: &Arc<ServerConfig>) -> Result<Self, SecurityError> {
-        let session = ServerConnection::new(Arc::clone(config));
+    pub(crate) fn listener(side: &ListenerSide) -> Result<Self, SecurityError> {
+        let session = ServerConnection::new(Arc::clone(&side.config));
         session
-            .map(Self::of)
+            .map(|session| Self::of(session, side.fingerprint))
             .map_err(|error| SecurityError::new(explain(&error)))
     }
 
     /// The end of a listener that takes plain connections as well.
-    pub(crate) fn either(config: &Arc<ServerConfig>) -> Self {
+    pub(crate) fn either(side: &Arc<ListenerSide>) -> Self {
         Self {
             end: None,
-            undecided: Some(Arc::clone(config)),
+            undecided: Some(Arc::clone(side)),
         }
     }
 
     /// The end of a client that connects to `host`.
-    pub(crate) fn client(config: &Arc<ClientConfig>, host: &str) -> Result<Self, SecurityError> {
-        let name = ServerName::try_from(host.to_owned()).map_err(|_| {
-            SecurityError::new(format!("{host:?} is no name that a certificate can have"))
-        })?;
-        let session = ClientConnection::new(Arc::clone(config), name);
+    pub(crate) fn client(side: &ClientSide, host: &str) -> Result<Self, SecurityError> {
+        let name = server_name(host)?.to_owned();
+        let session = ClientConnection::new(Arc::clone(&side.config), name);
         session
-            .map(Self::of)
+            .map(|session| Self::of(session, side.fingerprint))
             .map_err(|error| SecurityError::new(explain(&error)))
     }
 
-    fn of(session: impl Into<Connection>) -> Self {
+    fn of(session: impl Into<Connection>, fingerprint: Fingerprint) -> Self {
         let mut session = session.into();
         // Whoever speaks bounds what is to be sent.
         session.set_buffer_limit(None);
@@ -76,6 +81,7 @@ impl Channel {
                 session,
                 spare: Vec::new(),
                 is_closed: false,
+                basis: Basis::new(fingerprint),
             })),
             undecided: None,
         }
@@ -99,6 +105,29 @@ impl Channel {
         self.end.as_ref()?.session.peer_certificates()?.first()
     }
 
+    /// Fails if the listener no longer trusts the certificate that the client has shown.
+    pub(crate) fn review_client(&mut self, side: &ListenerSide) -> Result<(), SecurityError> {
+        self.shown()
+            .map_or(Ok(()), |(basis, chain)| basis.review_client(side, chain))
+    }
+
+    /// Fails if the client no longer trusts the certificate that `host` has shown.
+    pub(crate) fn review_server(
+        &mut self,
+        side: &ClientSide,
+        host: &str,
+    ) -> Result<(), SecurityError> {
+        self.shown().map_or(Ok(()), |(basis, chain)| {
+            basis.review_server(side, &server_name(host)?, chain)
+        })
+    }
+
+    fn shown(&mut self) -> Option<(&mut Basis, &[CertificateDer<'static>])> {
+        let end = self.end.as_deref_mut();
+        let end = end.filter(|end| !end.session.is_handshaking())?;
+        Some((&mut end.basis, end.session.peer_certificates()?))
+    }
+
     /// Takes in bytes from the socket.
     ///
     /// # Errors
@@ -108,10 +137,10 @@ impl Channel {
         mut bytes: &[u8],
         speaker: &mut impl Speaker,
     ) -> Result<(), SecurityError> {
-        if let Some(config) = self.undecided.take()
+        if let Some(side) = self.undecided.take()
             && bytes.first() == Some(&HANDSHAKE)
         {
-            *self = Self::listener(&config)?;
+            *self = Self::listener(&side)?;
         }
         let Some(end) = &mut self.end else {
             speaker.received(bytes);

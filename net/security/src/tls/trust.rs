@@ -1,0 +1,107 @@
+//! Verifies the certificate of an open connection again, after a change of what is trusted.
+
+use super::certificate::Details;
+use super::explain;
+use super::rules::CertificateRules;
+use crate::SecurityError;
+use aws_lc_rs::digest::{Context, SHA256};
+use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{ClientConfig, Error, ServerConfig};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A digest of the trusted certificates and the rules. The own certificate is no part of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Fingerprint([u8; 32]);
+
+impl Fingerprint {
+    pub(crate) fn of(trusted: &[CertificateDer<'_>], rules: &CertificateRules) -> Self {
+        let mut digest = Context::new(&SHA256);
+        // Each certificate begins with its length.
+        trusted.iter().for_each(|one| digest.update(one));
+        digest.update(format!("{rules:?}").as_bytes());
+        let digest = digest.finish();
+        Self(*digest.as_ref().first_chunk().expect("it has 32 bytes"))
+    }
+}
+
+/// The settings of one side for its handshakes, with the verifier inside them.
+#[derive(Debug)]
+pub(crate) struct Side<Config, Verifier: ?Sized> {
+    pub(crate) config: Arc<Config>,
+    pub(crate) verifier: Arc<Verifier>,
+    pub(crate) fingerprint: Fingerprint,
+}
+
+pub(crate) type ListenerSide = Side<ServerConfig, dyn ClientCertVerifier>;
+pub(crate) type ClientSide = Side<ClientConfig, dyn ServerCertVerifier>;
+
+type Verified = Result<(), Error>;
+
+/// The trust on which a connection rests.
+pub(super) struct Basis {
+    /// Of the trust that has accepted the other end last.
+    fingerprint: Fingerprint,
+    began: UnixTime,
+}
+
+impl Basis {
+    /// For a handshake that begins now.
+    pub(super) fn new(fingerprint: Fingerprint) -> Self {
+        let began = UnixTime::now();
+        Self { fingerprint, began }
+    }
+
+    pub(super) fn review_client(
+        &mut self,
+        side: &ListenerSide,
+        chain: &[CertificateDer<'_>],
+    ) -> Result<(), SecurityError> {
+        self.review(side.fingerprint, chain, |own, above, time| {
+            side.verifier.verify_client_cert(own, above, time).map(drop)
+        })
+    }
+
+    pub(super) fn review_server(
+        &mut self,
+        side: &ClientSide,
+        host: &ServerName<'_>,
+        chain: &[CertificateDer<'_>],
+    ) -> Result<(), SecurityError> {
+        self.review(side.fingerprint, chain, |own, above, time| {
+            let verified = (side.verifier).verify_server_cert(own, above, host, &[], time);
+            verified.map(drop)
+        })
+    }
+
+    fn review(
+        &mut self,
+        fingerprint: Fingerprint,
+        chain: &[CertificateDer<'_>],
+        verify: impl FnOnce(&CertificateDer<'_>, &[CertificateDer<'_>], UnixTime) -> Verified,
+    ) -> Result<(), SecurityError> {
+        if fingerprint != self.fingerprint
+            && let Some((own, above)) = chain.split_first()
+        {
+            verify(own, above, self.time_for(own)).map_err(|error| {
+                SecurityError::new(format!("it is no longer trusted: {}", explain(&error)))
+            })?;
+            self.fingerprint = fingerprint;
+        }
+        Ok(())
+    }
+
+    /// The time of the handshake, kept within the dates of the certificate. These were checked a
+    /// moment after the handshake began, or in an earlier one if the session was resumed.
+    fn time_for(&self, own: &CertificateDer<'_>) -> UnixTime {
+        let Ok(details) = Details::read(own) else {
+            return self.began;
+        };
+        let [first_s, last_s] = [details.not_before_s, details.not_after_s]
+            .map(|at_s| u64::try_from(at_s).unwrap_or_default());
+        let at_s = self.began.as_secs().max(first_s).min(last_s);
+        UnixTime::since_unix_epoch(Duration::from_secs(at_s))
+    }
+}

@@ -1,0 +1,282 @@
+//! Open connections on real sockets, after a change of what is trusted.
+
+use super::*;
+use quorate_client::blocking_client::BlockingClient;
+use quorate_net::connection_set::{
+    AnswerBudget, ConnectionCount, ConnectionSet, RequestBudget, SetLimits,
+};
+use quorate_net::peers::{PeerEvent, PeerOptions, Peers};
+use quorate_net::raft_wire::Identity;
+use quorate_raft::{DirectoryId, Epoch, Peer, Request, RequestId, VoterSet};
+use quorate_ring::{Completion, Ring, RingConfig, Wait};
+use std::net::TcpListener;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::thread::{sleep, spawn};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+const NOW: (i32, i32) = (2020, 2999);
+const PATIENCE: Duration = Duration::from_secs(20);
+
+fn until(what: &str, mut is_done: impl FnMut() -> bool) {
+    let began = std::time::Instant::now();
+    while !is_done() {
+        assert!(began.elapsed() < PATIENCE, "waited in vain for {what}");
+        sleep(Duration::from_millis(2));
+    }
+}
+
+fn completions(ring: &mut Ring) -> Vec<Completion> {
+    let (timeout, mut done) = (Some(Duration::from_millis(5)), Vec::new());
+    ring.turn(Wait::Until { timeout }, &mut done).unwrap();
+    done
+}
+
+/// Two authorities. `both.pem` has both, and so has `trusted.pem` at first.
+struct Authorities {
+    old: Certificates,
+    new: Certificates,
+}
+
+impl Authorities {
+    fn new() -> Self {
+        let (old, new) = (Certificates::new("old"), Certificates::new("new"));
+        for name in ["both.pem", "trusted.pem"] {
+            fs::write(new.path(name), [&*old.ca, &new.ca].concat()).unwrap();
+        }
+        Self { old, new }
+    }
+
+    fn stores(&self, keys: &str, trusted: &str) -> String {
+        let trusted = self.new.path(trusted);
+        format!(
+            "ssl.keystore.location={keys}\nssl.truststore.location={trusted}\n\
+             ssl.client.auth=required\nsecurity.protocol=SSL\n"
+        )
+    }
+
+    fn guard(&self, issuer: &Certificates, name: &str, trusted: &str) -> Arc<Guard> {
+        let values = self.stores(
+            &issuer.issue(name, &["localhost", "127.0.0.1"], NOW),
+            trusted,
+        );
+        let settings = settings(issuer.dir.path(), Protocol::Ssl, &values);
+        Guard::load(settings, Problems::default(), None).unwrap()
+    }
+
+    fn client(&self, keys: &str) -> ClientSecurity {
+        client(&self.stores(keys, "both.pem")).unwrap()
+    }
+
+    /// Takes the old authority out of `trusted.pem`.
+    fn remove_old(&self, guard: &Guard) {
+        fs::write(self.new.path("trusted.pem"), &self.new.ca).unwrap();
+        assert_eq!(guard.reload(), []);
+    }
+}
+
+/// A listener on a thread. It responds only to ApiVersions, and only the test moves its clock.
+#[derive(Default)]
+struct Listener {
+    port: u16,
+    now_ms: AtomicU64,
+    open: AtomicUsize,
+    stops: AtomicBool,
+}
+
+struct Running(Arc<Listener>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.stops.store(true, SeqCst);
+    }
+}
+
+impl Running {
+    fn start(guard: &Arc<Guard>, kind: ListenerKind) -> Self {
+        let socket = TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = Arc::new(Listener {
+            port: socket.local_addr().unwrap().port(),
+            ..Listener::default()
+        });
+        let (shared, gates) = (Arc::clone(&listener), guard.gates(kind));
+        spawn(move || {
+            let limits = SetLimits {
+                connections: ConnectionCount::new(10),
+                requests: RequestBudget::new(1 << 20),
+                answers: AnswerBudget::new(1 << 20),
+                idle_ms: 600_000,
+                connection: Limits::default(),
+            };
+            let sockets = vec![Arc::new(socket.into())];
+            let mut set = ConnectionSet::listen(kind, 1, sockets, gates, limits);
+            let mut ring = Ring::new(&RingConfig::available()).unwrap();
+            while !shared.stops.load(SeqCst) {
+                let now = Instant(0).plus_ms(shared.now_ms.load(SeqCst));
+                set.on_tick(&mut ring, now);
+                set.flush(&mut ring);
+                for done in completions(&mut ring) {
+                    set.on_completion(&mut ring, now, done.user, done.kind);
+                }
+                shared.open.store(set.open(), SeqCst);
+                while let Some((origin, request)) = set.next_request() {
+                    if let ApiRequest::ApiVersions(asked) = request {
+                        let answer = apis::api_versions_response(kind, origin.version, &asked);
+                        set.respond(origin, &answer.into());
+                    }
+                }
+            }
+        });
+        Self(listener)
+    }
+
+    fn connect(&self, security: &ClientSecurity) -> BlockingClient {
+        BlockingClient::connect("127.0.0.1", self.0.port, "test", PATIENCE, security).unwrap()
+    }
+
+    /// Moves the clock in small steps, far less than a connection may be idle.
+    fn sweep_until_open(&self, count: usize) {
+        until("the connections to end", || {
+            let later = |ms| (ms < 9_000).then_some(ms + 20);
+            let _ = self.0.now_ms.fetch_update(SeqCst, SeqCst, later);
+            self.0.open.load(SeqCst) == count
+        });
+    }
+}
+
+fn is_served(client: &mut BlockingClient) -> bool {
+    let request = api_versions::ApiVersionsRequest {
+        client_software_name: "test".into(),
+        client_software_version: "1".into(),
+        ..Default::default()
+    };
+    client.ask(&request.into()).is_ok()
+}
+
+#[test]
+fn a_removed_authority_ends_its_idle_and_busy_connections_and_no_others() {
+    for kind in [ListenerKind::Client, ListenerKind::Controller] {
+        let all = Authorities::new();
+        let guard = all.guard(&all.new, "node", "trusted.pem");
+        let node = Running::start(&guard, kind);
+        let [mut idle, mut busy, mut kept] = [&all.old, &all.old, &all.new]
+            .map(|issuer| node.connect(&all.client(&issuer.issue("ann", &[], NOW))));
+
+        all.new.issue("node", &["localhost", "127.0.0.1"], NOW);
+        assert_eq!(guard.reload(), []);
+        assert!([&mut idle, &mut busy, &mut kept].into_iter().all(is_served));
+
+        all.remove_old(&guard);
+        assert!(!is_served(&mut busy), "no sweep is needed for a request");
+        node.sweep_until_open(1);
+        assert!(!is_served(&mut idle));
+        assert!(is_served(&mut kept));
+    }
+}
+
+#[test]
+fn a_certificate_that_has_expired_since_the_handshake_keeps_its_connection() {
+    let all = Authorities::new();
+    let guard = all.guard(&all.new, "node", "trusted.pem");
+    let node = Running::start(&guard, ListenerKind::Client);
+    let (key, path) = (KeyPair::generate().unwrap(), all.new.path("brief.pem"));
+    let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    let (mut brief, end) = (parameters("brief", &[], NOW), now().as_secs() + 3);
+    brief.not_after = date_time_ymd(1970, 1, 1) + Duration::from_secs(end);
+    let signed = brief.signed_by(&key, &all.new.issuer).unwrap();
+    fs::write(&path, signed.pem() + &key.serialize_pem()).unwrap();
+    let mut client = node.connect(&all.client(&path));
+
+    until("the expiry", || now().as_secs() > end);
+    all.remove_old(&guard);
+    assert!(is_served(&mut client));
+}
+
+#[test]
+fn a_handshake_that_began_before_the_removal_gains_nothing() {
+    let all = Authorities::new();
+    let guard = all.guard(&all.new, "node", "trusted.pem");
+    let gate = guard.gates(ListenerKind::Client).remove(0);
+    let (mut security, _) = ConnectionSecurity::enter(&gate, HERE).unwrap();
+    all.remove_old(&guard);
+    security.review(None).unwrap();
+
+    let client = all.client(&all.old.issue("ann", &[], NOW));
+    let (mut channel, mut outbound) = (client.channel("localhost").unwrap(), Outbound::new("test"));
+    let mut node = Connection::new(ListenerKind::Client, Limits::default());
+    while !security.channel.is_open() {
+        let bytes = channel.take_output(&mut outbound).unwrap();
+        security.channel.received(&bytes, &mut node).unwrap();
+        let bytes = security.channel.take_output(&mut node).unwrap_or_default();
+        channel.received(&bytes, &mut outbound).unwrap();
+    }
+    let end = security.review(None).map_err(|error| error.to_string());
+    says(&end, "no longer trusted: no certificate in ssl.truststore");
+}
+
+#[test]
+fn a_link_ends_when_the_authority_of_its_peer_is_removed() {
+    let all = Authorities::new();
+    let guard = all.guard(&all.new, "node", "trusted.pem");
+    let others = [&all.old, &all.new].map(|issuer| all.guard(issuer, "peer", "both.pem"));
+    let others = others.map(|guard| Running::start(&guard, ListenerKind::Controller));
+    let identity = Identity {
+        node_id: 1,
+        directory_id: DirectoryId([1; 16]),
+        cluster_id: "c".into(),
+        cluster_id_strict: false,
+        topic_name: "log".into(),
+        topic_id: [1; 16],
+        listener_name: "CONTROLLER".into(),
+        voters: VoterSet::default(),
+    };
+    let options = PeerOptions {
+        guard: Some(Arc::clone(&guard)),
+        ..PeerOptions::default()
+    };
+    let mut peers = Peers::start(2, Arc::new(identity), options);
+    let mut ring = Ring::new(&RingConfig::available()).unwrap();
+    for (id, other) in (2..).zip(&others) {
+        let (host, port) = ("127.0.0.1".into(), other.0.port);
+        let endpoint = Endpoint { host, port };
+        let request = Request::EndQuorumEpoch(quorate_raft::EndQuorumEpochRequest {
+            leader_id: 1,
+            epoch: Epoch(1),
+            preferred_candidates: Vec::new(),
+            endpoint: None,
+            has_slow_disk: false,
+        });
+        let to = Peer { id, endpoint };
+        peers.send(&mut ring, Instant(0), to, RequestId(id as u64), request);
+    }
+    let mut turn = |seconds: u64| {
+        let (now, mut events) = (Instant(0).plus_ms(seconds * 1000), Vec::new());
+        peers.on_tick(now);
+        for done in completions(&mut ring) {
+            peers.on_completion(&mut ring, now, done.user, done.kind);
+        }
+        peers.flush(&mut ring, now);
+        peers.take_events(&mut events);
+        events
+    };
+    let mut met = Vec::new();
+    until("both links", || {
+        met.extend(
+            turn(0)
+                .into_iter()
+                .filter(|one| matches!(one, PeerEvent::Met { .. })),
+        );
+        met.len() == 2
+    });
+
+    all.new.issue("node", &["localhost", "127.0.0.1"], NOW);
+    assert_eq!(guard.reload(), []);
+    assert!(turn(1).is_empty());
+    all.remove_old(&guard);
+    let events = turn(2);
+    assert!(
+        matches!(events[..], [PeerEvent::Failed { from: 2, .. }]),
+        "{events:?}"
+    );
+    others[0].sweep_until_open(0);
+    assert_eq!(others[1].0.open.load(SeqCst), 1);
+}
