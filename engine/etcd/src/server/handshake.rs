@@ -1,4 +1,5 @@
-//! The handshake of TLS with a client, and the cause of its failure for the log.
+//! The handshake of TLS with a client, and the cause of its failure for the log. A connection
+//! ends when changed files no longer allow its certificate.
 
 use super::socket::Stream;
 use crate::tls::Files;
@@ -18,6 +19,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use x509_parser::parse_x509_certificate;
@@ -32,9 +34,25 @@ const CAUSES_MAX: usize = 16;
 
 /// Shakes hands with the newest sound contents of its files.
 pub struct Acceptor {
-    config: Mutex<Arc<ServerConfig>>,
+    /// The config, and the verifier inside it.
+    current: watch::Sender<(Arc<ServerConfig>, Verifier)>,
     tells_names: bool,
     rejections: Mutex<Rejections>,
+}
+
+/// A connection after its handshake.
+pub(super) struct Greeted {
+    /// The stream inside TLS.
+    pub stream: Box<dyn Stream>,
+    pub name: Option<Arc<str>>,
+    pub proof: Proof,
+}
+
+/// The certificates that a client has shown, and the changes of the files since then.
+pub(super) struct Proof {
+    chain: Vec<CertificateDer<'static>>,
+    time: UnixTime,
+    changes: watch::Receiver<(Arc<ServerConfig>, Verifier)>,
 }
 
 #[derive(Default)]
@@ -58,7 +76,7 @@ impl Acceptor {
             rules: files.rules()?.into(),
         };
         let acceptor = Arc::new(Self {
-            config: Mutex::new(config(&files, &identity, &verifier)?),
+            current: watch::Sender::new((config(&files, &identity, &verifier)?, verifier.clone())),
             tells_names,
             rejections: Mutex::default(),
         });
@@ -70,24 +88,39 @@ impl Acceptor {
                 chain_verifier(files).map(|new| verifier.chains = new),
                 files.rules().map(|new| verifier.rules = new.into()),
             ];
-            *followed.config.lock() = config(files, &identity, &verifier)?;
+            let config = config(files, &identity, &verifier)?;
+            followed.current.send_replace((config, verifier.clone()));
             results.into_iter().collect()
         })?;
         Ok(acceptor)
     }
 
-    /// The stream inside TLS, and the name of the client. `None`: the handshake has failed.
+    /// `None`: the handshake has failed.
     pub(super) async fn accept(
         &self,
         stream: Box<dyn Stream>,
         client: SocketAddr,
-    ) -> Option<(Box<dyn Stream>, Option<Arc<str>>)> {
-        let config = Arc::clone(&self.config.lock());
+    ) -> Option<Greeted> {
+        let mut changes = self.current.subscribe();
+        let config = Arc::clone(&changes.borrow_and_update().0);
         let cause = match timeout(DEADLINE, TlsAcceptor::from(config).accept(stream)).await {
             Ok(Ok(stream)) => {
                 let chain = stream.get_ref().1.peer_certificates();
                 let name = chain.filter(|_| self.tells_names).and_then(common_name);
-                return Some((Box::new(stream), name));
+                let (chain, time) = (chain.unwrap_or_default().to_vec(), UnixTime::now());
+                let (stream, proof) = (
+                    Box::new(stream),
+                    Proof {
+                        chain,
+                        time,
+                        changes,
+                    },
+                );
+                return Some(Greeted {
+                    stream,
+                    name,
+                    proof,
+                });
             }
             // Probes connect and leave. They get no line.
             Ok(Err(error)) => explain(error.get_ref()?.downcast_ref()?),
@@ -95,6 +128,21 @@ impl Acceptor {
         };
         self.log(client, cause);
         None
+    }
+
+    /// Waits until changed files refuse the certificate of a connection, and logs the cause.
+    pub(super) async fn until_refused(&self, mut proof: Proof, client: SocketAddr) {
+        if let Some((own, intermediates)) = proof.chain.split_first() {
+            while proof.changes.changed().await.is_ok() {
+                let verifier = proof.changes.borrow_and_update().1.clone();
+                let time = within_dates(proof.time, own);
+                if let Err(error) = verifier.verify_client_cert(own, intermediates, time) {
+                    let cause = format!("an open connection is closed: {}", explain(&error));
+                    return self.log(client, cause);
+                }
+            }
+        }
+        std::future::pending().await
     }
 
     fn log(&self, client: SocketAddr, cause: String) {
@@ -139,6 +187,15 @@ fn chain_verifier(files: &Files) -> Result<Arc<dyn ClientCertVerifier>, String> 
         .build()
         .map_err(|error| format!("cannot use {path}: {error}")),
     }
+}
+
+/// A certificate may have expired before its handshake ended, if the session was resumed.
+fn within_dates(time: UnixTime, own: &CertificateDer<'_>) -> UnixTime {
+    let end_s = parse_x509_certificate(own).map(|(_, own)| own.validity().not_after.timestamp());
+    let end_s = end_s.ok().and_then(|end_s| u64::try_from(end_s).ok());
+    end_s.map_or(time, |end_s| {
+        time.min(UnixTime::since_unix_epoch(Duration::from_secs(end_s)))
+    })
 }
 
 /// As in Go, the last of several common names counts.

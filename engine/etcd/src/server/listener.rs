@@ -96,9 +96,14 @@ impl Server {
         if let Some(offer) = schemes.plain {
             self.serve(stream.boxed(), client, offer, None).await;
         } else if let Some((tls, offer)) = schemes.tls
-            && let Some((stream, name)) = tls.accept(stream.boxed(), client).await
+            && let Some(greeted) = tls.accept(stream.boxed(), client).await
         {
-            self.serve(stream, client, offer, name).await;
+            tokio::select! {
+                biased;
+                // It comes first, because the files may have changed during the handshake.
+                () = tls.until_refused(greeted.proof, client) => {}
+                () = self.serve(greeted.stream, client, offer, greeted.name) => {}
+            }
         }
     }
 

@@ -1,8 +1,11 @@
-//! Cipher suites, self-signed certificates, revocation lists and allowed names.
+//! Cipher suites, self-signed certificates, revocation lists, allowed names and removed CAs.
 
 use crate::common::members::Members;
-use crate::common::{assert_has, output, until};
+use crate::common::script::Session;
+use crate::common::{assert_has, block_on, output, until};
+use quorate_etcd::api::messages::WatchResponse;
 use quorate_etcd::tls::Files;
+use quorate_etcd::transfer::client::Client;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
@@ -16,6 +19,7 @@ use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The CA of a cluster. It writes into the cluster's directory.
 struct Authority(CertifiedIssuer<'static, KeyPair>, PathBuf);
@@ -285,4 +289,93 @@ fn without_client_cert_auth_the_name_in_a_certificate_is_no_user() {
          AuthEnable {}
          put {key: a} => 3 user name is empty",
     );
+}
+
+/// Two CAs, both in `ca.pem`. The members' certificate is from the second.
+fn old_and_new_authority(members: &Members) -> [Authority; 2] {
+    let both = [(); 2].map(|()| Authority::of(members));
+    fs::write(members.path("ca.pem"), both[0].0.pem() + &both[1].0.pem()).unwrap();
+    both
+}
+
+/// A connection with a finished handshake. A read waits for 20 s.
+fn open(port: u16, files: &Files) -> StreamOwned<ClientConnection, TcpStream> {
+    let (mut connection, mut socket) = connect(port, &client(files)).unwrap();
+    socket
+        .set_read_timeout(Some(Duration::from_secs(20)))
+        .unwrap();
+    connection.complete_io(&mut socket).unwrap();
+    StreamOwned::new(connection, socket)
+}
+
+#[track_caller]
+fn assert_ends(mut stream: impl Read) {
+    let end = io::copy(&mut stream, &mut io::sink()).map_err(|error| error.kind());
+    assert_ne!(end, Err(io::ErrorKind::WouldBlock), "it stays open");
+}
+
+#[test]
+fn a_removed_ca_and_a_revocation_end_their_connections_and_no_others() {
+    let members = Members::new(1, "--client-crl-file crl --peer-crl-file crl").secured();
+    let [old, new] = old_and_new_authority(&members);
+    let members = members.started();
+    let users = [(&old, "ann", 2), (&new, "bob", 3), (&new, "eve", 4)]
+        .map(|(authority, name, serial)| authority.sign(name, serial, "a", |_| {}));
+    let mut watchers = users.each_ref().map(|files| {
+        let mut session = Session::new(block_on(Client::connect(&members.url(0), files)).unwrap());
+        session.run("watch {key: a}");
+        session
+    });
+    let [ann_peer, bob_peer] = [0, 1].map(|user| open(members.port(100), &users[user]));
+    let mut in_json = open(members.port(0), &users[0]);
+    let body = r#"{"create_request":{"key":"YQ=="}}"#;
+    let head = format!(
+        "POST /v3/watch HTTP/1.1\r\nhost: a\r\ncontent-length: {}",
+        body.len()
+    );
+    write!(in_json, "{head}\r\n\r\n{body}").unwrap();
+    let mut status = [0; 12];
+    in_json.read_exact(&mut status).unwrap();
+    assert_eq!(&status, b"HTTP/1.1 200");
+    let assert_watch_ends = |watcher: &mut Session| {
+        let next = watcher.stream().next::<WatchResponse>();
+        let next = block_on(async { tokio::time::timeout(Duration::from_secs(20), next).await });
+        next.expect("it stays open").unwrap_err();
+    };
+
+    fs::write(members.path("ca.pem"), new.0.pem()).unwrap();
+    assert_watch_ends(&mut watchers[0]);
+    assert_ends(in_json);
+    assert_ends(ann_peer);
+    watchers[1].run("puts a \n events 1 => [{}]");
+
+    new.revoke(&[3]);
+    assert_watch_ends(&mut watchers[1]);
+    assert_ends(bob_peer);
+    watchers[2].run("puts a \n events 2 => [{}, {}]");
+    assert_has(&members.log("m0"), "an open connection is closed");
+    assert_has(&members.log("m0"), "trusted: its certificate 03 is revoked");
+}
+
+#[test]
+fn a_member_leaves_a_peer_whose_listener_has_a_certificate_of_a_removed_ca() {
+    let mut members = Members::new(2, "").secured();
+    let [old, new] = old_and_new_authority(&members);
+    old.sign("old", 2, "127.0.0.1", |_| {});
+    fs::copy(members.path("ca.pem"), members.path("peers.pem")).unwrap();
+    let flags = members.flags.clone();
+    // It calls with a certificate that stays trusted, so only the links to it must end.
+    members.flags = flags
+        .replace("peer-cert-file=cert.pem", "peer-cert-file=old.pem")
+        .replace("peer-key-file=key.pem", "peer-key-file=old.key")
+        + " --peer-client-cert-file cert.pem --peer-client-key-file key.pem";
+    members.start(0);
+    members.flags = flags.replace("peer-trusted-ca-file=ca", "peer-trusted-ca-file=peers");
+    members.start(1);
+    members.session(1).run("puts a");
+
+    fs::write(members.path("peers.pem"), new.0.pem()).unwrap();
+    until("the end of the link", || {
+        members.log("m1").find("closing the connection to a peer")
+    });
 }
