@@ -129,8 +129,6 @@ pub struct ConnectionSet {
     leaving: Leaving,
     pauses: Pauses,
     next_sweep: Instant,
-    /// The slot at which an unfinished review goes on.
-    next_reviewed: usize,
     now: Instant,
     stats: SetStats,
     received_bytes: u64,
@@ -171,7 +169,6 @@ impl ConnectionSet {
             leaving: Leaving::default(),
             pauses: Pauses::default(),
             next_sweep: Instant(0),
-            next_reviewed: 0,
             now: Instant(0),
             stats: SetStats::default(),
             received_bytes: 0,

@@ -1,28 +1,27 @@
 //! Closes the connections that changed security files no longer allow.
 
-use super::ConnectionSet;
+use super::{ConnectionSet, Open};
 use quorate_raft::Instant;
-use std::time::Duration;
 
-/// Verifying thousands of certificates at once would hold up the loop. So it works for this long,
-/// and goes on after a pause.
-const SLICE: Duration = Duration::from_millis(5);
+/// Verifying thousands of certificates at once would hold up the loop. So it pauses after so many.
+const REVIEWS_MAX: usize = 50;
 const PAUSE_MS: u64 = 10;
 
 impl ConnectionSet {
     pub(super) fn review(&mut self, now: Instant) {
-        let began = std::time::Instant::now();
-        for index in std::mem::take(&mut self.next_reviewed)..self.slots.len() {
-            let Some(open) = self.slots[index].open.as_mut().filter(|open| !open.closing) else {
+        let mut left = REVIEWS_MAX;
+        for index in 0..self.slots.len() {
+            let is_due = |open: &&mut Open| !open.closing && open.security.needs_review();
+            let Some(open) = self.slots[index].open.as_mut().filter(is_due) else {
                 continue;
             };
-            if let Err(error) = open.security.review(open.protocol.login()) {
-                self.refuse(index as u32, &error);
-            }
-            if !self.gates.is_empty() && began.elapsed() >= SLICE {
-                self.next_reviewed = index + 1;
+            if left == 0 {
                 self.next_sweep = now.plus_ms(PAUSE_MS);
                 return;
+            }
+            left -= 1;
+            if let Err(error) = open.security.review(open.protocol.login()) {
+                self.refuse(index as u32, &error);
             }
         }
     }

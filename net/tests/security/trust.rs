@@ -1,4 +1,5 @@
 //! Open connections on real sockets, after a change of what is trusted.
+#![allow(clippy::disallowed_methods)] // tests wait for real sockets and a real expiry
 
 use super::*;
 use quorate_client::blocking_client::BlockingClient;
@@ -101,7 +102,7 @@ impl Running {
         let (shared, gates) = (Arc::clone(&listener), guard.gates(kind));
         spawn(move || {
             let limits = SetLimits {
-                connections: ConnectionCount::new(10),
+                connections: ConnectionCount::new(100),
                 requests: RequestBudget::new(1 << 20),
                 answers: AnswerBudget::new(1 << 20),
                 idle_ms: 600_000,
@@ -160,6 +161,9 @@ fn a_removed_authority_ends_its_idle_and_busy_connections_and_no_others() {
         let node = Running::start(&guard, kind);
         let [mut idle, mut busy, mut kept] = [&all.old, &all.old, &all.new]
             .map(|issuer| node.connect(&all.client(&issuer.issue("ann", &[], NOW))));
+        // They are more than one sweep verifies.
+        let bob = all.client(&all.old.issue("bob", &[], NOW));
+        let _crowd = Vec::from_iter((0..60).map(|_| node.connect(&bob)));
 
         all.new.issue("node", &["localhost", "127.0.0.1"], NOW);
         assert_eq!(guard.reload(), []);

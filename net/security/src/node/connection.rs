@@ -60,6 +60,7 @@ impl ConnectionSecurity {
     /// # Errors
     /// TLS cannot be set up.
     pub fn enter(gate: &Gate, host: IpAddr) -> Result<(Self, Option<Login>), SecurityError> {
+        let reviewed = gate.guard.generation();
         let (channel, login) = gate.open()?;
         let known = Known {
             gate: gate.clone(),
@@ -67,7 +68,7 @@ impl ConnectionSecurity {
             principal: None,
             rights: Rights::default(),
             generation: 0,
-            reviewed: 0,
+            reviewed,
             node: None,
             until: None,
             logins: 0,
@@ -100,16 +101,23 @@ impl ConnectionSecurity {
     /// The connection must be closed.
     #[doc(hidden)]
     pub fn review(&mut self, login: Option<&Login>) -> Result<(), SecurityError> {
-        let Some(known) = &mut self.known else {
-            return Ok(());
-        };
-        let generation = known.gate.guard.generation();
-        // A handshake that is under way uses the trust with which it began.
-        if known.reviewed != generation && self.channel.is_open() {
+        if self.needs_review()
+            && let Some(known) = &mut self.known
+        {
+            let generation = known.gate.guard.generation();
             known.review(&mut self.channel, login)?;
             known.reviewed = generation;
         }
         Ok(())
+    }
+
+    /// Whether [`Self::review`] has something to do. It waits for the end of a handshake, which
+    /// uses the trust with which it began.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_review(&self) -> bool {
+        let is_behind = |known: &Known| known.reviewed != known.gate.guard.generation();
+        self.known.as_deref().is_some_and(is_behind) && self.channel.is_open()
     }
 
     /// The listener and the rights, as of the last request.
