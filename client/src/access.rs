@@ -6,7 +6,7 @@
 use crate::blocking_client::BlockingClient;
 use quorate_properties::text_of;
 use quorate_raft::{ErrorCode, NodeId};
-use quorate_security::{ClientSecurity, Hash, Rule, SecurityError};
+use quorate_security::{ClientSecurity, Hash, SecurityError, rule_line};
 use quorate_wire::create_acls::AclCreation;
 use quorate_wire::delete_acls::DeleteAclsFilter;
 use quorate_wire::describe_acls::DescribeAclsRequest;
@@ -130,7 +130,7 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
             let mut lines = Vec::new();
             for resource in &response.resources {
                 for acl in &resource.acls {
-                    let rule = Rule::from_wire(&AclCreation {
+                    let rule = rule_line(&AclCreation {
                         resource_type: resource.resource_type,
                         resource_name: resource.resource_name.clone(),
                         resource_pattern_type: resource.pattern_type,
@@ -138,8 +138,8 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
                         host: acl.host.clone(),
                         operation: acl.operation,
                         permission_type: acl.permission_type,
-                    })?;
-                    lines.push(rule.to_string());
+                    });
+                    lines.push(rule.ok_or_else(|| SecurityError::new("it has an unknown rule"))?);
                 }
             }
             let keys = lines.clone();
@@ -265,6 +265,19 @@ pub fn fetch_files(
         SecurityError::new("its release gives no files. Choose another node, or copy them by hand")
     })?;
     Ok([files.users, files.rules].map(|file| file.as_deref().map(text_of)))
+}
+
+/// Has a node of 0.3.0 or later change its file. It responds when the change counts.
+///
+/// # Errors
+/// It refuses, or does not respond.
+#[doc(hidden)]
+pub fn ask_for_change(
+    address: &(String, u16),
+    security: &ClientSecurity,
+    request: &ApiRequest,
+) -> Result<(), SecurityError> {
+    refusal(&ask(address, request, security)?).map_or(Ok(()), Err)
 }
 
 /// Has a node change its file, and waits until it counts.

@@ -152,6 +152,7 @@ macro_rules! at_leader {
 }
 
 // The macro stands before it.
+pub(crate) mod access;
 mod backup;
 mod discovery;
 mod groups;

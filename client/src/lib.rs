@@ -57,6 +57,8 @@ mod tries;
 
 pub use bytes::Bytes;
 #[doc(hidden)]
+pub use client::access::status_request;
+#[doc(hidden)]
 pub use client::reassignment::{ReassignmentWatch, listed};
 pub use client::watch::Watch;
 pub use client::{Client, ClientBuilder, ClientOptions};

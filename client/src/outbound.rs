@@ -34,6 +34,9 @@ const NEGOTIATION_ID: i32 = 0;
 /// An output buffer that grew above this is not kept for reuse, in bytes.
 const BUFFER_KEPT_MAX: usize = 2 << 20;
 
+/// A response may have all users and rules.
+const ACCESS_FRAME_BYTES_MAX: usize = 64 << 20;
+
 /// The peer has no version of an API in which a request could be said.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedVersion {
@@ -372,6 +375,9 @@ impl Outbound {
         request: &ApiRequest,
         correlation_id: i32,
     ) -> Result<(), EncodeError> {
+        if request.api().is_about_access() {
+            self.input.raise_limit(ACCESS_FRAME_BYTES_MAX);
+        }
         self.send_body(request.api(), version, correlation_id, |out| {
             request.encode(version, out)
         })

@@ -6,6 +6,7 @@
 //! `connection_set.rs` has the sockets. The raft loop of the node takes the requests.
 
 mod login;
+mod quotas;
 mod software;
 mod streaming;
 mod too_large;
@@ -31,6 +32,9 @@ const BUFFERS_KEPT_MAX: usize = 4;
 /// While a request waits for one before it, this much is received behind it and no more: enough to
 /// notice that the client is gone.
 const WAITING_BYTES_MAX: usize = 64 << 10;
+
+/// A change of users or rules may have thousands of them.
+const ACCESS_CHANGE_BYTES_MAX: usize = 2 << 20;
 
 /// Bounds of one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,6 +127,12 @@ impl Slot {
     #[must_use]
     pub fn access(&self) -> Access {
         self.access
+    }
+
+    /// The same slot for a request that came without a connection set, as in the simulator.
+    #[doc(hidden)]
+    pub fn with_access(self, access: Access) -> Self {
+        Self { access, ..self }
     }
 
     /// Whether the request is a Produce above the limit. Only the header of its batch was kept.
@@ -360,7 +370,12 @@ impl Connection {
         if let Some(api) = api.filter(|api| self.waits_for_login() && !may_come_early(*api)) {
             return Err(not_logged_in(api));
         }
-        let bytes_max = self.limits.question_bytes_max;
+        let bytes_max = match api {
+            Some(api) if api.changes_access() => {
+                ACCESS_CHANGE_BYTES_MAX.max(self.limits.question_bytes_max)
+            }
+            _ => self.limits.question_bytes_max,
+        };
         if matches!(api, Some(ApiKey::Produce | ApiKey::Propose)) || start.length <= bytes_max {
             return Ok(());
         }
@@ -397,6 +412,7 @@ impl Connection {
                 self.refuse_api_versions(header);
                 return Ok(false);
             }
+            Err(_) if self.respond_if_quotas(header) => return Ok(false),
             Err(error) => return Err(error.into()),
         };
         header

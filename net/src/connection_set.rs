@@ -129,6 +129,8 @@ pub struct ConnectionSet {
     leaving: Leaving,
     pauses: Pauses,
     next_sweep: Instant,
+    /// The slot at which a paused review goes on, so that frequent changes starve no connection.
+    next_reviewed: usize,
     now: Instant,
     stats: SetStats,
     received_bytes: u64,
@@ -169,6 +171,7 @@ impl ConnectionSet {
             leaving: Leaving::default(),
             pauses: Pauses::default(),
             next_sweep: Instant(0),
+            next_reviewed: 0,
             now: Instant(0),
             stats: SetStats::default(),
             received_bytes: 0,

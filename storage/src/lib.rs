@@ -32,6 +32,8 @@ pub use disk::sim_disk;
 pub use disk::trial_dir::{OnlyForTrials, check_trial_dir, switch_copy_on_write_off};
 pub use disk::{Disk, DiskFile, OpenMode};
 pub use error::{Operation, ReadError, ReadFault, RecoveryError, StateFileError, StorageError};
+#[doc(hidden)]
+pub use log::access_tables::{AccessRow, AccessTables};
 pub use log::ages::{Ages, Timeline};
 pub use log::command::{LogCommand, StampedBatch};
 pub use log::config::LogConfig;

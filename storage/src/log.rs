@@ -1,6 +1,7 @@
 //! The log while it is open: the writer and what it hands out, the index of what is durable, and
 //! the files beside the segments.
 
+pub(crate) mod access_tables;
 pub(crate) mod ages;
 pub(crate) mod clean_shutdown;
 pub(crate) mod command;

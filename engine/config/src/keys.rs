@@ -232,14 +232,14 @@ keys! {
          no TLS yet.";
     USERS_FILE = "quorate.users.file", Kind::Text("the path of a file"),
         Derived("`users.txt` in the data directory"),
-        "The users that can log in. `quorate user` changes the files of all nodes.";
+        "The users that can log in. Once the log has them, only nodes and super users count.";
     AUTHORIZER = "authorizer.class.name",
         Kind::OneOf(&["org.apache.kafka.metadata.authorizer.StandardAuthorizer"]),
         Derived("each user may do everything"),
         "Turns on access control lists (ACLs). Each request then needs a permission.";
     ACLS_FILE = "quorate.acls.file", Kind::Text("the path of a file"),
         Derived("`acls.txt` in the data directory"),
-        "The access rules (ACLs). `quorate acl` changes the files of all nodes.";
+        "The access rules (ACLs). Once the log has them, only those for CLUSTER_ACTION count.";
     SUPER_USERS = "super.users", Kind::Text("User:NAME, separated by semicolons"), Derived("none"),
         "The users that may do everything.";
     ALLOW_EVERYONE = "allow.everyone.if.no.acl.found", Kind::Bool, Value("false"),

@@ -111,6 +111,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::User(command) => security::user(&command),
         Command::Acl(command) => security::acl(&command),
         Command::Security(SecurityCommand::Copy(args)) => security::copy(&args),
+        Command::Security(SecurityCommand::Switch(args)) => security::switch(&args),
         Command::Certs(args) => security::certs(&args),
         Command::Completions { shell } => manual::completions(shell),
         Command::Man { dir } => manual::man(dir.as_deref()),

@@ -19,8 +19,13 @@ use quorate_replica::client_service::{BatchRules, ClientService, Lane, ProducerI
 use quorate_replica::member::Member;
 use quorate_replica::replica::Replica;
 use quorate_replica::replica::{ReplicaOptions, StoredLog};
+use quorate_security::{
+    ConnectionSecurity, Guard, ListenerSettings, LoggedAccess, NodeSettings, Protocol, Verdict,
+};
 use quorate_storage::sim_disk::SimDisk;
-use quorate_storage::{Flushed, GroupLocation, LogCommand, LogConfig, LogEvent, open_log};
+use quorate_storage::{
+    AccessTables, Flushed, GroupLocation, LogCommand, LogConfig, LogEvent, open_log,
+};
 use quorate_wire::frame::write_frame;
 use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
 use quorate_wire::{ApiKey, ApiRequest, ListenerKind, RequestHeader, Writer};
@@ -243,5 +248,53 @@ fn a_commit_allocates_nothing_between_its_request_and_its_answer() {
             200 * count <= commits,
             "{count} for {commits} commits, {of} at a time"
         );
+    }
+}
+
+/// Also the check after a change, which looks the user's rules up among those of many others.
+#[test]
+fn a_check_of_rights_asks_for_no_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let others = (0..1_000).map(|number| format!("allow READ topic * User:{number}\n"));
+    let own = "allow WRITE topic * User:ANONYMOUS\nallow CLUSTER_ACTION cluster ::2 User:*\n";
+    std::fs::write(
+        dir.path().join("acls.txt"),
+        others.collect::<String>() + own,
+    )
+    .unwrap();
+    let settings = NodeSettings {
+        node_id: 1,
+        topic: "log".to_owned(),
+        listeners: vec![ListenerSettings {
+            name: "CLIENT".to_owned(),
+            kind: ListenerKind::Client,
+            protocol: Protocol::Plaintext,
+            advertised: Endpoint::new("node", 9092),
+        }],
+        values: Default::default(),
+        users_file: dir.path().join("users.txt"),
+        rules_file: Some(dir.path().join("acls.txt")),
+        super_users: Vec::new(),
+        allows_without_rule: false,
+        takes_plain_peers: false,
+    };
+    let guard = Guard::load(settings, Default::default(), None).unwrap();
+    let tables = AccessTables::decode(&guard.import(None).unwrap().concat()).map(Arc::new);
+    let logged = LoggedAccess {
+        newest: tables.clone(),
+        committed: tables,
+        is_unsure: false,
+    };
+    let gate = &guard.gates(ListenerKind::Client)[0];
+    let (mut connection, _) = ConnectionSecurity::enter(gate, [127, 0, 0, 1].into()).unwrap();
+    let request = ApiRequest::from(ProduceRequest::default());
+    let mut check = || {
+        let verdict = connection.authorize(Instant(0), None, &request, PRODUCE_VERSION);
+        assert!(matches!(verdict, Verdict::Pass));
+    };
+    check();
+    for _ in 0..2 {
+        guard.follow_log(&logged);
+        assert_eq!(measure(|| (0..2).for_each(|_| check())).count_total, 0);
     }
 }

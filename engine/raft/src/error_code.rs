@@ -143,6 +143,10 @@ error_codes! {
     INVALID_RECORD = 87,
     /// No such user.
     RESOURCE_NOT_FOUND = 91,
+    /// A request names one password twice.
+    DUPLICATE_RESOURCE = 92,
+    /// No user can have this name or this hash of a password.
+    UNACCEPTABLE_CREDENTIAL = 93,
     /// Sender and receiver have other voters.
     INCONSISTENT_VOTER_SET = 94,
     /// Not all voters support this level of the feature, or it would fall.

@@ -59,7 +59,7 @@ pub use identity::name::{Names, hash_of_name};
 pub use identity::stamp::{FirstBatch, Landmarks, Mismatch, Rejected, Stamp};
 pub use identity::*;
 pub use membership::discovery::is_probe;
-pub use membership::formats::{CONDITIONS_IN_LOG, LOG_VERSION_MAX};
+pub use membership::formats::{ACCESS_IN_LOG, CONDITIONS_IN_LOG, LOG_VERSION_MAX};
 pub use membership::voters::{Reassignment, VotersRecord};
 pub use membership::{VoterChange, VoterChangeError};
 pub use message::*;

@@ -4,6 +4,8 @@
 //! Runs on the raft loop, beside the replica. An append gets a response after its commit and never
 //! before; a reader sees committed records and nothing else, whatever replica id it claims.
 
+mod access_changes;
+mod access_feed;
 mod admission;
 mod appends;
 mod broker;
@@ -90,6 +92,15 @@ impl ClientService {
         self.broker.check_lease(now, replica);
     }
 
+    /// Passes the log's users and rules to the guard. Call it before clients can connect.
+    #[doc(hidden)]
+    pub fn follow_access(&mut self, now: Now, replica: &mut Replica) {
+        let mut none = Vec::new();
+        let (cx, waiting) = &mut self.parts(now, replica, &mut none);
+        waiting.access.found(cx);
+        self.broker.follow_access(now, replica);
+    }
+
     /// Where clients find the nodes.
     pub fn directory_mut(&mut self) -> &mut Directory {
         &mut self.broker.directory
@@ -127,7 +138,7 @@ impl ClientService {
     /// When [`Self::on_tick`] has something to do next.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.waiting.deadline()
+        Instant::earliest([self.waiting.deadline(), self.broker.access.deadline()])
     }
 
     /// The deadlines that a Produce or a Fetch can set.
@@ -195,13 +206,14 @@ impl ClientService {
         let (cx, waiting) = &mut self.parts(now, replica, responses);
         match request {
             ApiRequest::Produce(request) => waiting.appends.take(cx, requester, request),
+            _ if cx.is_outdated(requester) => cx.hang_up(requester),
             request if confirmations::is_needed(cx, request) => {
                 waiting.confirmations.take(cx, requester, request.take());
                 // An only voter is its own majority.
                 serve_confirmed(cx, waiting);
             }
             ApiRequest::Fetch(request) => waiting.readers.fetch(cx, requester, request),
-            request if waiting.forwards.wants(cx, lane, request) => {
+            request if waiting.forwards.wants(cx, requester, request) => {
                 waiting.forwards.take(cx, requester, request.take())
             }
             request => serve(cx, waiting, requester, request.take()),
@@ -220,6 +232,9 @@ impl ClientService {
         high_watermark: Offset,
         responses: &mut Vec<Answer>,
     ) {
+        if self.broker.access.awaits_commit() {
+            self.broker.follow_access(now, replica);
+        }
         let (cx, waiting) = &mut self.parts(now, replica, responses);
         waiting.appends.on_commit(cx, high_watermark);
         waiting.groups.on_commit(cx, high_watermark);
@@ -301,6 +316,7 @@ impl ClientService {
 
     /// Responds to the requests that have waited long enough.
     pub fn on_tick(&mut self, now: Now, replica: &mut Replica, responses: &mut Vec<Answer>) {
+        self.follow_access(now, replica);
         let (cx, waiting) = &mut self.parts(now, replica, responses);
         waiting.appends.serve_held(cx);
         // What was committed in this turn is not late.
@@ -316,6 +332,7 @@ impl ClientService {
         waiting.groups.on_tick(cx);
         waiting.searches.advance(cx);
         waiting.changes.on_tick(cx);
+        waiting.access.on_tick(cx);
         waiting.forwards.on_tick(cx);
     }
 }
@@ -353,6 +370,14 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
         | ApiRequest::DeleteGroups(_) => return waiting.groups.serve(cx, requester, request),
         ApiRequest::AddRaftVoter(one) => return changes.add_voter(cx, requester, &one),
         ApiRequest::RemoveRaftVoter(one) => return changes.remove_voter(cx, requester, &one),
+        ApiRequest::UpdateFeatures(one) if access_changes::is_switch(&one) => {
+            return waiting.access.switch(cx, requester, one);
+        }
+        ApiRequest::CreateAcls(_)
+        | ApiRequest::DeleteAcls(_)
+        | ApiRequest::AlterUserScramCredentials(_) => {
+            return waiting.access.take(cx, requester, request);
+        }
         ApiRequest::UpdateFeatures(one) => return changes.update_features(cx, requester, &one),
         ApiRequest::AlterPartitionReassignments(one) => {
             return changes.alter_reassignment(cx, requester, one);
@@ -393,11 +418,9 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
                 "the node has no state machine",
             ),
         // On a node with users or rules, the guard has responded before.
-        ApiRequest::DescribeAcls(_)
-        | ApiRequest::CreateAcls(_)
-        | ApiRequest::DeleteAcls(_)
-        | ApiRequest::DescribeUserScramCredentials(_)
-        | ApiRequest::AlterUserScramCredentials(_) => answer_without_security(&request),
+        ApiRequest::DescribeAcls(_) | ApiRequest::DescribeUserScramCredentials(_) => {
+            answer_without_security(&request)
+        }
         ApiRequest::Produce(_)
         | ApiRequest::InitProducerId(_)
         | ApiRequest::SaslHandshake(_)

@@ -202,6 +202,9 @@ impl Member {
     #[doc(hidden)]
     pub fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: &mut ApiRequest) {
         self.replica.is_routine &= matches!(request, ApiRequest::Produce(_) | ApiRequest::Fetch(_));
+        if !self.replica.is_routine {
+            self.service.follow_access(now, &mut self.replica);
+        }
         // After a pause or a partition another leader may exist, and reads would be stale.
         self.service.look_who_leads(now, &self.replica);
         let (replica, responses) = (&mut self.replica, &mut self.responses);
@@ -348,6 +351,7 @@ impl Member {
             self.tasks.push_back(Work::Check(check));
         }
         replica.finish_turn(now);
+        self.service.follow_access(now, replica);
         if let Some(check) = replica.next_key_hashing() {
             self.tasks.push_back(Work::Check(check));
         }

@@ -4,6 +4,7 @@
 //! records. The raft loop carries the work out on a ring; the simulator carries out the very
 //! same work on a simulated disk and network. It reads no clock and touches no file.
 
+mod access_records;
 mod catch_up;
 mod cleanup;
 mod cleanup_mutant;

@@ -6,6 +6,7 @@
 
 pub(crate) mod calls;
 pub(crate) mod change;
+pub(crate) mod door;
 pub(crate) mod idempotent;
 pub(crate) mod key_clients;
 pub(crate) mod key_steps;
@@ -16,6 +17,7 @@ pub(crate) mod operator;
 pub(crate) mod produce_request;
 pub(crate) mod program;
 pub(crate) mod readers;
+pub(crate) mod rights;
 pub(crate) mod slow_reader;
 pub(crate) mod two_versions;
 pub(crate) mod workload;
@@ -142,6 +144,7 @@ impl World {
         self.sweep_readers();
         self.ask_for_latest();
         self.ask_for_conditions();
+        self.sweep_rights();
         if let Some(leader) = self.leader() {
             self.follow_policy(leader);
         }

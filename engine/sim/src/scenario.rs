@@ -326,6 +326,11 @@ impl Scenario {
     pub(crate) fn notices_silence(&self) -> bool {
         self.fetch_timeout_ms() == 2000 && self.mutant.is_none()
     }
+
+    /// Whether the nodes have guards, and the rules move into the log.
+    pub(crate) fn has_rules(&self) -> bool {
+        self.seed % 4 == 3 && self.mutant.is_none()
+    }
 }
 
 /// Half of all quorums have leaders that stay long enough to be left alone.

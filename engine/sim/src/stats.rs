@@ -93,6 +93,14 @@ counts! {
     lulls: "commits after faults",
     /// Latest offsets that were reported and checked.
     latest_offsets: "latest offsets",
+    /// Removals of a right that were acknowledged.
+    removed_rights: "removed rights",
+    /// Requests that a guard has let pass.
+    allowed_requests: "allowed requests",
+    /// Requests that it has denied.
+    denied_requests: "denied requests",
+    /// Connections that it has closed, because its node had not caught up.
+    closed_connections: "connections closed by a guard",
     /// Proposals whose outputs reached their callers.
     proposals: "proposals applied",
     /// Those with an unknown outcome.

@@ -28,6 +28,7 @@ use crate::checkers::{
 use crate::clients::change::Change;
 use crate::clients::key_clients::KeyClients;
 use crate::clients::program::Program;
+use crate::clients::rights::Rights;
 use crate::clients::workload::{Batches, Client, Idempotent, Pass, Reader};
 use crate::faults::plan::{Phase, Planned};
 use crate::mutant::Mutant;
@@ -171,6 +172,7 @@ pub(crate) struct World {
     /// Requests of readers and of the operator so far.
     pub(crate) questions: u64,
     pub(crate) key_clients: KeyClients,
+    pub(crate) rights: Rights,
     pub(crate) member: crate::clients::member::GroupMember,
     /// The newest batch that a client knows to be committed.
     pub(crate) newest_acknowledged: Option<OpId>,
@@ -244,6 +246,7 @@ impl World {
             questions: 0,
             member: Default::default(),
             key_clients: KeyClients::default(),
+            rights: Rights::default(),
             pass: None,
             newest_acknowledged: None,
             joining: None,

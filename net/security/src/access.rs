@@ -11,4 +11,6 @@ pub struct Access {
     pub hides_topics: bool,
     /// The other end is a node that has introduced itself, and has the right to.
     pub is_node: bool,
+    /// The generation of the guard that has checked the request; 0 without a guard.
+    pub generation: u32,
 }

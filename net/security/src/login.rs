@@ -8,7 +8,7 @@ pub(crate) mod users;
 
 use crate::SecurityError;
 use crate::login::scram::{Hash, ServerExchange};
-use crate::login::users::Users;
+use crate::login::users::{Passwords, Users};
 use quorate_raft::ErrorCode;
 use std::fmt;
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -58,20 +58,22 @@ enum State {
 }
 
 /// Gives the users as they are now.
-pub(crate) type UsersOfNow = Box<dyn Fn() -> Arc<Users> + Send + Sync>;
+pub(crate) type UsersOfNow<T = dyn Passwords> = Box<dyn Fn() -> Arc<T> + Send + Sync>;
 
 /// The login on one connection.
 pub struct Login {
     mechanisms: Arc<[Mechanism]>,
     users_of_now: UsersOfNow,
     /// Those of the time when this login began.
-    users: Arc<Users>,
+    users: Arc<dyn Passwords>,
     /// How long a login counts, in ms; 0 for ever.
     lifetime_ms: u64,
     state: State,
     /// Messages come without Kafka's headers, as after a SaslHandshake of version 0.
     is_bare: bool,
     user: Option<String>,
+    /// See [`Passwords::since`].
+    since: i64,
     /// Logins that succeeded.
     count: u32,
 }
@@ -92,15 +94,24 @@ pub struct LoginAnswer {
 
 impl Login {
     #[doc(hidden)]
-    pub fn new(mechanisms: Arc<[Mechanism]>, users_of_now: UsersOfNow, lifetime_ms: u64) -> Self {
+    pub fn new(mechanisms: Arc<[Mechanism]>, users: UsersOfNow<Users>, lifetime_ms: u64) -> Self {
+        Self::of(mechanisms, Box::new(move || users()), lifetime_ms)
+    }
+
+    pub(crate) fn of(
+        mechanisms: Arc<[Mechanism]>,
+        users_of_now: UsersOfNow,
+        lifetime_ms: u64,
+    ) -> Self {
         Self {
             mechanisms,
             users_of_now,
-            users: Arc::default(),
+            users: Arc::new(Users::default()),
             lifetime_ms,
             state: State::Idle,
             is_bare: false,
             user: None,
+            since: 0,
             count: 0,
         }
     }
@@ -115,6 +126,19 @@ impl Login {
     #[must_use]
     pub fn user(&self) -> Option<&str> {
         self.user.as_deref()
+    }
+
+    /// The number that tells the user that has logged in from an earlier one with its name.
+    pub(crate) fn since(&self) -> Option<i64> {
+        self.user().map(|_| self.since)
+    }
+
+    /// Whether a failure may be the node's own fault. The client must not hear of it then: programs
+    /// end at a failed login, but try again after a closed connection.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_unsure(&self) -> bool {
+        self.users.is_unsure()
     }
 
     /// Whether the next message has no header.
@@ -163,7 +187,7 @@ impl Login {
         match std::mem::replace(&mut self.state, State::Idle) {
             State::Idle | State::Checking(_) => Err(SecurityError::new("no mechanism was chosen")),
             State::Chosen(Mechanism::Plain) => {
-                let user = check_plain(&self.users, message)?;
+                let user = check_plain(&*self.users, message)?;
                 self.finish(user, Vec::new())
             }
             State::Chosen(Mechanism::Scram(hash)) => {
@@ -187,7 +211,7 @@ impl Login {
         if is_plain {
             let (users, message) = (Arc::clone(&self.users), message.to_vec());
             self.state =
-                State::Checking(hashing::later(move || check_plain(&users, &message)).into());
+                State::Checking(hashing::later(move || check_plain(&*users, &message)).into());
         }
         is_plain
     }
@@ -218,6 +242,9 @@ impl Login {
                 "another user logs in on the same connection",
             ));
         }
+        self.since = self.users.since(&user);
+        // A connection must not keep an old version of all users in memory.
+        self.users = Arc::new(Users::default());
         self.user = Some(user);
         self.count += 1;
         self.is_bare = false;
@@ -228,7 +255,7 @@ impl Login {
     }
 }
 
-fn check_plain(users: &Users, message: &[u8]) -> Result<String, SecurityError> {
+fn check_plain(users: &dyn Passwords, message: &[u8]) -> Result<String, SecurityError> {
     let parts: Option<Vec<&str>> = message
         .split(|byte| *byte == 0)
         .map(|part| std::str::from_utf8(part).ok())
@@ -239,7 +266,7 @@ fn check_plain(users: &Users, message: &[u8]) -> Result<String, SecurityError> {
     if !other.is_empty() && other != user {
         return Err(SecurityError::new("a user cannot log in as another one"));
     }
-    match users.fits(user, password) {
+    match users.has_password(user, password) {
         true => Ok((*user).to_owned()),
         false => Err(wrong_password(user)),
     }

@@ -1,31 +1,38 @@
 //! The security of a node. [`Guard`] holds it, and all loops share that.
 
-mod admin_requests;
 mod authorizer;
 #[doc(hidden)]
 pub mod change;
 mod connection;
+mod file_requests;
 mod guard;
-mod missing;
+mod logged;
 mod names;
 #[doc(hidden)]
 pub mod principal;
 mod reloader;
 mod restored;
 mod rewrite;
+mod rule_ref;
 mod rules;
 mod state;
+mod unswitched;
+mod user_list;
 
-pub use admin_requests::answer_without_security;
 pub use change::Change;
 pub use connection::{ConnectionSecurity, Verdict};
+pub use file_requests::answer_without_security;
 pub use guard::{Gate, Guard};
-#[doc(hidden)]
-pub use missing::FileSet;
+pub use logged::backups::{SavedAccess, tables_for_backup};
+pub use logged::changes::Planned;
+pub use logged::view::{LoggedAccess, is_in_use};
 pub use reloader::Reloader;
 #[doc(hidden)]
 pub use reloader::Written;
 pub use restored::{demand_rules, note_restore};
 pub use rewrite::{change_file, install_file};
+pub use rule_ref::rule_line;
 pub use rules::{Pattern, Rights, Rule, Rules, parse_rules};
 pub use state::security_of_node;
+#[doc(hidden)]
+pub use unswitched::missing::FileSet;

@@ -2,7 +2,7 @@
 
 use super::{Connection, ConnectionError, Slot};
 use quorate_raft::ErrorCode;
-use quorate_security::{LoginAnswer, SecurityError};
+use quorate_security::{Login, LoginAnswer, SecurityError};
 use quorate_wire::frame::write_frame;
 use quorate_wire::sasl_authenticate::SaslAuthenticateResponse;
 use quorate_wire::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
@@ -94,6 +94,12 @@ impl Connection {
                 });
                 self.output = out.into_bytes();
                 written.map_err(ConnectionError::AnswerLost)
+            }
+            (_, Err(_)) if self.login().is_some_and(Login::is_unsure) => {
+                Err(ConnectionError::Login(SecurityError::new(
+                    "this node has not caught up with a leader, so it admits only nodes and super \
+                     users with their right passwords",
+                )))
             }
             (slot, Err(error)) => {
                 if let Some(slot) = slot {

@@ -1,4 +1,4 @@
-//! Closes the connections that changed security files no longer allow.
+//! Closes the connections that changed certificates, users or rules no longer allow.
 
 use super::{ConnectionSet, Open};
 use quorate_raft::Instant;
@@ -10,13 +10,13 @@ const PAUSE_MS: u64 = 10;
 impl ConnectionSet {
     pub(super) fn review(&mut self, now: Instant) {
         let mut left = REVIEWS_MAX;
-        for index in 0..self.slots.len() {
+        for index in std::mem::take(&mut self.next_reviewed)..self.slots.len() {
             let is_due = |open: &&mut Open| !open.closing && open.security.needs_review();
             let Some(open) = self.slots[index].open.as_mut().filter(is_due) else {
                 continue;
             };
             if left == 0 {
-                self.next_sweep = now.plus_ms(PAUSE_MS);
+                (self.next_reviewed, self.next_sweep) = (index, now.plus_ms(PAUSE_MS));
                 return;
             }
             left -= 1;

@@ -4,7 +4,7 @@
 use super::{ConnectionId, ConnectionSet};
 use crate::Inbound;
 use quorate_raft::{ErrorCode, Instant};
-use quorate_security::{SecurityError, Written};
+use quorate_security::{Login, SecurityError, Written};
 use quorate_wire::ApiResponse;
 use quorate_wire::apis::refusals::with_error;
 use std::sync::mpsc::TryRecvError;
@@ -50,7 +50,9 @@ impl ConnectionSet {
     pub(super) fn refuse_login(&mut self, index: u32, error: SecurityError) {
         if let Some(open) = self.slots[index as usize].open.as_mut() {
             open.is_held = true;
-            open.security.on_login_failed();
+            if !open.protocol.login().is_some_and(Login::is_unsure) {
+                open.security.on_login_failed();
+            }
         }
         let until = self.now.plus_ms(FAILED_LOGIN_MS);
         self.wait(index, Wait::Refusal(until, error));

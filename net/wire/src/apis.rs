@@ -145,6 +145,9 @@ macro_rules! api_enums {
                 if self.api() != api {
                     *self = Self::empty(api);
                 }
+                if api.changes_access() {
+                    reader.allow_elements(ACCESS_CHANGE_ELEMENTS_MAX);
+                }
                 match self { $(Self::$api(body) => decode_message(body, version, reader),)* }
             }
 
@@ -196,6 +199,9 @@ macro_rules! api_enums {
                 if self.api() != api {
                     *self = Self::empty(api);
                 }
+                if api.is_about_access() {
+                    reader.allow_elements(ACCESS_LIST_ELEMENTS_MAX);
+                }
                 match self { $(Self::$api(body) => decode_message(body, version, reader),)* }
             }
 
@@ -237,6 +243,34 @@ macro_rules! api_enums {
 }
 
 api_table!(api_enums);
+
+/// More than the leader takes in one change of users or rules, so that it can say why it refuses.
+const ACCESS_CHANGE_ELEMENTS_MAX: usize = 100_000;
+
+/// A response may list all users or rules.
+const ACCESS_LIST_ELEMENTS_MAX: usize = 1_000_000;
+
+#[doc(hidden)]
+impl ApiKey {
+    /// Whether its requests change users or rules.
+    #[must_use]
+    pub fn changes_access(self) -> bool {
+        matches!(
+            self,
+            Self::CreateAcls | Self::DeleteAcls | Self::AlterUserScramCredentials
+        )
+    }
+
+    /// Whether they change or list them.
+    #[must_use]
+    pub fn is_about_access(self) -> bool {
+        self.changes_access()
+            || matches!(
+                self,
+                Self::DescribeAcls | Self::DescribeUserScramCredentials
+            )
+    }
+}
 
 /// A request that a listener cannot take.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -100,6 +100,12 @@ impl Large {
 }
 
 impl FrameReader {
+    /// Takes larger frames from now on.
+    #[doc(hidden)]
+    pub fn raise_limit(&mut self, frame_bytes_max: usize) {
+        self.frame_bytes_max = self.frame_bytes_max.max(frame_bytes_max);
+    }
+
     /// An empty one. Frames above `frame_bytes_max`, their length not counted, are refused.
     #[must_use]
     pub fn new(frame_bytes_max: usize) -> Self {

@@ -32,3 +32,7 @@ pub use messages::common::{
     TargetError,
 };
 pub use messages::*;
+
+/// The api key of a request that secured nodes serve without a row in the table of APIs.
+#[doc(hidden)]
+pub const DESCRIBE_CLIENT_QUOTAS: i16 = 48;

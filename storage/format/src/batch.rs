@@ -361,6 +361,14 @@ impl BatchHeader {
     }
 }
 
+/// The first batch of a snapshot has all users and rules, so it may be larger than those of a log.
+#[cold]
+fn may_begin_snapshot(bytes: &[u8], size: usize) -> bool {
+    const BYTES_MAX: usize = 64 * 1024 * 1024;
+    let header = bytes.first_chunk().map(|it| BatchHeader::read(it, size));
+    size <= BYTES_MAX && header.is_some_and(|it| it.is_control() && it.base_offset == Offset(0))
+}
+
 /// Whole size of the batch at the front of `bytes`, from its length field.
 fn batch_size(bytes: &[u8]) -> Result<usize, BatchError> {
     if bytes.len() < LOG_OVERHEAD_BYTES {
@@ -374,7 +382,7 @@ fn batch_size(bytes: &[u8]) -> Result<usize, BatchError> {
         return Err(BatchError::Length(length.into()));
     };
     let size = length + LOG_OVERHEAD_BYTES;
-    if size > BATCH_BYTES_LIMIT {
+    if size > BATCH_BYTES_LIMIT && !may_begin_snapshot(bytes, size) {
         return Err(BatchError::TooLarge {
             bytes: size,
             limit: BATCH_BYTES_LIMIT,

@@ -136,8 +136,12 @@ pub fn snapshot_footer_batch(timestamp: i64) -> Vec<u8> {
 #[doc(hidden)]
 #[must_use]
 pub fn filler_batch(timestamp: i64) -> Vec<u8> {
+    filler_at((Offset(0), Epoch(0)), timestamp)
+}
+
+pub(super) fn filler_at(at: (Offset, Epoch), timestamp: i64) -> Vec<u8> {
     const FILLER: i16 = 10_060;
-    control_batch((Offset(0), Epoch(0)), timestamp, FILLER, &[0, 0])
+    control_batch(at, timestamp, FILLER, &[0, 0])
 }
 
 pub(super) fn control_batch(

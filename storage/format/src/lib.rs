@@ -2,6 +2,7 @@
 //! No files, no clock. What comes from outside is a typed error, whatever its bytes are.
 #![forbid(unsafe_code)]
 
+mod access;
 mod batch;
 mod builder;
 mod compress;
@@ -33,6 +34,8 @@ mod varint;
 mod voter_holders;
 mod voters;
 
+#[doc(hidden)]
+pub use access::{AccessEdit, AccessTable, access_batch, access_edits_in, without_access};
 pub use batch::{
     BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Batches,
     Codec, batches, stamp,
@@ -96,7 +99,7 @@ pub use snapshot::{
     SnapshotFooter, SnapshotHeader, SnapshotPlace, place_sum, snapshot_footer, snapshot_header,
 };
 #[doc(hidden)]
-pub use stored_states::{HAS_CONDITIONS, join_states, split_states};
+pub use stored_states::{HAS_ACCESS, HAS_CONDITIONS, join_states, split_states};
 pub use voter_holders::{decode_voter_holders, encode_voter_holders};
 pub use voters::{LoggedVoter, LoggedVoters, VoterListener, decode_voters, voters_batch};
 

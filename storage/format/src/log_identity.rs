@@ -120,7 +120,7 @@ mod tests {
             names_voters: false,
         };
         assert_eq!(LogFormat::decode(&locked.encode()), Ok(locked));
-        let later = decode_log_identity(b"{\"version\":3,\"log_id\":\"\"}");
-        assert_eq!(later, Err(FileFormatError::Version(3)));
+        let later = decode_log_identity(b"{\"version\":4,\"log_id\":\"\"}");
+        assert_eq!(later, Err(FileFormatError::Version(4)));
     }
 }

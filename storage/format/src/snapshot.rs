@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | 10000 | 8, 4 | end offset (exclusive), epoch of the last record |
 //! | | 8 | first offset that consumers can ask for |
-//! | 10001 | | id of the cluster, UTF-8. Byte 255 comes first if the log has conditions |
+//! | 10001 | | id of the cluster, UTF-8, after one byte 255 for log version 2 and two for 3 |
 //! | 10002 | | producers and offsets of consumer groups, the first part of `stored_states.rs` |
 //! | 10003 | 8, 8 each | ends of earlier snapshots, and when they were made, in ms |
 //! | 10004 | | members of consumer groups and the end of the data, the second part |
@@ -35,7 +35,7 @@ use crate::crc::crc32c;
 use crate::machine::SavedState;
 use crate::policy::CleanupPolicy;
 use crate::record::records;
-use crate::stored_states::{HAS_CONDITIONS, join_states, split_states};
+use crate::stored_states::{HAS_ACCESS, HAS_CONDITIONS, join_states, split_states};
 use crate::varint::{put_unsigned, take_unsigned};
 use crate::voters::{KRAFT_VERSION, KRAFT_VOTERS, LoggedVoters, decode_voters, encode};
 use bytes::Buf;
@@ -59,6 +59,10 @@ const INDEX_TAG: u64 = 10_000;
 const TIMES_TAG: u64 = 10_001;
 const SUMS_TAG: u64 = 10_070;
 const SIZE_TAG: u64 = 10_071;
+
+/// Stands before the id of the cluster. It is not UTF-8, and each release skips only the bytes that
+/// it knows. So an older one refuses the file, and drops no conditions and no users.
+const BARRIER: [u8; 2] = [255; 2];
 
 /// What a snapshot says of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -176,14 +180,13 @@ pub fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
     }
     let (producers, members) = header.producers.as_deref().map(split_states).unzip();
     let id = header.cluster_id.as_deref().map(str::as_bytes);
-    if members.flatten().and_then(<[u8]>::first) == Some(&HAS_CONDITIONS) {
-        // This is not UTF-8. So release 0.2.0 refuses the file, and does not drop the conditions.
-        put(
-            CLUSTER_TAG,
-            &[&[HAS_CONDITIONS], id.unwrap_or_default()].concat(),
-        );
-    } else if let Some(id) = id {
-        put(CLUSTER_TAG, id);
+    let barrier = match members.flatten().and_then(<[u8]>::first) {
+        Some(&HAS_ACCESS) => &BARRIER[..],
+        Some(&HAS_CONDITIONS) => &BARRIER[..1],
+        _ => &[],
+    };
+    if id.is_some() || !barrier.is_empty() {
+        put(CLUSTER_TAG, &[barrier, id.unwrap_or_default()].concat());
     }
     if let Some(producers) = producers {
         put(PRODUCERS_TAG, producers);
@@ -290,9 +293,12 @@ impl SnapshotHeader {
         take_tags(value.get(10..)?, |tag, field| {
             match tag {
                 PLACE_TAG => header.place = Some(take_place(field)?),
-                CLUSTER_TAG if field != [HAS_CONDITIONS] => {
-                    let id = field.strip_prefix(&[HAS_CONDITIONS]).unwrap_or(field);
-                    header.cluster_id = Some(str::from_utf8(id).ok()?.to_owned());
+                CLUSTER_TAG => {
+                    let mut ids = [2, 1].map(|count| field.strip_prefix(&BARRIER[..count]));
+                    let id = ids.iter_mut().find_map(Option::take).unwrap_or(field);
+                    if !id.is_empty() || field.is_empty() {
+                        header.cluster_id = Some(str::from_utf8(id).ok()?.to_owned());
+                    }
                 }
                 PRODUCERS_TAG => header.producers = Some(field.to_vec()),
                 EARLIER_TAG => header.earlier = take_times(field)?,

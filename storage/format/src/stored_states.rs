@@ -18,6 +18,10 @@ const VERSION: i16 = 1;
 #[doc(hidden)]
 pub const HAS_CONDITIONS: u8 = 255;
 
+/// The first byte of the second part, in a log that has users and rules.
+#[doc(hidden)]
+pub const HAS_ACCESS: u8 = 253;
+
 /// The envelope with both parts.
 #[doc(hidden)]
 pub fn join_states(first: &[u8], second: &[u8]) -> Vec<u8> {

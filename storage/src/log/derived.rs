@@ -5,6 +5,7 @@
 
 mod stored;
 
+use crate::log::access_tables::AccessTables;
 use crate::log::consumer_groups::bytes::GroupBytes;
 use crate::log::consumer_groups::members::GroupMembers;
 use crate::log::consumer_groups::offsets::GroupOffsets;
@@ -12,11 +13,11 @@ use crate::log::producers::{ProducerLimits, Producers};
 use crate::log::refusals::Refusals;
 use quorate_format::LoggedMachine;
 use quorate_format::{
-    BatchHeader, ConditionSettings, LoggedRefusal, ends_memberships, group_members_in,
-    group_offset_in,
+    BatchHeader, ConditionSettings, LoggedRefusal, access_edits_in, ends_memberships,
+    group_members_in, group_offset_in,
 };
-use quorate_raft::{Instant, Offset};
-use std::sync::LazyLock;
+use quorate_raft::{ACCESS_IN_LOG, CONDITIONS_IN_LOG, Instant, Offset};
+use std::sync::{Arc, LazyLock};
 pub(crate) use stored::PRODUCERS_FILE_BYTES_MAX;
 pub use stored::StateAt;
 
@@ -41,6 +42,9 @@ pub struct DerivedState {
     /// The state machine that the log belongs to. Such a log always has `conditions`.
     #[doc(hidden)]
     pub machine: Option<LoggedMachine>,
+    /// Users and rules. Each change gives another pointer, as long as an earlier one is held.
+    #[doc(hidden)]
+    pub access: Option<Arc<AccessTables>>,
 }
 
 /// The end of the data if nothing is known of the records before `start`. The batch at `start`
@@ -65,6 +69,17 @@ impl DerivedState {
             conditions: None,
             refusals: Refusals::default(),
             machine: None,
+            access: None,
+        }
+    }
+
+    /// The log version that these records need; 0 if it depends only on the voters.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn log_version(&self) -> u8 {
+        match self.access {
+            Some(_) => ACCESS_IN_LOG,
+            None => self.conditions.map_or(0, |_| CONDITIONS_IN_LOG),
         }
     }
 
@@ -92,6 +107,9 @@ impl DerivedState {
         } else if let Some(machine) = LoggedMachine::in_batch(batch) {
             self.conditions.get_or_insert_default();
             self.machine = Some(machine);
+        } else if let Some(edits) = access_edits_in(batch) {
+            // A malformed edit ends the record at the same place on each replica.
+            let _ = Arc::make_mut(self.access.get_or_insert_default()).apply_all(edits);
         } else if self.group_members.bytes() > 0 && ends_memberships(batch) {
             self.group_members = GroupMembers::default();
         }
@@ -115,6 +133,7 @@ impl DerivedState {
             group_bytes: self.group_bytes.clone(),
             refusals: self.refusals.clone(),
             machine: self.machine.clone(),
+            access: self.access.clone(),
             ..*self
         }
     }
@@ -131,6 +150,7 @@ impl DerivedState {
                 128 * self.refusals.count(),
             )
             + self.group_bytes.memory_beside(&earlier.group_bytes)
+            + (self.access.as_ref()).map_or(0, |own| own.memory_beside(earlier.access.as_deref()))
     }
 
     /// Whether both know the same, in the same order. Ages do not count.
@@ -145,6 +165,7 @@ impl DerivedState {
             conditions,
             refusals,
             machine,
+            access,
         } = self;
         producers.is_same(&other.producers)
             && *group_offsets == other.group_offsets
@@ -154,5 +175,6 @@ impl DerivedState {
             && *conditions == other.conditions
             && *refusals == other.refusals
             && *machine == other.machine
+            && *access == other.access
     }
 }

@@ -13,7 +13,7 @@ use quorate_format::{
     decode_quorum_state_voters, decode_voter_holders, encode_epoch_checkpoint,
     encode_quorum_state_v0, encode_quorum_state_v1, encode_voter_holders, with_quorum_state_sum,
 };
-use quorate_raft::{CONDITIONS_IN_LOG, DirectoryId, ElectionState, EpochStart, Holder, NodeId};
+use quorate_raft::{DirectoryId, ElectionState, EpochStart, Holder, NodeId};
 use std::io;
 use std::path::Path;
 
@@ -280,11 +280,11 @@ pub(crate) fn begin_log_format<D: Disk>(
     disk: &D,
     dir: &Path,
     names_voters: bool,
-    has_conditions: bool,
+    version: u8,
 ) -> io::Result<()> {
     let format = LogFormat {
         identity: LogIdentity(disk.unique_id()?),
-        version: if has_conditions { CONDITIONS_IN_LOG } else { 1 },
+        version: version.max(1),
         names_voters,
     };
     write_file_atomically(disk, dir, LOG_IDENTITY_NAME, &format.encode())

@@ -77,6 +77,21 @@ impl SnapshotRead {
         }
     }
 
+    /// The same for the bytes after the header, which has the users and rules. `position` counts
+    /// from there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn part_of_records(
+        dir: &Path,
+        snapshot: &SnapshotInfo,
+        position: u64,
+        bytes_max: usize,
+    ) -> Self {
+        let left = snapshot.record_bytes().saturating_sub(position);
+        let bytes_max = usize::try_from(left).unwrap_or(usize::MAX).min(bytes_max);
+        Self::part(dir, snapshot, snapshot.data.0 + position, bytes_max)
+    }
+
     /// Only checks the bytes in `range`, as they are on the disk. The read gives nothing.
     #[doc(hidden)]
     #[must_use]

@@ -287,6 +287,9 @@ fn control(bytes: &[u8]) -> Vec<String> {
             members.len()
         )];
     }
+    if let Some(edits) = quorate_format::access_edits_in(bytes) {
+        return vec![format!("USERS_AND_RULES {} bytes", edits.len())];
+    }
     if let Some(line) = quorate_format::describe_machine_batch(bytes) {
         return vec![line];
     }

@@ -94,7 +94,8 @@ pub(super) struct Beginning<'a> {
     pub(super) gap: Gap,
     /// The configured voters, unless the snapshot names them.
     pub(super) fixed: Option<&'a [NodeId]>,
-    pub(super) has_conditions: bool,
+    /// The log version that the records of the snapshot need.
+    pub(super) version: u8,
 }
 
 /// Makes a snapshot in `dir` the start of a log and of a history.
@@ -120,7 +121,7 @@ pub(super) fn begin_log<D: Disk>(
         Some(ids) => write_quorum_state(disk, dir, &election, ids),
     };
     written.during(Operation::WriteStateFile, dir)?;
-    begin_log_format(disk, dir, fixed.is_none(), beginning.has_conditions)
+    begin_log_format(disk, dir, fixed.is_none(), beginning.version)
         .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_NAME))
 }
 

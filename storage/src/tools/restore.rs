@@ -2,6 +2,7 @@
 
 use crate::disk::{Disk, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
+use crate::log::derived::DerivedState;
 use crate::log::history_file::HISTORY_NAME;
 use crate::log::log_start::LOG_START_NAME;
 use crate::snapshot::check::{check_batches, check_mapped, data_end_in};
@@ -71,7 +72,7 @@ impl Restore<'_> {
         if let Some(state) = state.as_mut().filter(|one| one.data_end > backup.id.offset) {
             state.data_end = data_end_in(disk, path).map_err(explain(path))?;
         }
-        let has_conditions = state.as_ref().is_some_and(|one| one.conditions.is_some());
+        let version = state.as_ref().map_or(0, DerivedState::log_version);
         let has_machine = state.as_ref().is_some_and(|one| one.machine.is_some());
         // Without earlier snapshots, the time of the tombstones starts with the first compaction.
         let header = SnapshotHeader {
@@ -111,7 +112,7 @@ impl Restore<'_> {
             origin,
             gap,
             fixed,
-            has_conditions,
+            version,
         };
         begin_log(disk, dir, &beginning)?;
         Ok(info)

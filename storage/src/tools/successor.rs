@@ -88,7 +88,7 @@ impl Successor<'_> {
             origin: u128::from_be_bytes(random) as u64,
             gap: Gap::Settled,
             fixed: None,
-            has_conditions: self.remains.found.producers.conditions.is_some(),
+            version: self.remains.found.producers.log_version(),
         };
         begin_log(&FileDisk, new, &beginning)?;
         let kept = self.kept();

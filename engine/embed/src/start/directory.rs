@@ -9,7 +9,7 @@ use quorate_config::format::{
 use quorate_config::meta_properties::{FROM_QUORUM, write_durably};
 use quorate_config::{ServerConfig, uuid};
 use quorate_observe::clock::Clock;
-use quorate_security::demand_rules;
+use quorate_security::{SavedAccess, demand_rules, note_restore};
 use quorate_storage::{GapRule, is_log_folder, lock_dir, switch_copy_on_write_off};
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -60,6 +60,11 @@ pub(crate) fn format_if_empty(
     let progress = &mut drop;
     let from = backup.map(|path| (BackupSource { path, progress }, GapRule::or_clock(None)));
     format_with_gap(config, request, &FirstVoters::Configured, from)?;
+    let saved = backup.and_then(|path| SavedAccess::in_file(path).ok());
+    if let Some(saved) = saved.filter(|saved| saved.is_in_log) {
+        note_restore(dir, &saved).map_err(ServerError::os("restore a backup"))?;
+        tracing::info!("{}", saved.restored());
+    }
     Ok(())
 }
 

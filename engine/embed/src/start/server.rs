@@ -463,6 +463,10 @@ impl Node {
         let (log_metrics, syncs) = (Arc::clone(&self.metrics.log), Arc::clone(&self.syncs));
         let writer = opened.log.writer;
         let log = placement.start_log(writer, clock, &mut ring, &background, log_metrics, syncs)?;
+        let options = self.service_options();
+        let mut client_service =
+            ClientService::start(Arc::clone(&identity), directory, producer_ids, options);
+        client_service.follow_access(now, &mut replica);
         let client_stop = Arc::new(AtomicBool::new(false));
         let shares =
             ConnectionShares::within(process.open_files_max(), self.config.connections_max);
@@ -479,9 +483,6 @@ impl Node {
         let controllers =
             self.connections(ListenerKind::Controller, tags::CONTROLLERS, peer_limits);
         let problems = &self.shared.problems;
-        let options = self.service_options();
-        let client_service =
-            ClientService::start(Arc::clone(&identity), directory, producer_ids, options);
         let options = PeerOptions {
             guard: Some(Arc::clone(&self.guard)),
             problems: problems.clone(),

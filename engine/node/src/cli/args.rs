@@ -12,7 +12,9 @@ pub(super) use keys::KeyCommand;
 use quorum_address::addresses;
 pub(super) use quorum_address::{Access, Addresses, Bootstrap, Quorum};
 pub(super) use recover::{Gap, RecoverArgs};
-pub(super) use security::{AclCommand, CertsArgs, CopyArgs, Place, SecurityCommand, UserCommand};
+pub(super) use security::{
+    AclCommand, CertsArgs, CopyArgs, RuleArgs, SecurityCommand, UserArgs, UserCommand,
+};
 pub(super) use start::StartArgs;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -127,7 +129,7 @@ pub(super) enum Command {
     /// Add, remove or list the access rules
     #[command(subcommand)]
     Acl(AclCommand),
-    /// Copy users and access rules from another node
+    /// Move users and access rules into the log, or copy the files of another node
     #[command(subcommand)]
     Security(SecurityCommand),
     /// Make certificates for nodes and clients, signed by an authority of your own
@@ -177,6 +179,7 @@ impl Command {
             Self::Group(command) => Some(&command.quorum().access),
             Self::User(command) => Some(&command.place().bootstrap.quorum.access),
             Self::Security(SecurityCommand::Copy(args)) => Some(&args.access),
+            Self::Security(SecurityCommand::Switch(args)) => Some(&args.quorum.access),
             Self::Acl(command) => Some(&command.place().bootstrap.quorum.access),
             _ => None,
         }

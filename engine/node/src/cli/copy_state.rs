@@ -5,11 +5,12 @@ use super::error::CliError;
 use quorate_client::{Client, ClientError};
 use quorate_format::{BatchError, BatchHeader, LoggedVoters, STATE_NAME, SavedState};
 use quorate_raft::Offset;
-use quorate_storage::{Backup, DerivedState, FileDisk};
+use quorate_storage::{AccessTables, Backup, DerivedState, FileDisk};
 use quorate_terminal::progress::Meter;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 /// Whether the log belongs to a state machine.
 pub(super) async fn has_machine(client: &mut Client) -> Result<bool, CliError> {
@@ -24,15 +25,16 @@ pub(super) async fn save_state(
     client: &mut Client,
     file: &Path,
     cluster_id: &str,
-    voters: LoggedVoters,
+    (voters, access): (LoggedVoters, Option<Arc<AccessTables>>),
     meter: Meter,
 ) -> Result<(), CliError> {
     let plan = client.fetch_state(FetchStateRequest::default()).await?;
-    let derived = plan
+    let mut derived = plan
         .bytes
         .as_deref()
         .and_then(DerivedState::of_backup)
         .ok_or_else(incomplete)?;
+    derived.access = access;
     let saved = SavedState {
         end: plan.state_end,
         version: plan.state_version,

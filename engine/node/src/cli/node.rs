@@ -18,7 +18,7 @@ use quorate_engine::start::flush_probe::Choice;
 use quorate_engine::start::server::Purpose;
 use quorate_host::run_node;
 use quorate_raft::{ErrorCode, NodeId};
-use quorate_security::{demand_rules, note_restore};
+use quorate_security::{SavedAccess, demand_rules, note_restore};
 use quorate_storage::{FileDisk, GapRule, open_snapshot};
 use quorate_terminal::progress::Meter;
 use rustix::event::{PollFd, PollFlags, poll};
@@ -88,12 +88,15 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
         uuid::encode(*directory_id)
     ))?;
     if let (Formatted::New(_), Some(backup)) = (&formatted, &args.from) {
-        note_restore(&config.log_dir)?;
+        let saved = SavedAccess::in_file(backup)?;
+        note_restore(&config.log_dir, &saved)?;
         let rules = demand_rules(&config.security, &config.log_dir)?;
         out.line(restored(backup, args.gap.offset_gap)?)?;
-        if let Some(rules) = rules.filter(|file| !file.exists()) {
+        if saved.is_in_log {
+            out.line(saved.restored())?;
+        } else if let Some(rules) = rules.filter(|file| !file.exists()) {
             out.line(format_args!(
-                "a backup has no access rules. The node serves no client until {} is there. An \
+                "this backup has no access rules. The node serves no client until {} is there. An \
                  empty file gives each user all rights",
                 rules.display()
             ))?;

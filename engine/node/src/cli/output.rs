@@ -1,5 +1,6 @@
 //! Standard output as a value that can fail. `println!` would panic when the reader is gone.
 
+use super::CliError;
 use serde::ser::SerializeMap;
 use std::io::{self, IsTerminal, StdoutLock, Write};
 
@@ -92,4 +93,11 @@ pub(super) fn serialize_bytes<M: SerializeMap>(
             map.serialize_entry(&format!("{name}_hex"), &hex.collect::<String>())
         }
     }
+}
+
+/// Prints some lines at once.
+pub(super) fn print_lines(lines: &[String]) -> Result<(), CliError> {
+    let mut out = Output::new();
+    lines.iter().try_for_each(|line| out.line(line))?;
+    Ok(out.flush()?)
 }

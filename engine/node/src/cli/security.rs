@@ -1,41 +1,45 @@
 //! `quorate user`, `quorate acl`, `quorate security` and `quorate certs`.
 //!
-//! Each node has its own files of users and rules. A change goes to every node.
+//! A change goes to one file, to the log, or to the files of all nodes if the quorum has not switched.
+
+mod copy;
+mod files;
+mod log;
+mod nodes;
 
 use super::CliError;
-use super::args::{AclCommand, Addresses, CertsArgs, CopyArgs, Place, UserCommand};
-use super::connect::{connect, options, run as run_on_quorum, security};
+use super::args::{AclCommand, CertsArgs, RuleArgs, UserArgs, UserCommand};
 use super::node::unix_s;
-use super::output::Output;
-use quorate_client::access::{
-    Listed, ask, change_node, check_node, exactly, fetch_files, list_rules, list_users, listed,
-    listed_user,
-};
-use quorate_config::ServerConfig;
-use quorate_config::meta_properties::{FROM_QUORUM, Meta};
+use super::output::print_lines;
+pub(super) use copy::copy;
+pub(super) use log::switch;
+use nodes::ask_any;
+use quorate_client::Client;
+use quorate_client::access::{exactly, list_rules, list_users, listed_user};
 use quorate_dev::certs::Authority;
-use quorate_problems::ProblemKind;
-use quorate_raft::NodeId;
+use quorate_security::change::user_changes;
 use quorate_security::{
-    Change, ClientSecurity, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, UserChange,
-    Users, change_file, install_file, parse_rules, random, security_of_node,
+    Change, Credential, Files, Hash, ITERATIONS, Pattern, Rule, SecurityError, Users, change_file,
+    parse_rules, random,
 };
-use quorate_terminal::logging;
+use quorate_wire::ApiRequest;
 use quorate_wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramDeletion, ScramUpsertion,
 };
 use quorate_wire::create_acls::CreateAclsRequest;
 use quorate_wire::delete_acls::DeleteAclsRequest;
-use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
-use quorate_wire::describe_quorum::DescribedProblem;
-use quorate_wire::{ApiRequest, ApiResponse};
+use quorate_wire::right::Operation;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, BufRead, IsTerminal, Write};
-use std::time::Duration;
+use std::path::Path;
+
+/// Rules in one request to the log.
+const RULES_AT_ONCE: usize = 1_000;
 
 /// `quorate user`
 pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
+    let mut request = AlterUserScramCredentialsRequest::default();
     match command {
         UserCommand::Add(args) => {
             let password = read_password()?;
@@ -49,33 +53,18 @@ pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
                     salted_password: Some(hash.salted(&password, &salt, ITERATIONS).into()),
                 }
             };
-            let set = |hash| {
-                let credential = Credential::of_password(hash, &password);
-                UserChange::Set(args.name.clone(), hash, credential)
-            };
-            let request = AlterUserScramCredentialsRequest {
-                upsertions: Hash::ALL.map(upsertion).to_vec(),
-                for_this_node: true,
-                ..Default::default()
-            };
-            let change = Change::Users(Hash::ALL.map(set).to_vec());
-            apply(&args.place, &change, &request.into())
+            request.upsertions = Hash::ALL.map(upsertion).to_vec();
+            change_user(args, request)
         }
         UserCommand::Remove(args) => {
             let deletion = |hash: Hash| ScramDeletion {
                 name: args.name.clone(),
                 mechanism: hash.code(),
             };
-            let remove = |hash| UserChange::Remove(args.name.clone(), hash);
-            let request = AlterUserScramCredentialsRequest {
-                deletions: Hash::ALL.map(deletion).to_vec(),
-                for_this_node: true,
-                ..Default::default()
-            };
-            let change = Change::Users(Hash::ALL.map(remove).to_vec());
-            apply(&args.place, &change, &request.into())
+            request.deletions = Hash::ALL.map(deletion).to_vec();
+            change_user(args, request)
         }
-        UserCommand::List(place) => print(&match &place.file {
+        UserCommand::List(place) => print_lines(&match &place.file {
             Some(path) => {
                 let users = Users::parse(&Files::default().text(path)?);
                 let users = users.map_err(|error| error.at(path.display()))?;
@@ -84,41 +73,120 @@ pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
                 };
                 users.iter().map(line).collect()
             }
-            None => ask_any(place, &list_users())?.lines,
+            None => ask_any(&place.bootstrap, &list_users())?.lines,
         }),
     }
+}
+
+fn change_one_file(path: &Path, change: &Change) -> Result<(), CliError> {
+    change_file(path, change)?;
+    print_lines(&[format!("changed {}", path.display())])
+}
+
+fn not_in_log(entry: &str) -> CliError {
+    SecurityError::new(format!("the log has no {entry}. Check its spelling")).into()
+}
+
+fn change_user(
+    args: &UserArgs,
+    mut request: AlterUserScramCredentialsRequest,
+) -> Result<(), CliError> {
+    let (change, bootstrap) = (
+        Change::Users(user_changes(&request)?),
+        &args.place.bootstrap,
+    );
+    if let Some(path) = &args.place.file {
+        return change_one_file(path, &change);
+    }
+    let for_files = ApiRequest::from(AlterUserScramCredentialsRequest {
+        for_this_node: true,
+        ..request.clone()
+    });
+    let status = log::status(bootstrap, &args.name)?;
+    if !status.is_in_log {
+        return files::change_all(bootstrap, &change, &for_files);
+    }
+    request.knows_files = true;
+    let commit = async |client: &mut Client| match client.alter_user(request).await? {
+        true => Ok(()),
+        false => Err(not_in_log(&format!("user {:?}", args.name))),
+    };
+    let is_in_files = status.file_users.contains(&args.name);
+    log::change(bootstrap, is_in_files.then_some(for_files), commit)
 }
 
 /// `quorate acl`
 pub(super) fn acl(command: &AclCommand) -> Result<(), CliError> {
     match command {
-        AclCommand::Add(args) => {
-            let rules: Vec<Rule> = args.rules.iter().flat_map(|text| text.0.clone()).collect();
-            let request = CreateAclsRequest {
-                creations: rules.iter().map(Rule::to_wire).collect(),
-                for_this_node: true,
-            };
-            let change = Change::Rules(rules.clone(), Vec::new());
-            apply(&args.place, &change, &request.into())
-        }
-        AclCommand::Remove(args) => {
-            let rules: Vec<Rule> = args.rules.iter().flat_map(|text| text.0.clone()).collect();
-            let request = DeleteAclsRequest {
-                filters: rules.iter().map(|rule| exactly(&rule.to_wire())).collect(),
-                for_this_node: true,
-            };
-            let change = Change::Rules(Vec::new(), rules.clone());
-            apply(&args.place, &change, &request.into())
-        }
-        AclCommand::List(place) => print(&match &place.file {
+        AclCommand::Add(args) => change_rules(args, true),
+        AclCommand::Remove(args) => change_rules(args, false),
+        AclCommand::List(place) => print_lines(&match &place.file {
             Some(path) => {
                 let rules = parse_rules(&Files::default().text(path)?);
                 let rules = rules.map_err(|error| error.at(path.display()))?;
                 rules.iter().map(ToString::to_string).collect()
             }
-            None => ask_any(place, &list_rules())?.lines,
+            None => ask_any(&place.bootstrap, &list_rules())?.lines,
         }),
     }
+}
+
+fn additions(rules: &[Rule], is_for_files: bool) -> CreateAclsRequest {
+    CreateAclsRequest {
+        creations: rules.iter().map(Rule::to_wire).collect(),
+        for_this_node: is_for_files,
+        knows_files: !is_for_files,
+        ..Default::default()
+    }
+}
+
+fn removals(rules: &[Rule], is_for_files: bool) -> DeleteAclsRequest {
+    DeleteAclsRequest {
+        filters: rules.iter().map(|rule| exactly(&rule.to_wire())).collect(),
+        for_this_node: is_for_files,
+        knows_files: !is_for_files,
+        ..Default::default()
+    }
+}
+
+fn change_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
+    let rules: Vec<Rule> = args.rules.iter().flat_map(|text| text.0.clone()).collect();
+    let bootstrap = &args.place.bootstrap;
+    let change = match adds {
+        true => Change::Rules(rules.clone(), Vec::new()),
+        false => Change::Rules(Vec::new(), rules.clone()),
+    };
+    if let Some(path) = &args.place.file {
+        return change_one_file(path, &change);
+    }
+    let for_files = |rules: &[Rule]| match adds {
+        true => ApiRequest::from(additions(rules, true)),
+        false => removals(rules, true).into(),
+    };
+    let status = log::status(bootstrap, "")?;
+    if !status.is_in_log {
+        return files::change_all(bootstrap, &change, &for_files(&rules));
+    }
+    if !status.has_authorizer {
+        tracing::warn!("rules take effect only when the nodes have authorizer.class.name");
+    }
+    let commit = async |client: &mut Client| {
+        let mut unknown = None;
+        for part in rules.chunks(RULES_AT_ONCE) {
+            if adds {
+                client.add_rules(additions(part, false)).await?;
+            } else if let Some(at) = client.remove_rules(removals(part, false)).await? {
+                unknown = unknown.or(part.get(at));
+            }
+        }
+        unknown.map_or(Ok(()), |rule| Err(not_in_log(&format!("rule `{rule}`"))))
+    };
+    let is_for_nodes = |rule: &&Rule| {
+        rule.pattern == Pattern::Cluster && rule.operation == Operation::ClusterAction
+    };
+    let of_nodes: Vec<Rule> = rules.iter().filter(is_for_nodes).cloned().collect();
+    let in_files = (!of_nodes.is_empty()).then(|| for_files(&of_nodes));
+    log::change(bootstrap, in_files, commit)
 }
 
 /// `quorate certs`
@@ -137,13 +205,7 @@ pub(super) fn certs(args: &CertsArgs) -> Result<(), CliError> {
         let path = authority.issue(client, &[], args.days)?;
         lines.push(format!("{} is for client {client}", path.display()));
     }
-    print(&lines)
-}
-
-fn print(lines: &[String]) -> Result<(), CliError> {
-    let mut out = Output::new();
-    lines.iter().try_for_each(|line| out.line(line))?;
-    Ok(out.flush()?)
+    print_lines(&lines)
 }
 
 /// One line of standard input. A terminal does not show it.
@@ -171,293 +233,4 @@ fn read_password() -> Result<String, CliError> {
         true => Err(CliError::NoPassword),
         false => Ok(password.to_owned()),
     }
-}
-
-/// A change waits for the observers of so many new leaders in a row.
-const ELECTIONS_MAX: usize = 3;
-
-/// The nodes of a quorum.
-struct Nodes {
-    /// Names the cluster and the history that each node must have.
-    cluster: DescribeClusterResponse,
-    /// The address of each, if it is known.
-    addresses: BTreeMap<NodeId, Option<(String, u16)>>,
-    /// Several nodes have each of these ids, and only one of their addresses is known.
-    shared_ids: BTreeSet<NodeId>,
-    /// Processes that the leader refuses. They may still let users in.
-    refused: Vec<DescribedProblem>,
-    /// For this reason, some nodes may be missing.
-    unlisted: Option<String>,
-}
-
-impl Nodes {
-    /// The address of a node, if that node responds there.
-    fn locate(&self, id: NodeId) -> Result<&(String, u16), SecurityError> {
-        let unknown = "the leader does not hear it, or it has no listener for this command. Start \
-                       it, or use --file there. A removed node stays listed for five minutes. \
-                       --bootstrap-controller reaches no observers";
-        let address = self.addresses[&id].as_ref();
-        let address = address.ok_or_else(|| SecurityError::new(unknown))?;
-        check_node(address, &self.cluster, id, &security()).map_err(|error| {
-            SecurityError::new(format!("{error}; tried {}:{}", address.0, address.1))
-        })?;
-        Ok(address)
-    }
-}
-
-/// For a change, a majority confirms the leader, and a new one gets the time to hear all observers.
-#[allow(clippy::disallowed_methods)] // a command that waits
-fn nodes(place: &Place, is_for_change: bool) -> Result<Nodes, CliError> {
-    let (Addresses(ref addresses), kind) = place.bootstrap.addresses()?;
-    run_on_quorum(async |search| {
-        let mut client = connect(
-            addresses,
-            kind,
-            options(&place.bootstrap.quorum.topic),
-            search,
-        )
-        .await?;
-        // A replaced leader lacks the nodes that have joined its successor.
-        let confirmed = match is_for_change {
-            true => client.confirm_leader().await,
-            false => Ok(()),
-        };
-        let mut cluster = client.describe_cluster().await?;
-        for _ in 0..ELECTIONS_MAX {
-            match u64::try_from(cluster.observers_known_in_ms) {
-                Ok(ms @ 1..) if is_for_change => {
-                    logging::say("waiting until the new leader has heard its observers\n");
-                    std::thread::sleep(Duration::from_millis(ms));
-                }
-                _ => break,
-            }
-            cluster = client.describe_cluster().await?;
-        }
-        let (mut nodes, mut shared_ids) = (BTreeMap::new(), BTreeSet::new());
-        // The leader leaves out those that it does not hear.
-        let quorum = client.describe_quorum().await;
-        let mut refused = Vec::new();
-        for quorum in quorum
-            .iter()
-            .flat_map(|all| &all.topics)
-            .flat_map(|topic| &topic.partitions)
-        {
-            refused.extend(
-                quorum
-                    .problems
-                    .iter()
-                    .filter(|one| one.kind == ProblemKind::Refused.name() && one.node_id >= 0)
-                    .cloned(),
-            );
-            let all = quorum.current_voters.iter().chain(&quorum.observers);
-            for node in all {
-                if nodes.insert(node.replica_id, None).is_some() {
-                    shared_ids.insert(node.replica_id);
-                }
-            }
-        }
-        for node in std::mem::take(&mut cluster.brokers) {
-            let port = u16::try_from(node.port).unwrap_or_default();
-            nodes.insert(node.broker_id, Some((node.host, port)));
-        }
-        Ok(Nodes {
-            addresses: nodes,
-            shared_ids,
-            refused,
-            unlisted: match quorum.and(confirmed) {
-                Err(error) => Some(error.to_string()),
-                Ok(()) => (cluster.observers_known_in_ms > 0)
-                    .then(|| "the leader changes again and again".to_owned()),
-            },
-            cluster,
-        })
-    })
-}
-
-fn cluster_at(
-    address: &(String, u16),
-    security: &ClientSecurity,
-) -> Option<DescribeClusterResponse> {
-    match ask(address, &DescribeClusterRequest::default().into(), security) {
-        Ok(ApiResponse::DescribeCluster(cluster)) => Some(cluster),
-        _ => None,
-    }
-}
-
-/// The response of the leader, or else of the first node that gives one.
-fn ask_any(place: &Place, request: &ApiRequest) -> Result<Listed, CliError> {
-    let mut fault = SecurityError::new("no node responds");
-    let nodes = nodes(place, false)?;
-    let ids = nodes.addresses.keys().copied();
-    let mut ids: Vec<NodeId> = ids.filter(|id| nodes.addresses[id].is_some()).collect();
-    ids.sort_by_key(|id| *id != nodes.cluster.controller_id);
-    for id in ids {
-        match nodes
-            .locate(id)
-            .and_then(|address| listed(ask(address, request, &security())?))
-        {
-            Ok(found) => return Ok(found),
-            Err(error) => fault = error,
-        }
-    }
-    Err(fault.into())
-}
-
-/// Returns the added and the removed entries of a change, as [`Listed`] has them.
-fn entries_of(change: &Change) -> (Vec<String>, Vec<String>) {
-    let (mut added, mut removed) = (Vec::new(), Vec::new());
-    match change {
-        Change::Users(changes) => changes.iter().for_each(|change| match change {
-            UserChange::Set(name, ..) => added.push(name.clone()),
-            UserChange::Remove(name, _) => removed.push(name.clone()),
-        }),
-        Change::Rules(more, fewer) => {
-            added.extend(more.iter().map(ToString::to_string));
-            removed.extend(fewer.iter().map(ToString::to_string));
-        }
-    }
-    (added, removed)
-}
-
-/// Changes one file, or those of all nodes.
-fn apply(place: &Place, change: &Change, request: &ApiRequest) -> Result<(), CliError> {
-    if let Some(path) = &place.file {
-        change_file(path, change)?;
-        return print(&[format!("changed {}", path.display())]);
-    }
-    let (what, list) = match change {
-        Change::Users(_) => ("user", list_users()),
-        Change::Rules(..) => ("rule", list_rules()),
-    };
-    let (added, removed) = entries_of(change);
-    let is_done = |known: &Listed| {
-        added.iter().all(|entry| known.contains(entry))
-            && !removed.iter().any(|entry| known.contains(entry))
-    };
-    let mut nowhere = removed.clone();
-    let nodes = nodes(place, true)?;
-    let mut change_one = |id: NodeId| -> Result<bool, SecurityError> {
-        let address = nodes.locate(id)?;
-        if !removed.is_empty() {
-            let known = listed(ask(address, &list, &security())?)?;
-            nowhere.retain(|entry| !known.contains(entry));
-            if is_done(&known) {
-                return Ok(false);
-            }
-        }
-        change_node(address, &security(), request, &list, is_done).map(|()| true)
-    };
-    let (mut lines, mut faults) = (Vec::new(), Vec::new());
-    for &id in nodes.addresses.keys() {
-        match change_one(id) {
-            Ok(true) => lines.push(format!("changed node {id}")),
-            Ok(false) => lines.push(format!("node {id} has no such {what}")),
-            Err(error) => faults.push(format!("node {id} ({error})")),
-        }
-    }
-    let shared = nodes.shared_ids.iter();
-    let advice = "use --file on both. A replaced disk stays listed for five minutes, or until \
-                  `quorate quorum transfer`";
-    faults.extend(shared.map(|id| format!("a second node with id {id} ({advice})")));
-    let advice = "the leader refuses it. Stop it, and use --file there. It stays listed for 30 s";
-    faults.extend(
-        nodes
-            .refused
-            .iter()
-            .map(|one| format!("node {} at {} ({advice})", one.node_id, one.address)),
-    );
-    let unlisted = nodes.unlisted;
-    faults.extend(unlisted.map(|error| format!("those that only the leader can list ({error})")));
-    print(&lines)?;
-    if !faults.is_empty() {
-        let nodes = faults.join(", ");
-        return Err(CliError::NotOnAllNodes { nodes });
-    }
-    nowhere.first().map_or(Ok(()), |entry| {
-        let text = format!(
-            "no node has the {what} {entry:?}. Check its spelling. A file that a node refuses to \
-             load needs --file"
-        );
-        Err(SecurityError::new(text).into())
-    })
-}
-
-/// `quorate security copy`
-pub(super) fn copy(args: &CopyArgs) -> Result<(), CliError> {
-    let config = match args.node.only_file() {
-        Some(file) => ServerConfig::from_file(file)?,
-        None => super::start::configuration(&args.node).map_err(SecurityError::new)?,
-    };
-    let settings = &config.security;
-    let own = match args.access.command_config {
-        Some(_) => security(),
-        None => security_of_node(settings).map_err(|error| error.at(config.path.display()))?,
-    };
-    let own = own.only_encrypted().ok_or_else(|| {
-        SecurityError::new(
-            "the files are copied only over TLS, and these settings do not encrypt. Name an \
-             encrypted listener with --from, and its settings with --command-config",
-        )
-    })?;
-    let Addresses(from) = &args.from;
-    let [from] = &from[..] else {
-        return Err(SecurityError::new("--from takes the address of one node").into());
-    };
-    let (node, address) = (from.to_string(), (from.host.to_string(), from.port));
-    let texts = fetch_files(&address, &own).map_err(|error| error.at(&node))?;
-    check_cluster(&config, &address, &own).map_err(|error| error.at(&node))?;
-    if !config.log_dir.is_dir() {
-        let text = "the data directory is not there. Start or format the node first";
-        return Err(SecurityError::new(text).at(config.log_dir.display()).into());
-    }
-    let users = Some(&settings.users_file).filter(|_| settings.has_login());
-    let needed = [users, settings.rules_file.as_ref()].into_iter().zip(texts);
-    let mut has_any = false;
-    for (path, text) in needed.filter_map(|(path, text)| Some((path?, text))) {
-        has_any |= text.is_some();
-        let shown = path.display();
-        print(&[match text {
-            None => format!("{node} has no file for {shown}"),
-            Some(text) if install_file(path, &text, args.replace)? => format!("wrote {shown}"),
-            Some(_) => format!("{shown} is the same as on {node}"),
-        }])?;
-    }
-    match has_any {
-        true => Ok(()),
-        false => {
-            let text = "it has no file that this node's configuration needs. Choose another node";
-            Err(SecurityError::new(text).at(node).into())
-        }
-    }
-}
-
-/// Refuses a node of another cluster. A directory without a cluster id will get that of the voters
-/// or bootstrap servers in its configuration.
-fn check_cluster(
-    config: &ServerConfig,
-    address: &(String, u16),
-    security: &ClientSecurity,
-) -> Result<(), SecurityError> {
-    let is_id = |id: &String| !id.is_empty() && id != FROM_QUORUM;
-    let id_at =
-        |address: &(String, u16)| Some(cluster_at(address, security)?.cluster_id).filter(is_id);
-    let voters = config.voters.voters().iter().map(|voter| &voter.endpoint);
-    let peers = voters.chain(&config.bootstrap_servers);
-    let peers: Vec<_> = (peers.map(|peer| (peer.host.to_string(), peer.port))).collect();
-    let meta =
-        Meta::read(&config.log_dir).map_err(|error| SecurityError::new(error.to_string()))?;
-    let own = meta.map(|meta| meta.cluster_id).filter(is_id);
-    if own.is_none() && peers.contains(address) {
-        return Ok(());
-    }
-    let text = match (own.or_else(|| peers.iter().find_map(id_at)), id_at(address)) {
-        (Some(own), Some(other)) if own == other => return Ok(()),
-        (Some(own), Some(other)) => format!("it belongs to another cluster: {other}, not {own}"),
-        (Some(_), None) if peers.contains(address) => return Ok(()),
-        (Some(_), None) => "it names no cluster id. That needs DESCRIBE on the cluster".to_owned(),
-        (None, _) => "no voter or bootstrap server of this node names its cluster id".to_owned(),
-    };
-    Err(SecurityError::new(format!(
-        "{text}. Name a node of this quorum with --from, or copy the files by hand"
-    )))
 }

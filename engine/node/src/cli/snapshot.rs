@@ -7,14 +7,16 @@ use super::copy::{conditions, copy_log, lowest_served, policy};
 use super::copy_state::{has_machine, save_state};
 use super::error::Failure;
 use super::output::Output;
-use quorate_client::{Client, ClientError, OffsetSpec, Search};
+use quorate_client::{Client, ClientError, OffsetSpec, Search, status_request};
 use quorate_config::meta_properties::java_date;
 use quorate_format::{
     BatchHeader, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, VoterListener,
 };
-use quorate_raft::{Endpoint, ErrorCode, ReplicaKey};
+use quorate_raft::{Endpoint, ErrorCode, Offset, ReplicaKey};
+use quorate_security::{SavedAccess, tables_for_backup};
 use quorate_storage::{
-    Backup, GroupOffsets, SnapshotContents, inspect_snapshot, state_in_snapshot,
+    AccessTables, Backup, DerivedState, FileDisk, GroupOffsets, ProducerLimits, SnapshotContents,
+    inspect_snapshot, state_in_snapshot,
 };
 use quorate_terminal::progress::Meter;
 use quorate_wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
@@ -22,6 +24,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
+use std::sync::Arc;
 
 /// How often a copy begins, if retention removes records before they are read or the policy
 /// changes.
@@ -86,10 +89,11 @@ async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, Cli
 async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result<bool, CliError> {
     let cluster_id = client.describe_cluster().await?.cluster_id;
     let policy = policy(client).await?;
+    let access = access(client).await?;
     if has_machine(client).await? {
         let voters = voters(&client.describe_quorum().await?, policy);
         let meter = Meter::new("saved", args.progress);
-        return save_state(client, file, &cluster_id, voters, meter)
+        return save_state(client, file, &cluster_id, (voters, access), meter)
             .await
             .map(|()| true);
     }
@@ -102,16 +106,12 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     let mut meter = Meter::new("saved", args.progress);
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
     let served = lowest_served(client, start).await?;
-    let conditions = conditions(client).await?;
-    let mut backup = Backup::begin(
-        file,
-        served,
-        &cluster_id,
-        voters,
-        groups,
-        conditions,
-        unix_ms(),
-    )?;
+    let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
+    (state.group_offsets, state.access) = (groups, access);
+    state.conditions = conditions(client).await?;
+    let (state, now_ms) = ((state, None), unix_ms());
+    let mut backup =
+        Backup::begin_with(&FileDisk, file, served, &cluster_id, voters, state, now_ms)?;
     // Control records and the gap of a restore may follow the last record. Their offsets are used.
     let mut used = start;
     for partition in quorum.topics.iter().flat_map(|topic| &topic.partitions) {
@@ -129,6 +129,26 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
             failed.map(|_| false)
         }
     }
+}
+
+/// The users and rules of the log. Without the right to read them, a mark takes their place.
+async fn access(client: &mut Client) -> Result<Option<Arc<AccessTables>>, CliError> {
+    let mut request = status_request("");
+    let mut status = client.access_status(request.clone()).await?;
+    if status.is_in_log {
+        client.confirm_leader().await?;
+        request.wants_tables = true;
+        match client.access_status(request).await {
+            Err(error) if error.error_code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
+                tracing::warn!(
+                    "the backup will lack the users and rules. They need a user with ALTER on the \
+                     cluster"
+                );
+            }
+            whole => status = whole?,
+        }
+    }
+    Ok(tables_for_backup(&status)?.map(Arc::new))
 }
 
 /// The offsets of consumer groups. Older releases have none.
@@ -187,6 +207,9 @@ fn show(path: &Path, as_json: bool, always: bool) -> Result<(), CliError> {
     })?;
     let mut shown = Shown::of(&contents);
     let state = state_in_snapshot(path, contents.info.id.offset)?;
+    let access = SavedAccess::of(state.as_ref().and_then(|state| state.access.as_deref()));
+    shown.lacks_users = !access.is_in_log || access.is_withheld;
+    (shown.users, shown.rules) = (access.users, access.rules);
     if let Some(machine) = state.as_ref().and_then(|state| state.machine.as_ref()) {
         shown.settings.extend(machine.settings());
     }
@@ -228,6 +251,10 @@ struct Shown<'a> {
     bytes: u64,
     voters: Vec<ShownVoter>,
     settings: BTreeMap<&'static str, String>,
+    /// The quorum kept them in files, or the backup was saved without the right to read them.
+    lacks_users: bool,
+    users: Vec<String>,
+    rules: usize,
 }
 
 #[derive(Serialize)]
@@ -257,6 +284,9 @@ impl<'a> Shown<'a> {
             bytes: info.bytes,
             voters: shown.collect(),
             settings: policy.map_or_else(BTreeMap::new, |policy| policy.settings().into()),
+            lacks_users: true,
+            users: Vec::new(),
+            rules: 0,
         }
     }
 
@@ -292,6 +322,14 @@ impl<'a> Shown<'a> {
         if !voters.is_empty() {
             lines.push(format!("voters: {}", voters.join(", ")));
         }
+        lines.push(match self.lacks_users {
+            true => "users and rules: not in this file".to_owned(),
+            false => format!(
+                "users and rules: {} users, {} rules",
+                self.users.len(),
+                self.rules
+            ),
+        });
         let settings = self.settings.iter();
         lines.extend(settings.map(|(name, value)| format!("{name}={value}")));
         lines

@@ -47,7 +47,7 @@ pub use mounted::Mounted;
 pub use probe::Probe;
 pub use raw::{EpochEnd, PROBE_VALUE, ProducerId, RawClient, batch, numbered_batch, sign};
 pub use seccomp::{Filter, IO_URING, limit_file_size, limit_locked_memory};
-pub use secured::{Secured, Way};
+pub use secured::{PASSWORD, Secured, USER, Way};
 pub use server::{REFUSAL_LIMIT, assert_refused, contents, format, server, server_command};
 pub use skip::{missing, skip};
 pub use started::Started;

@@ -103,6 +103,18 @@ impl Secured {
         Ok(Self { voters, dir })
     }
 
+    /// Moves the users and rules into the log.
+    pub fn switch(&self) {
+        let mut switch = Command::new(QUORATE);
+        switch.args([
+            "security",
+            "switch",
+            "--bootstrap-server",
+            &self.voters.bootstrap(),
+        ]);
+        run(switch, "", s(60)).expect_success();
+    }
+
     /// A file that `quorate certs` made, or one beside it.
     pub fn file(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)

@@ -47,7 +47,8 @@ const RUN: &[(&str, &str)] = &[
     ("docs/retention.md", "Disk space"),
     ("docs/security.md", "Set up a secured quorum"),
     ("docs/security.md", "Secure a running quorum"),
-    ("docs/security.md", "A missing file, and a new disk"),
+    ("docs/security.md", "Switch to the log"),
+    ("docs/security-files.md", "A missing file, and a new disk"),
 ];
 
 const ETCD: &str = "needs etcd's programs: engine/etcd/tests/judges runs them";

@@ -32,6 +32,7 @@ mod killed_recovery;
 mod leader_kill;
 mod librdkafka;
 mod listeners;
+mod logged_access;
 mod moving_voters;
 mod older_releases;
 mod overload;

@@ -19,9 +19,9 @@ const FIRST: &str = "ed5a09c";
 /// Log version 1: voters in the log. It has no histories and no gate.
 const SECOND: &str = "ab2ce7c";
 /// Log version 2: conditions and state machines.
-const THIRD: &str = "a60afe8";
+pub const THIRD: &str = "a60afe8";
 
-fn release(commit: &str) -> PathBuf {
+pub fn release(commit: &str) -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/quorum/build-releases");
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("releases");
     let mut build = Command::new(script);
@@ -30,7 +30,7 @@ fn release(commit: &str) -> PathBuf {
     dir.join(commit)
 }
 
-fn switch(voters: &mut Voters, id: i32, program: &Path) -> TestResult {
+pub fn switch(voters: &mut Voters, id: i32, program: &Path) -> TestResult {
     voters.stop(id)?;
     voters.set_program(id, program);
     Ok(voters.restart(id)?)

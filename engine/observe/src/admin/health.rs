@@ -108,7 +108,8 @@ pub(super) fn snapshots(failures: &SnapshotFailures) -> Option<Check> {
 /// an earlier file is of use.
 pub(super) fn security(guard: Option<&Guard>) -> Option<Check> {
     let guard = guard?;
-    match guard.lock_reason().or_else(|| guard.expiry_fault()) {
+    let closed = || guard.closed_reason().map(str::to_owned);
+    match (guard.lock_reason().or_else(|| guard.expiry_fault())).or_else(closed) {
         Some(says) => Some(Check::new("security", false, says)),
         None => Some(Check::new("security", true, guard.load_fault()?)),
     }

@@ -294,6 +294,8 @@ impl Raft {
         if !self.is_as_far_as(from, stamp, out) {
             return self.on_request_failed(now, from, id, RequestFailure::Disconnected, out);
         }
+        let stored = stamp.map_or(0, |stamp| stamp.stored_version);
+        self.formats.of_peers = self.formats.of_peers.max(stored);
         if let Response::Vote(vote) = response
             && vote.leader.leader_id.is_none()
             && self.is_other_directory_at(from)

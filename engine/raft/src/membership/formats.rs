@@ -23,9 +23,13 @@ pub(crate) const VOTERS_IN_LOG: u8 = 1;
 #[doc(hidden)]
 pub const CONDITIONS_IN_LOG: u8 = 2;
 
+/// The log version in which the log has the users and the access rules.
+#[doc(hidden)]
+pub const ACCESS_IN_LOG: u8 = 3;
+
 /// The highest log version that this release reads.
 #[doc(hidden)]
-pub const LOG_VERSION_MAX: u8 = CONDITIONS_IN_LOG;
+pub const LOG_VERSION_MAX: u8 = ACCESS_IN_LOG;
 
 /// Kafka's nodes read the log versions up to this one. They have no directory of ours to lock.
 const KAFKA_READS: u8 = VOTERS_IN_LOG;
@@ -40,6 +44,8 @@ pub(crate) struct Formats {
     wanted: u8,
     /// The highest version of the records that the core does not read.
     of_records: u8,
+    /// The highest version that a node of this history has said to have stored.
+    pub(crate) of_peers: u8,
 }
 
 impl Default for Formats {
@@ -49,6 +55,7 @@ impl Default for Formats {
             stored: 0,
             wanted: 0,
             of_records: 0,
+            of_peers: 0,
         }
     }
 }
@@ -71,6 +78,28 @@ impl Raft {
         }
         self.pass_format_gate(now, version, &[], out)
             .map_err(VoterChangeError::Unsupported)
+    }
+
+    /// The voters and observers that follow this leader, and cannot read `version`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn followers_below(&self, now: Instant, version: u8) -> Vec<NodeId> {
+        let State::Leader(leader) = &self.state else {
+            return Vec::new();
+        };
+        let readable = |one: &Progress| one.stamp.map_or(KAFKA_READS, |it| it.readable_version);
+        let all = leader.voters.values().chain(leader.observers.active(now));
+        let old = all.filter(|one| {
+            one.is_there(now, self.config.fetch_timeout_ms) && readable(one) < version
+        });
+        old.map(|one| one.key.id).collect()
+    }
+
+    /// Whether the quorum may have switched to `version`, even if this log lacks such records.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_have_switched_to(&self, version: u8) -> bool {
+        self.formats.stored.max(self.formats.of_peers) >= version
     }
 
     /// The records of the log need this version.

@@ -1,5 +1,6 @@
 //! The node as clients see it: its identity, its addresses, and whether it serves them now.
 
+use super::access_feed::AccessFeed;
 use crate::now::Now;
 use crate::replica::Replica;
 use crate::work::batch_check::BatchRules;
@@ -33,7 +34,8 @@ pub struct ServiceOptions {
     pub observer_lag_max_ms: Option<u64>,
     /// The list that DescribeQuorum reports.
     pub problems: Problems,
-    /// Knows the further client listeners of all nodes, and what this node reports to them.
+    /// Knows the further client listeners of all nodes, and what this node reports to them. It
+    /// gets the users and rules of the log.
     pub guard: Option<Arc<Guard>>,
 }
 
@@ -62,6 +64,7 @@ pub(crate) struct Broker {
     lags: bool,
     /// This node is about to leave.
     pub(super) refuses_appends: bool,
+    pub(super) access: AccessFeed,
 }
 
 impl Broker {
@@ -77,6 +80,7 @@ impl Broker {
             has_lease: true,
             lags: false,
             refuses_appends: false,
+            access: AccessFeed::default(),
         }
     }
 
@@ -87,6 +91,11 @@ impl Broker {
             let behind_ms = raft.behind_ms(now.instant);
             !raft.is_voter() && behind_ms.is_none_or(|ms| ms > max_ms)
         });
+    }
+
+    pub(super) fn follow_access(&mut self, now: Now, replica: &Replica) {
+        let guard = self.options.guard.as_deref();
+        self.access.follow(now, replica, guard);
     }
 
     pub(super) fn takes_appends(&self, replica: &Replica) -> bool {

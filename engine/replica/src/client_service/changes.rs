@@ -8,8 +8,8 @@ use super::broker::Broker;
 use super::configs::{PolicyResponse, policy_change, sets_conditions, store_changes, with_changes};
 use super::context::{Context, Requester, Waits};
 use super::refusals::{
-    Refusal, add_response, code_and_text, features_response, not_leader, reassignment_response,
-    remove_response,
+    Refusal, add_response, code_and_text, features_response, named, not_leader,
+    reassignment_response, remove_response,
 };
 use crate::now::Now;
 use crate::replica::Replica;
@@ -448,11 +448,6 @@ fn locked_nodes(now: Now, replica: &Replica, wish: &Wish) -> Vec<NodeId> {
     let counts =
         |key: &ReplicaKey| are_all || raft.is_locked(*key) && !raft.voters().contains(*key);
     keys.into_iter().filter(counts).map(|key| key.id).collect()
-}
-
-fn named(ids: &[NodeId]) -> String {
-    let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-    ids.join(", ")
 }
 
 fn configured_voters() -> Refusal {

@@ -5,7 +5,7 @@ use crate::now::Now;
 use crate::replica::Replica;
 use crate::work::response::{Answer, Lane, Reply};
 use quorate_net::connection_set::{ConnectionId, Origin};
-use quorate_raft::{ErrorCode, Instant};
+use quorate_raft::{ErrorCode, Instant, Role};
 use quorate_wire::apis::refusals::with_error;
 use quorate_wire::{ApiRequest, ApiResponse};
 
@@ -20,6 +20,19 @@ pub(super) struct Context<'a> {
 impl Context<'_> {
     pub(super) fn respond(&mut self, requester: Requester, response: impl Into<ApiResponse>) {
         self.responses.push(requester.answer(response.into()));
+    }
+
+    /// Whether this leader must not serve a request, because its rights were checked too long ago.
+    #[inline]
+    pub(super) fn is_outdated(&self, requester: Requester) -> bool {
+        self.broker.access.is_outdated(requester.origin)
+            && self.replica.raft().role() == Role::Leader
+    }
+
+    /// The client connects again and repeats its request, which is then checked again.
+    pub(super) fn hang_up(&mut self, requester: Requester) {
+        let reply = Reply::HangUp(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        self.responses.push(requester.reply(reply));
     }
 }
 

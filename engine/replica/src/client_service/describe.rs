@@ -15,7 +15,9 @@ use quorate_raft::{
     TargetDescription, Voter,
 };
 use quorate_security::Guard;
-use quorate_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse, FinalizedFeature};
+use quorate_wire::api_versions::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeature,
+};
 use quorate_wire::apis::api_versions_response;
 use quorate_wire::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
@@ -33,7 +35,7 @@ use quorate_wire::metadata::{
     MetadataBroker, MetadataPartition, MetadataRequest, MetadataResponse, MetadataTopic,
     MetadataTopicRequest,
 };
-use quorate_wire::{KRAFT_VERSION_FEATURE, ListenerKind, Uuid};
+use quorate_wire::{DESCRIBE_CLIENT_QUOTAS, KRAFT_VERSION_FEATURE, ListenerKind, Uuid};
 use std::collections::BTreeSet;
 
 /// The client's addresses are those of another cluster or node (Kafka's REBOOTSTRAP_REQUIRED).
@@ -52,6 +54,15 @@ impl Broker {
             Lane::Clients | Lane::Loop(_) => ListenerKind::Client,
         };
         let mut response = api_versions_response(kind, requester.origin.version, request);
+        if (self.options.guard.as_deref()).is_some_and(Guard::has_users_or_rules) {
+            let is_before = |api: &ApiVersion| api.api_key < DESCRIBE_CLIENT_QUOTAS;
+            let quotas = ApiVersion {
+                api_key: DESCRIBE_CLIENT_QUOTAS,
+                ..Default::default()
+            };
+            let apis = &mut response.api_keys;
+            apis.insert(apis.partition_point(is_before), quotas);
+        }
         if let Some(record) = replica.raft().voters_record() {
             // Kafka's tools show nothing while the epoch is -1.
             response.finalized_features_epoch = record.offset.0.max(0);

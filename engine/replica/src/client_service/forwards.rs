@@ -1,6 +1,7 @@
 //! Passes requests on to the leader, as Kafka's brokers do: DescribeQuorum, and changes of the
-//! voters or of the log's policy. Kafka's tools ask one node and no other.
+//! voters, the log's policy, users and rules. Kafka's tools ask one node and no other.
 
+use super::access_changes::is_for_log;
 use super::context::{Context, Requester, Waits};
 use super::refusals::{Refusal, not_leader};
 use crate::work::forward::Forward;
@@ -49,13 +50,16 @@ impl Waits for Forwards {
 
 impl Forwards {
     /// Whether `request` is for the leader, and another node leads that can be asked.
-    pub(super) fn wants(&self, cx: &Context, lane: Lane, request: &ApiRequest) -> bool {
+    pub(super) fn wants(&self, cx: &Context, requester: Requester, request: &ApiRequest) -> bool {
         let (is_describe, max) = match request {
             // Clients of a controller listener look for the leader themselves.
-            _ if lane == Lane::Controllers => return false,
+            _ if requester.lane == Lane::Controllers => return false,
             ApiRequest::DescribeQuorum(_) => (true, DESCRIBES_MAX),
             ApiRequest::AddRaftVoter(_) | ApiRequest::RemoveRaftVoter(_) => (false, CHANGES_MAX),
             ApiRequest::IncrementalAlterConfigs(one) if cx.broker.changes_policy(one) => {
+                (false, CHANGES_MAX)
+            }
+            _ if request.api().changes_access() && is_for_log(cx, requester) => {
                 (false, CHANGES_MAX)
             }
             _ => return false,

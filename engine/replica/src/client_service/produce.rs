@@ -92,6 +92,9 @@ impl Commits {
         request: &mut ProduceRequest,
         verdicts: &Verdicts,
     ) {
+        if cx.is_outdated(requester) {
+            return cx.hang_up(requester);
+        }
         let mut response = ProduceResponse::default();
         let mut batches = Few::new();
         let (mut end, mut round) = (None, None);

@@ -346,7 +346,8 @@ impl Readers {
     }
 
     #[inline(always)]
-    fn respond_with(&mut self, cx: &mut Context, mut reader: Reader, records: Vec<Bytes>) {
+    fn respond_with(&mut self, cx: &mut Context, mut reader: Reader, mut records: Vec<Bytes>) {
+        (cx.broker.access).hide(cx.replica, reader.asked, &mut records);
         self.room.take(records.iter().map(Bytes::len).sum());
         reader.partition_mut().records = records;
         fill_offsets(cx.broker, cx.replica, &mut reader);

@@ -1,6 +1,6 @@
 //! Responses to requests that change the quorum, done or refused.
 
-use quorate_raft::ErrorCode;
+use quorate_raft::{ErrorCode, NodeId};
 use quorate_wire::add_raft_voter::AddRaftVoterResponse;
 use quorate_wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsResponse, ReassignedPartitionResponse, ReassignedTopicResponse,
@@ -25,6 +25,11 @@ impl Refusal {
             targets: Vec::new(),
         }
     }
+}
+
+pub(super) fn named(ids: &[NodeId]) -> String {
+    let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
+    ids.join(", ")
 }
 
 pub(super) fn not_leader() -> Refusal {

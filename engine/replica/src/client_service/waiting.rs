@@ -1,5 +1,6 @@
 //! The list of all requests that wait for their responses. A new kind needs one row here.
 
+use super::access_changes::AccessChanges;
 use super::appends::Appends;
 use super::broker::Broker;
 use super::changes::Changes;
@@ -55,6 +56,8 @@ waiting! {
     key_reads: KeyReads,
     /// A change of the voters or of the policy waits for the core and for its commit.
     changes: Changes,
+    /// A change of users or rules waits for its commit.
+    access: AccessChanges,
     /// A read that must be current waits for a majority.
     confirmations: Confirmations,
     /// A request of a consumer group waits for other members or for a commit.

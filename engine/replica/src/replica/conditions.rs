@@ -83,11 +83,7 @@ impl Replica {
         if changes_policy && !self.raft.has_voters_in_log() {
             return self.change_policy(now, policy);
         }
-        let prepared =
-            self.raft
-                .prepare_log_version(now.instant, CONDITIONS_IN_LOG, &mut self.outputs);
-        self.carry_out(now);
-        prepared?;
+        self.prepare_log_version(now, CONDITIONS_IN_LOG)?;
         if changes_policy {
             self.change_policy(now, policy)?;
         }

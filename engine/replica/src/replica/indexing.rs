@@ -7,7 +7,7 @@ use crate::work::Work;
 use crate::work::batch_check::{BatchCheck, CheckId, KeyRules};
 use crate::work::batch_keys::{BatchKeys, KeyHash};
 use quorate_format::{BatchError, BatchHeader, Conditions};
-use quorate_raft::{CONDITIONS_IN_LOG, Offset};
+use quorate_raft::Offset;
 use quorate_storage::SnapshotRead;
 
 /// A key after all records before `end`.
@@ -101,8 +101,7 @@ impl Replica {
         let Some(state) = self.derived.replay.current() else {
             return;
         };
-        self.raft
-            .know_log_version(state.conditions.map_or(0, |_| CONDITIONS_IN_LOG));
+        self.raft.know_log_version(state.log_version());
         if self.served_conditions() != Conditions::On {
             return self.derived.keys.clear();
         }

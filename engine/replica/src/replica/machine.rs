@@ -114,7 +114,7 @@ impl Replica {
         }
     }
 
-    /// The same for the bytes of the snapshot that ends at `end`.
+    /// The same for the bytes after the header of the snapshot that ends at `end`.
     pub fn lend_snapshot(
         &mut self,
         now: Now,
@@ -123,11 +123,13 @@ impl Replica {
         bytes_max: usize,
     ) -> CommittedRead {
         let mut stored = self.snapshots.stored().iter();
-        let Some(info) = stored.find(|info| info.id.offset == end && position < info.bytes) else {
+        let Some(info) =
+            stored.find(|info| info.id.offset == end && position < info.record_bytes())
+        else {
             return CommittedRead::OutOfRange;
         };
         self.loading.keep(now, info.id);
-        let read = SnapshotRead::part(self.index.dir(), info, position, bytes_max);
+        let read = SnapshotRead::part_of_records(self.index.dir(), info, position, bytes_max);
         let id = self.note_read(PendingRead::LentSnapshot);
         self.emit(Work::ReadSnapshot(id, read));
         CommittedRead::Pending(id)

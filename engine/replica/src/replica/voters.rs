@@ -115,6 +115,17 @@ impl Replica {
         written
     }
 
+    /// As [`Raft::prepare_log_version`](quorate_raft::Raft::prepare_log_version).
+    pub(crate) fn prepare_log_version(
+        &mut self,
+        now: Now,
+        version: u8,
+    ) -> Result<(), VoterChangeError> {
+        let prepared = (self.raft).prepare_log_version(now.instant, version, &mut self.outputs);
+        self.carry_out(now);
+        prepared
+    }
+
     /// A log of a state machine names its voters as soon as all have run together. This does not
     /// wait for the silent ones that `stays` refuses. Does nothing for any other log.
     pub(crate) fn upgrade_for_change(

@@ -373,6 +373,20 @@ pub enum Violation {
         /// An offset of which a client knew before the reader asked.
         known: Offset,
     },
+    /// A batch is committed that was sent after its client had lost its right.
+    #[error("the batch at {offset} was sent after the removal of its right was acknowledged")]
+    WrittenWithoutRight {
+        /// Where it is.
+        offset: Offset,
+    },
+    /// A client still reads long after it has lost its right.
+    #[error("node {node} lets a client read {after_ms} ms after the removal of its right")]
+    ReadWithoutRight {
+        /// Who.
+        node: NodeId,
+        /// The time since the removal was acknowledged.
+        after_ms: u64,
+    },
     /// A leader does not know that it is replaced, and would show readers the past.
     #[error(
         "node {node} considers itself the leader of epoch {epoch}, but epoch {newest} has \

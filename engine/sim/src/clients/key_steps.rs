@@ -41,7 +41,7 @@ impl World {
         }
     }
 
-    fn are_clients_done(&self) -> bool {
+    pub(crate) fn are_clients_done(&self) -> bool {
         self.clients.iter().all(|client| client.is_done)
     }
 

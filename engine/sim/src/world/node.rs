@@ -5,6 +5,7 @@
 
 use crate::checkers::{LogCopy, OpId, Violation, entries_in_checked};
 use crate::clients::change::Change;
+use crate::clients::door::Door;
 use crate::clients::program::{AgentInput, Embedded};
 use crate::clients::workload::Produced;
 use crate::mutant::Mutant;
@@ -132,6 +133,7 @@ pub(crate) enum Loss {
 pub(crate) struct Running {
     pub(crate) member: Member,
     pub(crate) embedded: Option<Embedded>,
+    pub(crate) door: Option<Door>,
     pub(crate) writer: LogWriter<SimDisk>,
     pub(crate) inbox: VecDeque<Input>,
     /// When something of it is due, whatever comes. `None`: at once, if at all.
@@ -284,6 +286,8 @@ pub(crate) enum Input {
         result: io::Result<()>,
     },
     HistoryWritten(io::Result<()>),
+    /// A step of the clients whose rights change.
+    Rights,
     HoldersStored {
         version: u64,
         result: io::Result<()>,
@@ -539,8 +543,12 @@ impl Node {
         if let Some(mutant) = scenario.mutant.and_then(Mutant::in_cleanup) {
             replica.make_cleanup_mistake(mutant);
         }
-        let member = Member::new(replica, client_service(scenario, self.id, seed));
-        self.running = Some(Box::new(Running::new(member, writer)));
+        let door = scenario.has_rules().then(|| Door::new(self.id));
+        let guard = door.as_ref().map(|door| Arc::clone(&door.guard));
+        let mut service = client_service(scenario, self.id, seed, guard);
+        service.follow_access(now, &mut replica);
+        let member = Member::new(replica, service);
+        self.running = Some(Box::new(Running::new(member, writer, door)));
         Ok(())
     }
 
@@ -621,10 +629,11 @@ impl Node {
 }
 
 impl Running {
-    fn new(member: Member, writer: LogWriter<SimDisk>) -> Self {
+    fn new(member: Member, writer: LogWriter<SimDisk>, door: Option<Door>) -> Self {
         Self {
             member,
             writer,
+            door,
             embedded: None,
             inbox: VecDeque::new(),
             deadline: None,

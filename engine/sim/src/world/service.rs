@@ -2,6 +2,7 @@
 //! node runs; here its requests are made, and its responses are taken apart and judged.
 
 use crate::checkers::{OpId, Violation};
+use crate::clients::door::GUARDED;
 use crate::clients::key_steps::KEY_CLIENTS;
 use crate::clients::member_steps::MEMBERS;
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
@@ -32,14 +33,14 @@ pub(crate) const CONSUMERS: Lane = Lane::Loop(0);
 pub(crate) const OPERATOR: Lane = Lane::Controllers;
 
 /// The first one whose refusal names the leader.
-const FETCH_VERSION: i16 = 16;
+pub(crate) const FETCH_VERSION: i16 = 16;
 /// How long a consumer lets it wait for records.
 const FETCH_WAIT_MS: i32 = 200;
 const FETCH_BYTES: i32 = 4096;
 /// Bytes that are appended and not flushed above which a node takes nothing more.
 const UNFLUSHED_BYTES_MAX: usize = 64 * 1024;
 
-fn fetch_request(from: Offset, bytes: i32) -> ApiRequest {
+pub(crate) fn fetch_request(from: Offset, bytes: i32) -> ApiRequest {
     let partition = FetchPartition {
         fetch_offset: from,
         partition_max_bytes: bytes,
@@ -206,6 +207,9 @@ impl World {
         answer: Answer,
     ) -> Result<(), Violation> {
         let number = answer.origin.connection.number();
+        if answer.lane == GUARDED {
+            return self.on_guarded_response(node, number, answer.response());
+        }
         match answer.reply {
             Reply::Response(response) if answer.lane == MEMBERS => {
                 self.on_member_response(node, running, (number, response))

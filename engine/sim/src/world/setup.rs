@@ -17,6 +17,7 @@ use quorate_raft::{
 use quorate_replica::Now;
 use quorate_replica::client_service::ServiceOptions;
 use quorate_replica::client_service::{BatchRules, ClientService, ProducerIds};
+use quorate_security::Guard;
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, LogConfig, ProducerLimits, open_log, read_quorum_state};
 use quorate_wire::ApiKey;
@@ -268,7 +269,12 @@ pub(crate) fn id_of(node: usize) -> NodeId {
 }
 
 /// The service of node `id`.
-pub(crate) fn client_service(scenario: &Scenario, id: NodeId, seed: u64) -> ClientService {
+pub(crate) fn client_service(
+    scenario: &Scenario,
+    id: NodeId,
+    seed: u64,
+    guard: Option<Arc<Guard>>,
+) -> ClientService {
     let identity = Identity {
         node_id: id,
         directory_id: DirectoryId([id.unsigned_abs() as u8; 16]),
@@ -291,7 +297,10 @@ pub(crate) fn client_service(scenario: &Scenario, id: NodeId, seed: u64) -> Clie
         Arc::new(identity),
         directory,
         ProducerIds::new(seed),
-        ServiceOptions::with_rules(rules),
+        ServiceOptions {
+            guard,
+            ..ServiceOptions::with_rules(rules)
+        },
     )
 }
 

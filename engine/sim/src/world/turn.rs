@@ -89,6 +89,9 @@ impl World {
             running.member.replica.raft().check_invariants();
         }
         self.check_leadership(node, running)?;
+        if is_full {
+            self.check_rights(node, running)?;
+        }
         if running.goes_on() {
             self.start_io(node, running);
         }
@@ -230,6 +233,7 @@ impl World {
             Input::SnapshotDone(done) => replica.on_snapshot_done(now, *done),
             Input::Produce(produced) => return self.produce(node, running, produced),
             Input::Consume { reader, from } => return self.consume(node, running, reader, from),
+            Input::Rights => self.step_rights(node, running),
             Input::Latest(question) => {
                 self.list_latest(node, running, question);
                 self.step_keys(node, running);

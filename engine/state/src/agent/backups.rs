@@ -2,6 +2,7 @@
 
 use super::context::{Context, HOLD_MS, NO_MAJORITY, NOT_LEADER, Outbox, Requester};
 use bytes::Bytes;
+use quorate_format::without_access;
 use quorate_raft::{ErrorCode, Instant, Offset, Round};
 use quorate_replica::replica::{CommittedRead, ReadId};
 use quorate_wire::ApiKey::FetchState;
@@ -17,7 +18,8 @@ const KEEP_MS: u64 = 10_000;
 #[derive(Default)]
 pub(super) struct Backups {
     beginning: VecDeque<(Requester, Round, Instant)>,
-    reading: Vec<(ReadId, Requester)>,
+    /// Each with whether it reads the log, and not the snapshot.
+    reading: Vec<(ReadId, Requester, bool)>,
     /// Responses from memory in this turn. No budget knows them yet.
     served: usize,
     holds: Holds,
@@ -77,9 +79,9 @@ impl Backups {
         match read {
             CommittedRead::Records(batches) => {
                 self.served += 1;
-                respond(cx.out, to, batches.concat().into());
+                respond(cx.out, to, without_access(batches.concat().into()));
             }
-            CommittedRead::Pending(id) => self.reading.push((id, to)),
+            CommittedRead::Pending(id) => self.reading.push((id, to, request.position < 0)),
             CommittedRead::OutOfRange => {
                 let text = "the leader has changed, or has removed this part. Save again";
                 return cx
@@ -99,10 +101,12 @@ impl Backups {
     }
 
     pub(super) fn on_read(&mut self, out: &mut Outbox, id: ReadId, read: Result<Bytes, ErrorCode>) {
-        let Some((_, to)) = self.reading.extract_if(.., |(own, _)| *own == id).next() else {
+        let Some((_, to, is_log)) = self.reading.extract_if(.., |(own, ..)| *own == id).next()
+        else {
             return;
         };
         match read {
+            Ok(bytes) if is_log => respond(out, to, without_access(bytes)),
             Ok(bytes) => respond(out, to, bytes),
             Err(error) => out.refuse(to, FetchState, error, "the leader cannot read its disk"),
         }
@@ -143,7 +147,8 @@ fn plan(cx: &Context) -> Option<FetchStateResponse> {
         ..Default::default()
     };
     if let Some(info) = cx.replica.snapshot() {
-        (plan.snapshot_end, plan.snapshot_bytes) = (info.id.offset, info.bytes.cast_signed());
+        (plan.snapshot_end, plan.snapshot_bytes) =
+            (info.id.offset, info.record_bytes().cast_signed());
         plan.readable_from = info.readable_from.unwrap_or_default();
         info.state
             .inspect(|saved| (plan.state_end, plan.state_version) = (saved.end, saved.version));

@@ -158,6 +158,13 @@ impl Credential {
         }
     }
 
+    /// One of the same form, for a random password.
+    pub(crate) fn decoy(&self, hash: Hash) -> Self {
+        let salt = random::<64>();
+        let salt = &salt[..self.salt.len().min(salt.len())];
+        Self::of_salted(hash, &random::<32>(), salt, self.iterations)
+    }
+
     /// A secret that all nodes with this credential share, and one number of it for each name.
     pub(crate) fn secret_for(&self, name: &str) -> (Vec<u8>, usize) {
         let secret = Hash::Sha256.hmac(&self.stored_key, name.as_bytes());

@@ -24,6 +24,11 @@ pub enum UserChange {
 }
 
 impl UserChange {
+    pub(crate) fn hash(&self) -> Hash {
+        let (Self::Set(_, hash, _) | Self::Remove(_, hash)) = self;
+        *hash
+    }
+
     fn is_about(&self, user: &str, mechanism: Hash) -> bool {
         let (Self::Set(name, hash, _) | Self::Remove(name, hash)) = self;
         name == user && *hash == mechanism
@@ -91,24 +96,15 @@ impl Users {
         self.0.get(name)?.get(&hash)
     }
 
-    /// What a login is checked with. A user who is not there gets a credential that no password
-    /// fits, and that looks like that of another user.
-    pub(crate) fn credential(&self, name: &str, hash: Hash) -> Credential {
-        let any = self.0.values().flat_map(BTreeMap::values).next();
-        let (secret, number) = any.map(|any| any.secret_for(name)).unwrap_or_default();
-        let mut models = self.0.values().take(MODELS_MAX);
-        let model = models.nth(number % self.0.len().clamp(1, MODELS_MAX));
-        let model = model.and_then(|of_user| of_user.get(&hash));
-        let nobody = Credential::of_nobody(&secret, name, model);
-        self.get(name, hash).cloned().unwrap_or(nobody)
+    /// The passwords of one user.
+    pub(crate) fn of_user(&self, name: &str) -> Option<&BTreeMap<Hash, Credential>> {
+        self.0.get(name)
     }
 
     /// Whether this is a user with this password. It takes as long if there is no such user.
     #[must_use]
     pub fn fits(&self, name: &str, password: &str) -> bool {
-        let hash = self.0.get(name).and_then(|of_user| of_user.keys().next());
-        let hash = hash.copied().unwrap_or(Hash::Sha256);
-        self.credential(name, hash).fits(hash, password)
+        self.has_password(name, password)
     }
 
     /// All users with their mechanisms.
@@ -116,6 +112,51 @@ impl Users {
         self.0
             .iter()
             .map(|(name, of_user)| (name.as_str(), of_user))
+    }
+}
+
+/// The users that can log in at one moment.
+pub(crate) trait Passwords: Send + Sync {
+    fn find(&self, name: &str, hash: Hash) -> Option<Credential>;
+
+    /// A credential that no password fits, and that looks like that of a user.
+    fn decoy(&self, name: &str, hash: Hash) -> Credential;
+
+    /// Tells this user from an earlier one with its name.
+    fn since(&self, _name: &str) -> i64 {
+        0
+    }
+
+    /// Whether a login may fail only because the node does not know its user yet.
+    fn is_unsure(&self) -> bool {
+        false
+    }
+
+    /// The credential with which a login is checked. It takes as long if there is no such user.
+    fn credential(&self, name: &str, hash: Hash) -> Credential {
+        let decoy = self.decoy(name, hash);
+        self.find(name, hash).unwrap_or(decoy)
+    }
+
+    fn has_password(&self, name: &str, password: &str) -> bool {
+        let has = |hash: &Hash| self.find(name, *hash).is_some();
+        let hash = Hash::ALL.into_iter().find(has).unwrap_or(Hash::Sha256);
+        self.credential(name, hash).fits(hash, password)
+    }
+}
+
+impl Passwords for Users {
+    fn find(&self, name: &str, hash: Hash) -> Option<Credential> {
+        self.get(name, hash).cloned()
+    }
+
+    fn decoy(&self, name: &str, hash: Hash) -> Credential {
+        let any = self.0.values().flat_map(BTreeMap::values).next();
+        let (secret, number) = any.map(|any| any.secret_for(name)).unwrap_or_default();
+        let mut models = self.0.values().take(MODELS_MAX);
+        let model = models.nth(number % self.0.len().clamp(1, MODELS_MAX));
+        let model = model.and_then(|of_user| of_user.get(&hash));
+        Credential::of_nobody(&secret, name, model)
     }
 }
 

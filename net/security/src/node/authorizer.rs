@@ -17,7 +17,21 @@ fn need_of(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Righ
         }
         // Java's admin client begins with it, and Kafka's brokers ask for no right.
         ApiRequest::DescribeCluster(_) if kind == ListenerKind::Client => None,
-        ApiRequest::DescribeUserScramCredentials(request) if request.wants_files => {
+        ApiRequest::DescribeUserScramCredentials(request)
+            if request.wants_files && !request.wants_status =>
+        {
+            cluster(Operation::ClusterAction)
+        }
+        // With this right, a user can set any password anyway.
+        ApiRequest::DescribeUserScramCredentials(request) if request.wants_tables => {
+            cluster(Operation::Alter)
+        }
+        // A node passes the change of a client on, and that client's rights are checked too.
+        ApiRequest::CreateAcls(_)
+        | ApiRequest::DeleteAcls(_)
+        | ApiRequest::AlterUserScramCredentials(_)
+            if kind == ListenerKind::Controller && !request.sender().is_empty() =>
+        {
             cluster(Operation::ClusterAction)
         }
         // A leader that is told to resign. Other voters speak of themselves.

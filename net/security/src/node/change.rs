@@ -1,12 +1,15 @@
 //! Changes of users and rules that an administrator asks for.
 
-use super::missing::FileSet;
+use super::unswitched::missing::FileSet;
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash, ITERATIONS};
 use crate::login::users::{UserChange, user_name};
 use crate::node::rules::{Pattern, Rule, parse_rules};
+use quorate_raft::ErrorCode;
 use quorate_wire::ApiRequest;
-use quorate_wire::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
+use quorate_wire::alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, ScramDeletion, ScramUpsertion,
+};
 use quorate_wire::create_acls::AclCreation;
 use quorate_wire::right::Operation;
 
@@ -106,28 +109,50 @@ impl Rule {
 pub fn user_changes(
     request: &AlterUserScramCredentialsRequest,
 ) -> Result<Vec<UserChange>, SecurityError> {
-    let hash = |code: i8| {
-        let known = Hash::ALL.into_iter().find(|hash| hash.code() == code);
-        known.ok_or_else(|| SecurityError::new("the mechanism is unknown"))
-    };
-    let mut changes = Vec::new();
-    for one in &request.deletions {
-        changes.push(UserChange::Remove(one.name.clone(), hash(one.mechanism)?));
+    let removals = request.deletions.iter().map(password_removal);
+    let all = removals.chain(request.upsertions.iter().map(password_update));
+    all.map(|one| one.map_err(|(_, error)| error)).collect()
+}
+
+/// A fault in the change of a user, with Kafka's code for it.
+type UserFault = (ErrorCode, SecurityError);
+
+fn hash_of(code: i8) -> Result<Hash, UserFault> {
+    let known = Hash::ALL.into_iter().find(|hash| hash.code() == code);
+    let fault = || SecurityError::new("the mechanism is unknown");
+    known.ok_or_else(|| (ErrorCode::UNSUPPORTED_SASL_MECHANISM, fault()))
+}
+
+pub(super) fn password_removal(one: &ScramDeletion) -> Result<UserChange, UserFault> {
+    Ok(UserChange::Remove(
+        one.name.clone(),
+        hash_of(one.mechanism)?,
+    ))
+}
+
+pub(super) fn password_update(one: &ScramUpsertion) -> Result<UserChange, UserFault> {
+    let hash = hash_of(one.mechanism)?;
+    let unacceptable = |error| (ErrorCode::UNACCEPTABLE_CREDENTIAL, error);
+    let iterations = u32::try_from(one.iterations).unwrap_or_default();
+    if !(ITERATIONS..=ITERATIONS_MAX).contains(&iterations) {
+        return Err(unacceptable(SecurityError::new(format!(
+            "a password is hashed {ITERATIONS} to {ITERATIONS_MAX} times, not {iterations}"
+        ))));
     }
-    for one in &request.upsertions {
-        let hash = hash(one.mechanism)?;
-        let iterations = u32::try_from(one.iterations).unwrap_or_default();
-        if !(ITERATIONS..=ITERATIONS_MAX).contains(&iterations) {
-            return Err(SecurityError::new(format!(
-                "a password is hashed {ITERATIONS} to {ITERATIONS_MAX} times, not {iterations}"
-            )));
-        }
-        let (salt, salted) = (one.salt.as_deref(), one.salted_password.as_deref());
-        let (salt, salted) = (salt.unwrap_or_default(), salted.unwrap_or_default());
-        let credential = Credential::of_salted(hash, salted, salt, iterations);
-        changes.push(UserChange::Set(user_name(&one.name)?, hash, credential));
+    let (salt, salted) = (one.salt.as_deref(), one.salted_password.as_deref());
+    let (salt, salted) = (salt.unwrap_or_default(), salted.unwrap_or_default());
+    let credential = Credential::of_salted(hash, salted, salt, iterations);
+    let name = user_name(&one.name).map_err(unacceptable)?;
+    Ok(UserChange::Set(name, hash, credential))
+}
+
+/// Whether the sender of a change has looked after the files, as `quorate acl` does.
+pub(super) fn knows_files(request: &ApiRequest) -> bool {
+    match request {
+        ApiRequest::CreateAcls(request) => request.knows_files,
+        ApiRequest::DeleteAcls(request) => request.knows_files,
+        _ => false,
     }
-    Ok(changes)
 }
 
 /// Whether a request changes the files of this node only, as `quorate user` and `quorate acl` ask

@@ -43,13 +43,13 @@ struct Known {
     rights: Rights,
     /// The generation of the rules that gave these rights.
     generation: u64,
-    /// The generation at which the connection was last found to be allowed.
-    reviewed: u64,
     /// The node behind the connection.
     node: Option<NodeId>,
     /// When the client must log in again.
     until: Option<Instant>,
     logins: u32,
+    /// Tells the user of its login from an earlier one with the same name.
+    since: Option<i64>,
     /// Of the change that was authorized last.
     written: Option<Written>,
 }
@@ -60,7 +60,6 @@ impl ConnectionSecurity {
     /// # Errors
     /// TLS cannot be set up.
     pub fn enter(gate: &Gate, host: IpAddr) -> Result<(Self, Option<Login>), SecurityError> {
-        let reviewed = gate.guard.generation();
         let (channel, login) = gate.open()?;
         let known = Known {
             gate: gate.clone(),
@@ -68,10 +67,10 @@ impl ConnectionSecurity {
             principal: None,
             rights: Rights::default(),
             generation: 0,
-            reviewed,
             node: None,
             until: None,
             logins: 0,
+            since: None,
             written: None,
         };
         let known = Some(Box::new(known));
@@ -95,20 +94,16 @@ impl ConnectionSecurity {
         }
     }
 
-    /// Checks that the files of now still allow this connection.
+    /// Checks that the certificates, users and rules of now still allow this connection.
     ///
     /// # Errors
     /// The connection must be closed.
     #[doc(hidden)]
     pub fn review(&mut self, login: Option<&Login>) -> Result<(), SecurityError> {
-        if self.needs_review()
-            && let Some(known) = &mut self.known
-        {
-            let generation = known.gate.guard.generation();
-            known.review(&mut self.channel, login)?;
-            known.reviewed = generation;
+        match &mut self.known {
+            Some(known) if self.channel.is_open() => known.learn_who(&mut self.channel, login),
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     /// Whether [`Self::review`] has something to do. It waits for the end of a handshake, which
@@ -116,7 +111,7 @@ impl ConnectionSecurity {
     #[doc(hidden)]
     #[must_use]
     pub fn needs_review(&self) -> bool {
-        let is_behind = |known: &Known| known.reviewed != known.gate.guard.generation();
+        let is_behind = |known: &Known| known.generation != known.gate.guard.generation();
         self.known.as_deref().is_some_and(is_behind) && self.channel.is_open()
     }
 
@@ -131,6 +126,7 @@ impl ConnectionSecurity {
                 hides_topics: known.is_client()
                     && !known.rights.has(Resource::Topic, Operation::Describe),
                 is_node: known.node.is_some() && known.speaks_for_node(),
+                generation: u32::try_from(known.generation).unwrap_or(u32::MAX),
             })
     }
 
@@ -151,6 +147,7 @@ impl ConnectionSecurity {
             principal: name,
             former_principal: former,
             host: known.host.to_string(),
+            user_since: known.since.unwrap_or(-1),
         })
     }
 
@@ -162,7 +159,7 @@ impl ConnectionSecurity {
             let guard = &known.gate.guard;
             let rights = match &known.principal {
                 Some(principal) if known.generation != guard.generation() => {
-                    guard.rights_of(principal, known.host)
+                    guard.rights_of_sender((principal, known.host), known.since)
                 }
                 _ => known.rights,
             };
@@ -261,9 +258,13 @@ impl Known {
             }
             request => {
                 let has_name = |user: &Principal| user.name != ANONYMOUS;
-                let is_private =
-                    channel.is_encrypted() && self.principal.as_ref().is_some_and(has_name);
-                if let Some((response, written)) = guard.respond(request, is_private) {
+                let proof = || {
+                    (
+                        self.principal.as_ref().is_some_and(has_name),
+                        channel.is_encrypted(),
+                    )
+                };
+                if let Some((response, written)) = guard.respond(request, proof) {
                     self.written = written;
                     return Ok(Verdict::Answer(Box::new(response)));
                 }
@@ -279,7 +280,9 @@ impl Known {
             return matches!(request, ApiRequest::ApiVersions(_));
         };
         let check = |request: &ApiRequest, kind, sender: (&Principal, IpAddr), rights| {
-            let missing = missing_right(kind, request, guard.settings.node_id, rights);
+            let of_group = || Some((Resource::Topic, guard.missing_group_right(sender, request)?));
+            let missing =
+                missing_right(kind, request, guard.settings.node_id, rights).or_else(of_group);
             // Every client asks for metadata to find the nodes.
             let is_probe = matches!(request, ApiRequest::Metadata(asked)
                 if asked.topics.as_ref().is_none_or(Vec::is_empty));
@@ -297,7 +300,8 @@ impl Known {
         let (name, former) = (sender.principal.clone(), sender.former_principal.clone());
         let principal = Principal { name, former };
         sender.host.parse().is_ok_and(|host| {
-            let rights = guard.rights_of(&principal, host);
+            let since = Some(sender.user_since).filter(|since| *since >= 0);
+            let rights = guard.rights_of_sender((&principal, host), since);
             check(request, ListenerKind::Client, (&principal, host), rights)
         })
     }
@@ -318,32 +322,28 @@ impl Known {
         channel: &mut Channel,
         login: Option<&Login>,
     ) -> Result<(), SecurityError> {
-        let guard = &self.gate.guard;
         if self.principal.is_none() {
             self.principal = match login {
                 Some(login) => login.user().map(Principal::user),
                 None => Some(self.principal_of(channel)?),
             };
+            self.since = login.and_then(Login::since);
         }
-        let generation = guard.generation();
-        if let Some(principal) = &self.principal
-            && self.generation != generation
-        {
-            self.review(channel, login)?;
-            if self.gate.listener().kind == ListenerKind::Client {
-                guard.check_serving(self.gate.listener().protocol.has_login())?;
-            }
-            self.rights = guard.rights_of(principal, self.host);
-            self.generation = generation;
+        match self.gate.guard.generation() {
+            generation if generation == self.generation => Ok(()),
+            generation => self.check_again(channel, generation),
         }
-        Ok(())
     }
 
     #[cold]
-    fn review(&self, channel: &mut Channel, _login: Option<&Login>) -> Result<(), SecurityError> {
-        let state = self.gate.guard.state();
-        if let Some(side) = &state.listeners.gates[self.gate.index].tls {
+    fn check_again(&mut self, channel: &mut Channel, generation: u64) -> Result<(), SecurityError> {
+        let guard = &self.gate.guard;
+        if let Some(side) = &guard.state.load().listeners.gates[self.gate.index].tls {
             channel.review_client(side)?;
+        }
+        if let Some(principal) = &self.principal {
+            self.rights = guard.admit(self.gate.listener(), (principal, self.host), self.since)?;
+            self.generation = generation;
         }
         Ok(())
     }

@@ -5,12 +5,12 @@
 
 mod addresses;
 mod denials;
-mod lockout;
 
 use super::change::Change;
-use super::missing::{FileSet, LOADED_NAME, Missing, Standing};
+use super::logged::view::View;
 use super::restored::finish_restore;
-use super::state::{KnownVoter, State, authorizer_checksum};
+use super::state::{KnownVoter, State, Voters, authorizer_checksum};
+use super::unswitched::missing::{FileSet, LOADED_NAME, Missing, Standing};
 use crate::SecurityError;
 use crate::client::ClientSecurity;
 use crate::login::users::UserChange;
@@ -19,6 +19,7 @@ use crate::node::principal::Principal;
 use crate::settings::{ListenerSettings, NodeSettings};
 use crate::tls::channel::Channel;
 use crate::tls::stores::now_s;
+use arc_swap::ArcSwap;
 use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{Instant, NodeId, Peer};
 use quorate_wire::describe_cluster::DescribeClusterResponse;
@@ -28,25 +29,27 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::SyncSender;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Two nodes may differ for so long: their files do not change at the same moment.
 const DIFFERENCE_MS: u64 = 60_000;
 
 /// What connections tell of other nodes.
 #[derive(Default)]
-struct Seen {
+pub(super) struct Seen {
     /// The client listeners of the other nodes.
     addresses: BTreeMap<NodeId, Vec<LeaderEndpoint>>,
     /// Under which name and from where a node connects.
     nodes: BTreeMap<NodeId, (Principal, IpAddr)>,
-    voters: Vec<NodeId>,
+    pub(super) voters: Vec<NodeId>,
     /// Since when a node has other users or rules.
     differs_since: BTreeMap<NodeId, Instant>,
-    missing: Missing,
-    standing: Standing,
+    pub(super) missing: Missing,
+    pub(super) standing: Standing,
     /// Why the last load has left a file out.
     load_fault: Option<String>,
+    /// How the files differ from the log.
+    notice: Option<String>,
 }
 
 /// A change, and where the result goes when it is written and counts.
@@ -57,16 +60,17 @@ pub struct Guard {
     pub(super) settings: NodeSettings,
     #[doc(hidden)]
     pub authorizer_checksum: i64,
-    state: RwLock<Arc<State>>,
-    /// Rises with each new state, and when the node is locked or opened.
+    pub(super) state: ArcSwap<State>,
+    pub(super) view: ArcSwap<View>,
+    /// Rises with each new state or view, and when the node is locked or opened.
     generation: AtomicU64,
     seen: Mutex<Seen>,
     pub(super) changes: Mutex<Option<SyncSender<Order>>>,
     /// Where the node notes which files it has loaded.
-    data_dir: Option<PathBuf>,
-    is_locked: AtomicBool,
+    pub(super) data_dir: Option<PathBuf>,
+    pub(super) is_locked: AtomicBool,
     denials: denials::Denials,
-    problems: Problems,
+    pub(super) problems: Problems,
 }
 
 impl Guard {
@@ -82,7 +86,8 @@ impl Guard {
         data_dir: Option<PathBuf>,
     ) -> Result<Arc<Self>, SecurityError> {
         let guard = Self {
-            state: RwLock::new(Arc::new(State::load(&settings)?)),
+            state: ArcSwap::from_pointee(State::load(&settings)?),
+            view: ArcSwap::default(),
             authorizer_checksum: authorizer_checksum(&settings),
             settings,
             generation: AtomicU64::new(1),
@@ -136,7 +141,7 @@ impl Guard {
 
     #[doc(hidden)]
     pub fn state(&self) -> Arc<State> {
-        Arc::clone(&self.state.read().unwrap_or_else(PoisonError::into_inner))
+        self.state.load_full()
     }
 
     /// Counts new states.
@@ -147,18 +152,37 @@ impl Guard {
     /// Reads the files again. What is wrong stays as it was, and is told.
     #[doc(hidden)]
     pub fn reload(&self) -> Vec<SecurityError> {
-        let (state, faults) = self.state().again(&self.settings, &self.known_voters());
-        *self.state.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(state);
+        let (known, is_switched) = (&self.known_voters(), self.is_switched());
+        let voters = Voters { known, is_switched };
+        let (state, faults) = self.state().again(&self.settings, voters);
+        self.state.store(Arc::new(state));
         self.seen().load_fault = faults.first().map(ToString::to_string);
         self.note_files();
-        self.generation.fetch_add(1, Ordering::AcqRel);
+        self.raise_generation();
         faults
     }
 
-    /// Why the node still uses an earlier state of a file, if it does.
+    /// Has each connection checked again. Returns the new generation.
+    pub(super) fn raise_generation(&self) -> u64 {
+        self.generation.fetch_add(1, Ordering::AcqRel) + 1
+    }
+
+    /// Why a file of this node does not count as it is, if it does not.
     #[doc(hidden)]
     #[must_use]
     pub fn load_fault(&self) -> Option<String> {
+        self.file_fault().or_else(|| self.seen().notice.clone())
+    }
+
+    pub(super) fn set_notice(&self, notice: Option<String>) {
+        let before = std::mem::replace(&mut self.seen().notice, notice.clone());
+        if let Some(notice) = notice.filter(|notice| before.as_ref() != Some(notice)) {
+            tracing::error!("{notice}");
+        }
+    }
+
+    /// Why the node still uses an earlier state of a file, if it does.
+    pub(super) fn file_fault(&self) -> Option<String> {
         let fault = self.seen().load_fault.clone()?;
         Some(format!(
             "a changed file is not in use, so the previous one still counts: {fault}"
@@ -178,8 +202,8 @@ impl Guard {
 
     /// Whether a file of rules may have this text.
     pub(super) fn check_rules(&self, text: &str) -> Result<(), SecurityError> {
-        let state = self.state();
-        state.check_rules(&self.settings, text, &self.known_voters())
+        let (known, is_switched) = (&self.known_voters(), self.is_switched());
+        (self.state()).check_rules(&self.settings, text, Voters { known, is_switched })
     }
 
     /// Whether the nodes can still log in after this change.
@@ -188,7 +212,7 @@ impl Guard {
         (self.state()).check_user_change(&self.settings, change, &self.known_voters())
     }
 
-    fn seen(&self) -> MutexGuard<'_, Seen> {
+    pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -211,10 +235,13 @@ impl Guard {
             .collect()
     }
 
-    /// A checksum of users and rules; 0 if this node has none.
+    /// A checksum of users and rules; 0 if this node has none. It is 1 if the log has them.
     #[must_use]
     pub fn checksum(&self) -> i64 {
-        self.state().checksum
+        match self.is_switched() {
+            true => 1,
+            false => self.state().checksum,
+        }
     }
 
     /// Takes the voters of now. Rules must not stop them.
@@ -256,7 +283,7 @@ impl Guard {
     }
 
     /// Voters that have connected. Rules must not stop them.
-    fn known_voters(&self) -> Vec<KnownVoter> {
+    pub(super) fn known_voters(&self) -> Vec<KnownVoter> {
         let seen = self.seen();
         let nodes = seen.nodes.iter();
         nodes
@@ -348,9 +375,9 @@ impl Gate {
             None => Channel::default(),
         };
         let login = gate.mechanisms.as_ref().map(|mechanisms| {
-            let guard = Arc::clone(&self.guard);
-            let users = Box::new(move || guard.state().users());
-            Login::new(Arc::clone(mechanisms), users, gate.relogin_ms)
+            let (guard, kind) = (Arc::clone(&self.guard), self.listener().kind);
+            let users = Box::new(move || guard.passwords(kind));
+            Login::of(Arc::clone(mechanisms), users, gate.relogin_ms)
         });
         Ok((channel, login))
     }

@@ -3,6 +3,7 @@
 
 use super::change::Change;
 use super::guard::{Guard, Order};
+use super::logged::notices::Notices;
 use super::rewrite::{changed, rewrite};
 use super::state::State;
 use crate::SecurityError;
@@ -57,6 +58,7 @@ pub struct Reloader {
     seen: Contents,
     /// What was wrong at the last load, so that it is said once.
     faults: Vec<String>,
+    notices: Notices,
     idle_turns: u32,
     loaded_s: i64,
     warned_s: i64,
@@ -74,6 +76,7 @@ impl Reloader {
             changes,
             seen,
             faults: Vec::new(),
+            notices: Notices::default(),
             idle_turns: 0,
             loaded_s: 0,
             warned_s: 0,
@@ -116,6 +119,7 @@ impl Reloader {
         if has_changed || (!self.faults.is_empty() && now_s() - self.loaded_s >= RETRY_S) {
             self.load(has_changed);
         }
+        self.guard.set_notice(self.notices.look(&self.guard));
     }
 
     fn load(&mut self, has_changed: bool) {
@@ -135,8 +139,15 @@ impl Reloader {
             tracing::error!("{reason}");
         }
         let state = self.guard.state();
-        state.warn_of_open_cluster();
+        let is_switched = self.guard.is_switched();
+        if !is_switched {
+            state.warn_of_open_cluster();
+        }
         match faults.is_empty() {
+            _ if is_switched => tracing::info!(
+                "loaded certificates, and the entries of nodes and super users. All other users \
+                 and rules come from the log"
+            ),
             true => tracing::info!("loaded certificates, users and rules: {}", summary(&state)),
             false => tracing::info!("in use now: {}", summary(&state)),
         }
@@ -146,13 +157,14 @@ impl Reloader {
 
     fn write(&self, change: &Change) -> Result<(), SecurityError> {
         let settings = &self.guard.settings;
-        let must_exist = change.is_in(self.guard.loaded_files());
+        let may_be_new = !change.is_in(self.guard.loaded_files());
+        let first = (self.guard.first_lines(change)).or_else(|| may_be_new.then(String::new));
         match (change, &settings.rules_file) {
-            (Change::Users(changes), _) => rewrite(&settings.users_file, must_exist, |text| {
+            (Change::Users(changes), _) => rewrite(&settings.users_file, first, |text| {
                 (changes.iter()).try_for_each(|change| self.guard.check_user_change(change))?;
                 changed(text, change)
             }),
-            (Change::Rules(..), Some(path)) => rewrite(path, must_exist, |text| {
+            (Change::Rules(..), Some(path)) => rewrite(path, first, |text| {
                 let new = changed(text, change)?;
                 self.guard.check_rules(&new)?;
                 Ok(new)

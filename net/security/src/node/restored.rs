@@ -1,13 +1,15 @@
 //! Keeps the records of a backup closed until their access rules are back.
 
-use super::missing::{FileSet, LOADED_NAME};
+use super::logged::backups::SavedAccess;
 use super::rewrite::replace;
+use super::unswitched::missing::{FileSet, LOADED_NAME};
 use crate::SecurityError;
 use crate::settings::NodeSettings;
 use std::path::Path;
 use std::{fs, io};
 
-/// An empty file in a data directory, from a restore until the first start.
+/// A file in a data directory, from a restore until the first start. It is empty, unless the log
+/// has the rules of a quorum with an authorizer.
 const RESTORED_NAME: &str = "quorate-restored";
 
 /// Has the node of a restored data directory wait for its file of rules, if it would be open
@@ -34,8 +36,9 @@ pub fn demand_rules<'a>(settings: &'a NodeSettings, dir: &Path) -> io::Result<Op
 /// # Errors
 /// The directory cannot be written.
 #[doc(hidden)]
-pub fn note_restore(dir: &Path) -> io::Result<()> {
-    replace(&dir.join(RESTORED_NAME), "")
+pub fn note_restore(dir: &Path, saved: &SavedAccess) -> io::Result<()> {
+    let text = if saved.is_guarded { "rules\n" } else { "" };
+    replace(&dir.join(RESTORED_NAME), text)
 }
 
 /// Carries out [`note_restore`], if this is the first start after it.
@@ -43,6 +46,13 @@ pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), 
     let note = dir.join(RESTORED_NAME);
     if !note.exists() {
         return Ok(());
+    }
+    if settings.rules_file.is_none() && !fs::read(&note).is_ok_and(|text| text.is_empty()) {
+        return Err(SecurityError::new(format!(
+            "authorizer.class.name is not set, so no rule would protect the restored records. \
+             Start with the security settings of the old quorum, or remove {}",
+            note.display()
+        )));
     }
     let rules = dir.join("acls.txt");
     if settings.rules_file.is_none() && rules.exists() {

@@ -83,7 +83,7 @@ impl fmt::Display for Rule {
 }
 
 impl Rule {
-    fn is_for(&self, principal: &Principal, host: IpAddr) -> bool {
+    pub(super) fn is_for(&self, principal: &Principal, host: IpAddr) -> bool {
         (self.principal == "User:*" || principal.is(&self.principal))
             && self.host.is_none_or(|own| own == host.to_canonical())
     }
@@ -193,6 +193,34 @@ impl Rights {
     fn bit(resource: Resource, operation: Operation) -> u32 {
         let shift = if resource == Resource::Topic { 16 } else { 0 };
         1 << (shift + operation as i8)
+    }
+
+    /// The right to an operation. ALL stands for each one.
+    pub(super) fn of(resource: Resource, operation: Operation) -> Self {
+        Self::all_where(resource, |each| [each, Operation::All].contains(&operation))
+    }
+
+    /// The same with the rights that it includes.
+    pub(super) fn implied(resource: Resource, operation: Operation) -> Self {
+        let included = Self::all_where(resource, |each| each.implied_by().contains(&operation));
+        included.or(Self::of(resource, operation))
+    }
+
+    fn all_where(resource: Resource, is_in: impl Fn(Operation) -> bool) -> Self {
+        let operations = Operation::EACH.iter().filter(|each| is_in(**each));
+        Self(operations.fold(0, |bits, each| bits | Self::bit(resource, *each)))
+    }
+
+    pub(super) fn or(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+
+    pub(super) fn and(self, other: Self) -> Self {
+        Self(self.0 & other.0)
+    }
+
+    pub(super) fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
     }
 
     /// Whether this is one of them.

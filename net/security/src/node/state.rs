@@ -2,14 +2,16 @@
 //!
 //! The three are loaded apart. A fault in one keeps none of the others out.
 
-use super::missing::FileSet;
+use super::logged::local::Local;
 use super::names::NameRules;
+use super::unswitched::missing::FileSet;
 use crate::client::ClientSecurity;
 use crate::files::{Contents, Files};
 use crate::login::Mechanism;
+use crate::login::scram::{Credential, Hash};
 use crate::login::users::{UserChange, Users};
 use crate::node::principal::{ANONYMOUS, Principal, parse_principal};
-use crate::node::rules::{Rules, parse_rules};
+use crate::node::rules::{Rule, Rules, parse_rules};
 use crate::settings::{ListenerSettings, NodeSettings, Protocol};
 use crate::tls::stores::{CertificateFacts, Identity, Stores};
 use crate::tls::trust::ListenerSide;
@@ -25,6 +27,14 @@ use std::sync::Arc;
 
 /// A voter, its principal, and from where it connects.
 pub(super) type KnownVoter = (NodeId, Principal, IpAddr);
+
+/// The voters that have connected, and how they get their right.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Voters<'a> {
+    pub known: &'a [KnownVoter],
+    /// The log has the other rules, so only a rule that names CLUSTER_ACTION gives it.
+    pub is_switched: bool,
+}
 
 /// What one listener asks for.
 pub(super) struct GateState {
@@ -64,6 +74,7 @@ pub struct State {
     pub(super) absent: FileSet,
     /// There is a file of users, and no listener with a login. A later start may read the file.
     pub(super) has_unread_users: bool,
+    pub(super) local: Local,
 }
 
 /// What a file says.
@@ -110,7 +121,7 @@ impl State {
         let listeners = Listeners::load(settings, &files)?;
         let users = load_users(settings, &files, None)?;
         let rules = load_rules(settings, &files, None)?;
-        check_voters(settings, rules.as_ref(), &listeners, &[])?;
+        check_voters(settings, rules.as_ref(), &listeners, Voters::default())?;
         Ok(Self::of(settings, Arc::new(listeners), users, rules, files))
     }
 
@@ -118,7 +129,7 @@ impl State {
     pub(super) fn again(
         &self,
         settings: &NodeSettings,
-        voters: &[KnownVoter],
+        voters: Voters<'_>,
     ) -> (Self, Vec<SecurityError>) {
         fn pick<T: Clone>(
             old: &T,
@@ -167,7 +178,10 @@ impl State {
             users: settings.has_login() && is_absent(&settings.users_file),
             rules: settings.rules_file.as_deref().is_some_and(is_absent),
         };
+        let login = listeners.peers.account().map(|account| &*account.user);
+        let all_rules = rules_now.map_or(&[][..], |rules| &rules.rules);
         Self {
+            local: Local::of(&settings.super_users, all_rules, login),
             listeners,
             users,
             rules,
@@ -181,6 +195,28 @@ impl State {
     #[doc(hidden)]
     pub fn users(&self) -> Arc<Users> {
         Arc::clone(&self.users.value)
+    }
+
+    /// The passwords that the file has for a node or a super user.
+    pub(super) fn local_user(&self, name: &str) -> Option<&BTreeMap<Hash, Credential>> {
+        let counts = !self.absent.users && self.local.users.contains(name);
+        self.users.value.of_user(name).filter(|_| counts)
+    }
+
+    /// Refuses if this node or a voter would lack its right once the log has the other rules.
+    pub(super) fn check_node_rights(
+        &self,
+        settings: &NodeSettings,
+        known: &[KnownVoter],
+    ) -> Result<(), SecurityError> {
+        // The log has no copy yet, so a missing file is an empty one.
+        let rules = self.rules.clone().map(|rules| Loaded {
+            text: Some("".into()),
+            ..rules
+        });
+        let is_switched = true;
+        let voters = Voters { known, is_switched };
+        check_voters(settings, rules.as_ref(), &self.listeners, voters)
     }
 
     /// The texts of users and rules, as they were loaded.
@@ -225,7 +261,7 @@ impl State {
         &self,
         settings: &NodeSettings,
         text: &str,
-        voters: &[KnownVoter],
+        voters: Voters<'_>,
     ) -> Result<(), SecurityError> {
         let rules = Loaded {
             value: Arc::new(rules_of(settings, text)?),
@@ -319,10 +355,19 @@ fn load_rules(
 }
 
 fn rules_of(settings: &NodeSettings, text: &str) -> Result<Rules, SecurityError> {
+    check_effect(settings, parse_rules(text)?, settings.allows_without_rule)
+}
+
+/// Refuses a rule that would not do what it seems to say.
+pub(super) fn check_effect(
+    settings: &NodeSettings,
+    rules: Vec<Rule>,
+    allows_without_rule: bool,
+) -> Result<Rules, SecurityError> {
     let rules = Rules {
-        rules: parse_rules(text)?,
+        rules,
         super_users: settings.super_users.clone(),
-        allows_without_rule: settings.allows_without_rule,
+        allows_without_rule,
         topic: settings.topic.clone(),
     };
     rules.check_effect()?;
@@ -483,14 +528,21 @@ fn check_voters(
     settings: &NodeSettings,
     rules: Option<&Loaded<Rules>>,
     listeners: &Listeners,
-    voters: &[KnownVoter],
+    voters: Voters<'_>,
 ) -> Result<(), SecurityError> {
     let Some(Loaded { value: rules, text }) = rules else {
         return Ok(());
     };
-    let may_act = |principal: &Principal, host: IpAddr| {
-        let rights = rules.rights_of(principal, host);
-        rights.has(Resource::Cluster, Operation::ClusterAction)
+    if voters.is_switched && text.is_none() {
+        // The log's copy counts.
+        return Ok(());
+    }
+    let local = Local::of(&[], &rules.rules, None);
+    let may_act = |principal: &Principal, host: IpAddr| match voters.is_switched {
+        true => rules.is_super_user(principal) || local.is_node(principal, host),
+        false => {
+            (rules.rights_of(principal, host)).has(Resource::Cluster, Operation::ClusterAction)
+        }
     };
     let refuse = |node: NodeId, Principal { name, .. }: &Principal| {
         let missing = settings.rules_file.as_ref().filter(|_| text.is_none());
@@ -505,9 +557,16 @@ fn check_voters(
             }
             false => "",
         };
+        let fault = match voters.is_switched {
+            true => {
+                "with users and rules in the log, only super.users or a rule that names the \
+                     operation gives CLUSTER_ACTION. Neither gives it to"
+            }
+            false => "the rules deny CLUSTER_ACTION to",
+        };
         Err(SecurityError::new(format!(
-            "{}the rules deny CLUSTER_ACTION to {name}, which is node {node}. Add: allow \
-             CLUSTER_ACTION cluster * {name}{hint}",
+            "{}{fault} {name}, which is node {node}. Add: allow CLUSTER_ACTION cluster * \
+             {name}{hint}",
             missing.unwrap_or_default()
         )))
     };
@@ -518,7 +577,7 @@ fn check_voters(
     if !hosts.any(|host| may_act(own, host)) {
         return refuse(settings.node_id, own);
     }
-    let denied = voters
+    let denied = (voters.known)
         .iter()
         .find(|(_, principal, host)| !may_act(principal, *host));
     denied.map_or(Ok(()), |(node, principal, _)| refuse(*node, principal))
@@ -547,7 +606,7 @@ pub(super) fn authorizer_checksum(settings: &NodeSettings) -> i64 {
     (settings.rules_file.as_ref()).map_or(0, |_| checksum_of(&lines))
 }
 
-fn checksum_of(lines: &[String]) -> i64 {
+pub(super) fn checksum_of(lines: &[String]) -> i64 {
     let digest = digest::digest(&digest::SHA256, lines.join("\n").as_bytes());
     let first = digest.as_ref().first_chunk().expect("it has 32 bytes");
     i64::from_be_bytes(*first) | 1

@@ -11,6 +11,9 @@ impl ApiRequest {
             Self::AddRaftVoter(request) => &request.sender,
             Self::RemoveRaftVoter(request) => &request.sender,
             Self::IncrementalAlterConfigs(request) => &request.sender,
+            Self::CreateAcls(request) => &request.sender,
+            Self::DeleteAcls(request) => &request.sender,
+            Self::AlterUserScramCredentials(request) => &request.sender,
             _ => &[],
         }
     }
@@ -20,6 +23,9 @@ impl ApiRequest {
             Self::AddRaftVoter(request) => Some(&mut request.sender),
             Self::RemoveRaftVoter(request) => Some(&mut request.sender),
             Self::IncrementalAlterConfigs(request) => Some(&mut request.sender),
+            Self::CreateAcls(request) => Some(&mut request.sender),
+            Self::DeleteAcls(request) => Some(&mut request.sender),
+            Self::AlterUserScramCredentials(request) => Some(&mut request.sender),
             _ => None,
         }
     }

@@ -56,6 +56,11 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Lets the message have so many elements from here on.
+    pub(crate) fn allow_elements(&mut self, count: usize) {
+        self.elements_left = count;
+    }
+
     /// Bytes not read yet.
     #[must_use]
     pub fn remaining(&self) -> usize {

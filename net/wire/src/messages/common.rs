@@ -22,6 +22,8 @@ message! {
         former_principal: Option<String> [0 +] [nullable 0];
         /// Its IP address.
         host: String [0 +];
+        /// If it has logged in: the offset since which the log has its user. Otherwise -1.
+        user_since: i64 [0 +] [tag 10000] [default -1] [ignorable];
     }
 
     /// The history of a Quorate node's log, and the log versions that it knows. Not part of Kafka's

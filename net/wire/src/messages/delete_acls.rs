@@ -12,6 +12,11 @@ message! {
         /// Whether the sender writes the rules of every node by itself. Not part of Kafka's
         /// protocol.
         for_this_node: bool [2 +] [tag 10000] [ignorable];
+        /// Whether the sender has changed the files for the entries of nodes and super users. Not
+        /// part of Kafka's protocol.
+        knows_files: bool [2 +] [tag 10001] [ignorable];
+        /// The client, if a node passes its request on.
+        sender: Vec<super::common::RequestSender> [2 +] [tag 10002] [ignorable];
     }
 
     /// Rules to remove; see [`DescribeAclsRequest`](crate::describe_acls::DescribeAclsRequest).

@@ -10,6 +10,10 @@ message! {
         users: Option<Vec<UserName>> [0 +] [nullable 0];
         /// Asks for the files of users and rules instead. Not part of Kafka's protocol.
         wants_files: bool [0 +] [tag 10000] [ignorable];
+        /// Asks where users and rules are kept instead. Not part of Kafka's protocol.
+        wants_status: bool [0 +] [tag 10001] [ignorable];
+        /// The status is to have all users and rules of the log, for a backup.
+        wants_tables: bool [0 +] [tag 10002] [ignorable];
     }
 
     /// A user.
@@ -30,6 +34,27 @@ message! {
         results: Vec<DescribedUser> [0 +];
         /// The files that the node has loaded, if they were asked for.
         files: Vec<SecurityFiles> [0 +] [tag 10000] [ignorable];
+        /// The status, if it was asked for. Older releases have none.
+        status: Vec<AccessStatus> [0 +] [tag 10001] [ignorable];
+    }
+
+    /// Where a node keeps users and rules. Not part of Kafka's protocol.
+    #[doc(hidden)]
+    pub struct AccessStatus {
+        /// They are records of the log.
+        is_in_log: bool [0 +];
+        /// The log began with a backup that lacked them, and no files were imported since.
+        is_withheld: bool [0 +];
+        /// The node has `authorizer.class.name`.
+        has_authorizer: bool [0 +];
+        /// The checksum of its files and of the settings of its authorizer.
+        checksum: i64 [0 +];
+        /// Why it cannot switch to the log.
+        obstacle: Option<String> [0 +] [nullable 0];
+        /// The users in the request that are nodes or super users.
+        file_users: Vec<String> [0 +];
+        /// The committed users and rules, if they were asked for.
+        tables: Option<bytes::Bytes> [0 +] [nullable 0];
     }
 
     /// The texts of a node's files. Not part of Kafka's protocol.

@@ -6,6 +6,11 @@ use quorate_raft::ErrorCode;
 /// [`FeatureUpdate::upgrade_type`]: the level may only rise.
 pub const UPGRADE_ONLY: i8 = 1;
 
+/// The feature whose level 1 has the users and rules in the log. Not part of Kafka's protocol.
+/// Its name is followed by `@` and the checksum that all voters have of their files.
+#[doc(hidden)]
+pub const ACCESS_FEATURE: &str = "quorate.access";
+
 message! {
     /// Asks for other levels of features.
     pub struct UpdateFeaturesRequest {

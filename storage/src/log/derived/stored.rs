@@ -18,6 +18,7 @@
 //! The second part:
 //!
 //! ```text
+//! only in a log with users and rules: uint8 253, uint32 length, edits as in `format/access.rs`
 //! only in a log that has had settings for conditions:
 //!        uint8 255, and the settings as in `format/condition_settings.rs`
 //!        uint32 refusals; of each: int64 offset of its record, and as in `format/refusal.rs`
@@ -31,6 +32,7 @@
 //! Release 0.2.0 ignores a file with both parts, and reads the log instead.
 
 use super::{DerivedState, data_end_before};
+use crate::log::access_tables::AccessTables;
 use crate::log::consumer_groups::bytes::GroupBytes;
 use crate::log::consumer_groups::members::GroupMembers;
 use crate::log::consumer_groups::offsets::GroupOffsets;
@@ -38,7 +40,9 @@ use crate::log::producers::{ProducerLimits, Producers};
 use crate::log::refusals::Refusals;
 use bytes::{Buf, BufMut};
 use quorate_format::LoggedMachine;
-use quorate_format::{ConditionSettings, HAS_CONDITIONS, crc32c, join_states, split_states};
+use quorate_format::{
+    ConditionSettings, HAS_ACCESS, HAS_CONDITIONS, crc32c, join_states, split_states,
+};
 use quorate_raft::Offset;
 use std::sync::Arc;
 
@@ -102,6 +106,11 @@ impl DerivedState {
         let sum = crc32c(&content[4..]);
         content[..4].copy_from_slice(&sum.to_be_bytes());
         let mut second = Vec::new();
+        if let Some(tables) = &self.access {
+            second.put_u8(HAS_ACCESS);
+            second.put_u32(u32::try_from(tables.bytes()).expect("the tables are bounded"));
+            second.extend(tables.encode());
+        }
         if let Some(settings) = self.conditions {
             second.put_u8(HAS_CONDITIONS);
             settings.put(&mut second);
@@ -123,7 +132,7 @@ impl DerivedState {
         self.encode_newest(end, IN_SNAPSHOT_MAX - self.refusals.count())
     }
 
-    /// The parts that a backup keeps, as bytes.
+    /// The parts of a backup that each reader of the log may see, as bytes.
     #[doc(hidden)]
     #[must_use]
     pub fn for_backup(&self) -> Vec<u8> {
@@ -173,6 +182,11 @@ impl DerivedState {
         states.group_offsets = GroupOffsets::decode(rest)?;
         states.data_end = data_end_before(end);
         if let Some(mut rest) = second {
+            if let Some(after) = rest.strip_prefix(&[HAS_ACCESS]) {
+                rest = after;
+                let length = usize::try_from(rest.try_get_u32().ok()?).ok()?;
+                states.access = Some(AccessTables::decode(rest.split_off(..length)?)?.into());
+            }
             if let Some(after) = rest.strip_prefix(&[HAS_CONDITIONS]) {
                 rest = after;
                 states.conditions = Some(ConditionSettings::take(&mut rest)?);

@@ -53,6 +53,14 @@ impl AclCommand {
 
 #[derive(Debug, Subcommand)]
 pub(in super::super) enum SecurityCommand {
+    /// Move the users and access rules from the files of the nodes into the log
+    #[command(after_help = "\
+All voters must run, with release 0.4.0 or later and with the same files. Older releases cannot open
+the data directories afterwards.
+
+Example:
+  quorate security switch --bootstrap-server 127.0.0.1:9092 --command-config admin.properties")]
+    Switch(Bootstrap),
     /// Copy the users and access rules of another node to this one, over TLS
     Copy(Box<CopyArgs>),
 }
@@ -80,13 +88,13 @@ pub(in super::super) struct CopyArgs {
     pub access: Access,
 }
 
-/// The files of all nodes, or one file.
+/// A running quorum, or one file.
 #[derive(Debug, Args)]
 #[group(skip)]
 pub(in super::super) struct Place {
     #[command(flatten)]
     pub bootstrap: Bootstrap,
-    /// A file of users or rules, instead of those of running nodes
+    /// A file of users or rules, instead of a running quorum
     #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = ["bootstrap_server", "bootstrap_controller"])]
     pub file: Option<PathBuf>,
@@ -94,8 +102,8 @@ pub(in super::super) struct Place {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each node has its own file. The command changes the files of all nodes that it reaches, and names
-the others: repeat it when they run.
+The change is done when it is committed. For a node or a super user, and before `quorate security
+switch`, it changes the files of all nodes, and names those that it misses: repeat it when they run.
 
 Examples:
   quorate user add alice --bootstrap-server 127.0.0.1:9092 --command-config admin.properties
@@ -125,9 +133,9 @@ fn rule(text: &str) -> Result<RuleText, String> {
 #[command(after_help = "\
 A rule is allow or deny, then operations, a resource, an address or *, and a user. The resource is
 cluster, topic, or topic:NAME. The operations are Kafka's: READ, WRITE, DESCRIBE, ALTER,
-DELETE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and ALL. Each node has its own file. The
-command changes the files of all nodes that it reaches, and names the others: repeat it when they
-run.
+DELETE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and ALL. The change is done when it is
+committed. For CLUSTER_ACTION, and before `quorate security switch`, it changes the files of all
+nodes, and names those that it misses: repeat it when they run.
 
 Examples:
   quorate acl add 'allow READ,WRITE topic * User:alice' --bootstrap-server 127.0.0.1:9092 \\

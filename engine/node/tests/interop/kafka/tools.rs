@@ -1,10 +1,12 @@
 //! Kafka's command-line tools on our nodes and their files.
 
 use crate::common::{
-    Finished, Secured, TOPIC, TestResult, Way, commit_offset, run, s, stop_and_compare, voters,
+    Finished, PASSWORD, QUORATE, Secured, TOPIC, TestResult, USER, Way, assert_refused,
+    commit_offset, run, s, stop_and_compare, voters,
 };
 use crate::toolchain::{Ready, Toolchain, with};
 use std::fs;
+use std::process::Command;
 
 fn run_tool(kafka: &Ready, class: &str, arguments: &[&str]) -> Finished {
     let command = kafka.command(&format!("org.apache.kafka.tools.{class}"));
@@ -227,5 +229,51 @@ fn kafkas_tool_reads_sealed_segments_their_indexes_and_checkpoints() -> TestResu
     let checked = tool(&kafka, "DumpLogSegments", &sane);
     let passed = checked.matches("passed sanity check").count();
     assert_eq!(passed, indexes.split(',').count(), "{checked}");
+    Ok(())
+}
+
+#[test]
+fn kafkas_tools_change_the_users_and_rules_in_the_log_through_a_follower() -> TestResult {
+    let kafka = Toolchain::Kafka.prepare();
+    let secured = Secured::start(3)?;
+    secured.switch();
+    let follower = secured.voters.others(secured.voters.leader()?.leader_id)[0];
+    let server = format!("--bootstrap-server {}", secured.voters.address(follower));
+    let tool = |class: &str, words: &str| {
+        let words = format!("{server} {words}");
+        tool(&kafka, class, &Vec::from_iter(words.split(' ')))
+    };
+    let bob = "--entity-type users --entity-name bob";
+    let add = format!("--alter {bob} --add-config SCRAM-SHA-256=[password=secret]");
+    tool("ConfigCommand", &add);
+    let users = tool("ConfigCommand", "--describe --entity-type users");
+    assert!(
+        users.contains("'bob' are SCRAM-SHA-256=iterations=4096"),
+        "{users}"
+    );
+    let rights =
+        format!("--allow-principal User:bob --producer --consumer --topic {TOPIC} --group g");
+    tool("AclCommand", &format!("--add {rights}"));
+
+    let settings = secured.settings(Way::Login("SCRAM-SHA-256"));
+    let settings = settings.replace(PASSWORD, "secret").replace(USER, "bob");
+    fs::write(secured.file("bob"), settings)?;
+    let append = || {
+        let mut command = Command::new(QUORATE);
+        let servers = secured.bootstrap(Way::Login("SCRAM-SHA-256"));
+        command.args(["append", "--bootstrap-server", &servers, "--command-config"]);
+        command.arg(secured.file("bob"));
+        run(command, "line\n", s(60))
+    };
+    append().expect_success();
+    tool("AclCommand", &format!("--remove --force {rights}"));
+    assert!(!append().status.success());
+    let rules = run(secured.voters.client(&["acl", "list"]), "", s(60)).expect_success();
+    assert!(rules.contains("alice") && !rules.contains("bob"), "{rules}");
+    tool(
+        "ConfigCommand",
+        &format!("--alter {bob} --delete-config SCRAM-SHA-256"),
+    );
+    assert_refused(&append(), &["login"]);
     Ok(())
 }

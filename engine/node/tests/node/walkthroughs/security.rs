@@ -4,6 +4,7 @@ use super::set_up::{first_config, set_up};
 use super::*;
 
 const SECURITY: &str = "docs/security.md";
+const FILES: &str = "docs/security-files.md";
 const PASSWORD: &str = "a long password";
 
 /// Makes the certificates and the first user as the page says, and copies them to all machines.
@@ -66,7 +67,7 @@ fn the_security_page_leads_to_a_secured_quorum() -> TestResult {
 
     let users = |machine: &Machine| machine.dir.join("var/users.txt");
     fs::remove_file(users(&machines[0]))?;
-    machines[0].run(&blocks(SECURITY, "A missing file, and a new disk")[0].code);
+    machines[0].run(&blocks(FILES, "A missing file, and a new disk")[0].code);
     assert_eq!(
         fs::read(users(&machines[0]))?,
         fs::read(users(&machines[1]))?
@@ -130,6 +131,8 @@ fn the_security_page_secures_a_running_quorum() -> TestResult {
     fs::write(machines[0].dir.join("admin.properties"), &admin)?;
     let settings = admin.replace("\"admin\"", "\"alice\"");
     fs::write(machines[0].dir.join("alice.properties"), settings)?;
+    let switch = &blocks(SECURITY, "Switch to the log")[0].code;
+    machines[0].run(&switch.replace(":9092", ":9094"));
     let place = "--bootstrap-server one.example:9094 --command-config";
     machines[0].run(&format!(
         "quorate user add alice {place} admin.properties < password.txt"

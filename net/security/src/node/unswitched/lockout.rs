@@ -1,8 +1,8 @@
 //! Locks a node whose file of users or rules is missing. `missing.rs` has the rule.
 
-use super::{Guard, Seen};
+use super::missing::{FileSet, HAS_AUTHORIZER, LOADED_NAME, Standing};
 use crate::SecurityError;
-use crate::node::missing::{FileSet, HAS_AUTHORIZER, LOADED_NAME, Standing};
+use crate::node::guard::{Guard, Seen};
 use crate::node::principal::Principal;
 use crate::node::rewrite::replace;
 use crate::node::rules::Rights;
@@ -78,7 +78,8 @@ impl Guard {
     #[doc(hidden)]
     pub fn reported_files(&self) -> i8 {
         let has_authorizer = self.settings.rules_file.is_some();
-        self.state().filled().to_wire() | if has_authorizer { HAS_AUTHORIZER } else { 0 }
+        let filled = Some(self.state().filled()).filter(|_| !self.is_switched());
+        filled.unwrap_or_default().to_wire() | if has_authorizer { HAS_AUTHORIZER } else { 0 }
     }
 
     /// Refuses while this node lacks users, rules, or the authorizer that other voters have.
@@ -118,8 +119,8 @@ impl Guard {
         }
     }
 
-    /// What a user may do by the rules of now. Rules that were never loaded allow nothing.
-    pub(crate) fn rights_of(&self, principal: &Principal, host: IpAddr) -> Rights {
+    /// What a user may do by the file of rules. Rules that were never loaded allow nothing.
+    pub(crate) fn rights_by_files(&self, principal: &Principal, host: IpAddr) -> Rights {
         let state = self.state();
         let lacks_rules = self.is_locked() && !state.present().rules;
         match state.rules() {
@@ -192,9 +193,9 @@ impl Guard {
         if let Standing::Locked(files, _) = seen.standing {
             loaded = loaded.or(files);
         }
-        (seen.missing.absent, seen.missing.loaded) = (state.absent, loaded);
-        self.review(&mut seen);
+        seen.missing.loaded = loaded;
         drop(seen);
+        self.review_files();
         if let Some(dir) = &self.data_dir
             && FileSet::loaded_in(dir) != loaded
             && let Err(error) = replace(&dir.join(LOADED_NAME), &loaded.lines())
@@ -207,13 +208,21 @@ impl Guard {
         }
     }
 
-    pub(super) fn review(&self, seen: &mut Seen) {
+    /// A node misses no file once the log has the users and rules.
+    pub(in crate::node) fn review_files(&self) {
+        let mut seen = self.seen();
+        let absent = Some(self.state().absent).filter(|_| !self.is_switched());
+        seen.missing.absent = absent.unwrap_or_default();
+        self.review(&mut seen);
+    }
+
+    pub(in crate::node) fn review(&self, seen: &mut Seen) {
         let standing = seen.missing.standing(&seen.voters);
         let is_locked = matches!(standing, Standing::Locked(..) | Standing::Unguarded(_))
             || (seen.missing).is_less_guarded(self.settings.node_id, &seen.voters);
         self.is_locked.store(is_locked, Ordering::Release);
         if std::mem::replace(&mut seen.standing, standing) != standing {
-            self.generation.fetch_add(1, Ordering::AcqRel);
+            self.raise_generation();
         }
     }
 }

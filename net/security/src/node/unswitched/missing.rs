@@ -16,7 +16,7 @@ use std::path::Path;
 
 /// The file in the data directory that lists which of the two files the node needs. It has loaded
 /// them, or was locked without them.
-pub(super) const LOADED_NAME: &str = "quorate-security";
+pub(in crate::node) const LOADED_NAME: &str = "quorate-security";
 
 /// A node that serves waits this long for a file that another voter has just got.
 const GRACE_MS: u64 = 10_000;
@@ -25,34 +25,34 @@ const GRACE_MS: u64 = 10_000;
 const REPORTS_MAX: usize = 256;
 
 /// The bit beside those of [`FileSet::to_wire`] by which a node says that it has an authorizer.
-pub(super) const HAS_AUTHORIZER: i8 = 1 << 3;
+pub(in crate::node) const HAS_AUTHORIZER: i8 = 1 << 3;
 
 /// Some of the two files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct FileSet {
-    pub(super) users: bool,
-    pub(super) rules: bool,
+    pub(in crate::node) users: bool,
+    pub(in crate::node) rules: bool,
 }
 
 impl FileSet {
-    pub(super) const BOTH: Self = Self {
+    pub(in crate::node) const BOTH: Self = Self {
         users: true,
         rules: true,
     };
 
-    pub(super) fn is_empty(self) -> bool {
+    pub(in crate::node) fn is_empty(self) -> bool {
         !self.users && !self.rules
     }
 
-    pub(super) fn and(self, other: Self) -> Self {
+    pub(in crate::node) fn and(self, other: Self) -> Self {
         Self {
             users: self.users && other.users,
             rules: self.rules && other.rules,
         }
     }
 
-    pub(super) fn or(self, other: Self) -> Self {
+    pub(in crate::node) fn or(self, other: Self) -> Self {
         Self {
             users: self.users || other.users,
             rules: self.rules || other.rules,
@@ -74,7 +74,7 @@ impl FileSet {
 
     /// The files that the node of this data directory has ever loaded. A list that cannot be read
     /// counts as both.
-    pub(super) fn loaded_in(dir: &Path) -> Self {
+    pub(in crate::node) fn loaded_in(dir: &Path) -> Self {
         let text = match fs::read_to_string(dir.join(LOADED_NAME)) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Self::default(),
             text => text.unwrap_or_default(),
@@ -85,7 +85,7 @@ impl FileSet {
     }
 
     /// The text of [`LOADED_NAME`].
-    pub(super) fn lines(self) -> String {
+    pub(in crate::node) fn lines(self) -> String {
         let line = |is_in: bool, line| if is_in { line } else { "" };
         [line(self.users, "users\n"), line(self.rules, "rules\n")].concat()
     }
@@ -93,7 +93,7 @@ impl FileSet {
 
 /// Whether a node may serve.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(in crate::node) enum Standing {
     /// No file is missing, or this is a first set-up.
     #[default]
     Open,
@@ -107,15 +107,15 @@ pub(super) enum Standing {
 
 /// What a node knows of its missing files.
 #[derive(Debug, Default)]
-pub(super) struct Missing {
+pub(in crate::node) struct Missing {
     /// Files that the configuration needs, and that are not there.
-    pub(super) absent: FileSet,
+    pub(in crate::node) absent: FileSet,
     /// Files that this node has ever loaded.
-    pub(super) loaded: FileSet,
+    pub(in crate::node) loaded: FileSet,
     /// The files with entries that other nodes have, and from when on that counts.
     reports: BTreeMap<NodeId, (FileSet, Instant)>,
     /// This node has no authorizer.
-    pub(super) lacks_authorizer: bool,
+    pub(in crate::node) lacks_authorizer: bool,
     /// The nodes with an authorizer, and whether they had it when this node started.
     authorizers: BTreeMap<NodeId, bool>,
     leader: Option<NodeId>,
@@ -128,7 +128,7 @@ pub(super) struct Missing {
 
 impl Missing {
     /// Another node has entries in these files.
-    pub(super) fn on_report(&mut self, now: Instant, node: NodeId, files: FileSet) {
+    pub(in crate::node) fn on_report(&mut self, now: Instant, node: NodeId, files: FileSet) {
         self.now = self.now.max(now);
         let known = self.reports.get(&node).map(|(files, _)| *files);
         if known != Some(files) && (known.is_some() || self.reports.len() < REPORTS_MAX) {
@@ -138,7 +138,7 @@ impl Missing {
     }
 
     /// Another node says whether it has an authorizer.
-    pub(super) fn on_authorizer(&mut self, node: NodeId, has_one: bool) {
+    pub(in crate::node) fn on_authorizer(&mut self, node: NodeId, has_one: bool) {
         if !has_one {
             self.authorizers.remove(&node);
         } else if self.authorizers.len() < REPORTS_MAX {
@@ -148,14 +148,14 @@ impl Missing {
 
     /// Whether this node lacks an authorizer, and its leader has one. A follower may not know the
     /// other followers.
-    pub(super) fn has_more_guarded_leader(&self) -> bool {
+    pub(in crate::node) fn has_more_guarded_leader(&self) -> bool {
         let is_guarded = |leader| self.authorizers.contains_key(&leader);
         self.lacks_authorizer && self.leader.is_some_and(is_guarded)
     }
 
     /// Whether this node lacks an authorizer, and a majority of the voters has one. A node that has
     /// led has met all voters that run, so it fails closed on the others.
-    pub(super) fn is_less_guarded(&self, own: NodeId, voters: &[NodeId]) -> bool {
+    pub(in crate::node) fn is_less_guarded(&self, own: NodeId, voters: &[NodeId]) -> bool {
         let count = |is: &dyn Fn(&NodeId) -> bool| voters.iter().filter(|id| is(id)).count();
         let guarded = count(&|id| self.authorizers.contains_key(id));
         let unknown = count(&|id| self.has_led && *id != own && !self.reports.contains_key(id));
@@ -163,13 +163,13 @@ impl Missing {
     }
 
     /// `leader`: the one that this node follows, or `own` if it leads.
-    pub(super) fn on_tick(&mut self, now: Instant, own: NodeId, leader: Option<NodeId>) {
+    pub(in crate::node) fn on_tick(&mut self, now: Instant, own: NodeId, leader: Option<NodeId>) {
         (self.now, self.leader) = (self.now.max(now), leader.or(self.leader));
         self.has_led |= leader == Some(own);
         self.has_met_quorum |= leader.is_some_and(|id| id == own || self.reports.contains_key(&id));
     }
 
-    pub(super) fn standing(&self, voters: &[NodeId]) -> Standing {
+    pub(in crate::node) fn standing(&self, voters: &[NodeId]) -> Standing {
         let counts = |node: &NodeId| voters.contains(node) || self.leader == Some(*node);
         let at_start = self.authorizers.iter().filter(|(_, had_it)| **had_it);
         let guarded = at_start.map(|(node, _)| *node).find(counts);

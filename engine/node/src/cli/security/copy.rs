@@ -1,0 +1,101 @@
+//! `quorate security copy`: gives a node the files of another one.
+
+use crate::cli::CliError;
+use crate::cli::args::{Addresses, CopyArgs};
+use crate::cli::connect::security;
+use crate::cli::output::print_lines;
+use quorate_client::access::{ask, fetch_files};
+use quorate_config::ServerConfig;
+use quorate_config::meta_properties::{FROM_QUORUM, Meta};
+use quorate_security::{ClientSecurity, SecurityError, install_file, security_of_node};
+use quorate_wire::ApiResponse;
+use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+
+pub(in crate::cli) fn copy(args: &CopyArgs) -> Result<(), CliError> {
+    let config = match args.node.only_file() {
+        Some(file) => ServerConfig::from_file(file)?,
+        None => crate::cli::start::configuration(&args.node).map_err(SecurityError::new)?,
+    };
+    let settings = &config.security;
+    let own = match args.access.command_config {
+        Some(_) => security(),
+        None => security_of_node(settings).map_err(|error| error.at(config.path.display()))?,
+    };
+    let own = own.only_encrypted().ok_or_else(|| {
+        SecurityError::new(
+            "the files are copied only over TLS, and these settings do not encrypt. Name an \
+             encrypted listener with --from, and its settings with --command-config",
+        )
+    })?;
+    let Addresses(from) = &args.from;
+    let [from] = &from[..] else {
+        return Err(SecurityError::new("--from takes the address of one node").into());
+    };
+    let (node, address) = (from.to_string(), (from.host.to_string(), from.port));
+    let texts = fetch_files(&address, &own).map_err(|error| error.at(&node))?;
+    check_cluster(&config, &address, &own).map_err(|error| error.at(&node))?;
+    if !config.log_dir.is_dir() {
+        let text = "the data directory is not there. Start or format the node first";
+        return Err(SecurityError::new(text).at(config.log_dir.display()).into());
+    }
+    let users = Some(&settings.users_file).filter(|_| settings.has_login());
+    let needed = [users, settings.rules_file.as_ref()].into_iter().zip(texts);
+    let mut has_any = false;
+    for (path, text) in needed.filter_map(|(path, text)| Some((path?, text))) {
+        has_any |= text.is_some();
+        let shown = path.display();
+        print_lines(&[match text {
+            None => format!("{node} has no file for {shown}"),
+            Some(text) if install_file(path, &text, args.replace)? => format!("wrote {shown}"),
+            Some(_) => format!("{shown} is the same as on {node}"),
+        }])?;
+    }
+    match has_any {
+        true => Ok(()),
+        false => {
+            let text = "it has no file that this node's configuration needs. Choose another node";
+            Err(SecurityError::new(text).at(node).into())
+        }
+    }
+}
+
+/// Refuses a node of another cluster. A directory without a cluster id will get that of the voters
+/// or bootstrap servers in its configuration.
+fn check_cluster(
+    config: &ServerConfig,
+    address: &(String, u16),
+    security: &ClientSecurity,
+) -> Result<(), SecurityError> {
+    let is_id = |id: &String| !id.is_empty() && id != FROM_QUORUM;
+    let id_at =
+        |address: &(String, u16)| Some(cluster_at(address, security)?.cluster_id).filter(is_id);
+    let voters = config.voters.voters().iter().map(|voter| &voter.endpoint);
+    let peers = voters.chain(&config.bootstrap_servers);
+    let peers: Vec<_> = (peers.map(|peer| (peer.host.to_string(), peer.port))).collect();
+    let meta =
+        Meta::read(&config.log_dir).map_err(|error| SecurityError::new(error.to_string()))?;
+    let own = meta.map(|meta| meta.cluster_id).filter(is_id);
+    if own.is_none() && peers.contains(address) {
+        return Ok(());
+    }
+    let text = match (own.or_else(|| peers.iter().find_map(id_at)), id_at(address)) {
+        (Some(own), Some(other)) if own == other => return Ok(()),
+        (Some(own), Some(other)) => format!("it belongs to another cluster: {other}, not {own}"),
+        (Some(_), None) if peers.contains(address) => return Ok(()),
+        (Some(_), None) => "it names no cluster id. That needs DESCRIBE on the cluster".to_owned(),
+        (None, _) => "no voter or bootstrap server of this node names its cluster id".to_owned(),
+    };
+    Err(SecurityError::new(format!(
+        "{text}. Name a node of this quorum with --from, or copy the files by hand"
+    )))
+}
+
+fn cluster_at(
+    address: &(String, u16),
+    security: &ClientSecurity,
+) -> Option<DescribeClusterResponse> {
+    match ask(address, &DescribeClusterRequest::default().into(), security) {
+        Ok(ApiResponse::DescribeCluster(cluster)) => Some(cluster),
+        _ => None,
+    }
+}

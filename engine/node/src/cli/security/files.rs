@@ -1,0 +1,97 @@
+//! Changes the file of users or rules on each node, and names the nodes that it may have missed.
+
+use super::nodes::{Nodes, nodes};
+use crate::cli::CliError;
+use crate::cli::args::Bootstrap;
+use crate::cli::connect::security;
+use crate::cli::output::print_lines;
+use quorate_client::access::{Listed, ask, change_node, list_rules, list_users, listed};
+use quorate_raft::NodeId;
+use quorate_security::{Change, SecurityError, UserChange};
+use quorate_wire::ApiRequest;
+
+/// Returns the added and the removed entries of a change, as [`Listed`] has them.
+fn entries_of(change: &Change) -> (Vec<String>, Vec<String>) {
+    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    match change {
+        Change::Users(changes) => changes.iter().for_each(|change| match change {
+            UserChange::Set(name, ..) => added.push(name.clone()),
+            UserChange::Remove(name, _) => removed.push(name.clone()),
+        }),
+        Change::Rules(more, fewer) => {
+            added.extend(more.iter().map(ToString::to_string));
+            removed.extend(fewer.iter().map(ToString::to_string));
+        }
+    }
+    (added, removed)
+}
+
+/// Changes the files of a quorum that has all users and rules in them.
+pub(super) fn change_all(
+    bootstrap: &Bootstrap,
+    change: &Change,
+    request: &ApiRequest,
+) -> Result<(), CliError> {
+    let (what, list) = match change {
+        Change::Users(_) => ("user", list_users()),
+        Change::Rules(..) => ("rule", list_rules()),
+    };
+    let (added, removed) = entries_of(change);
+    let is_done = |known: &Listed| {
+        added.iter().all(|entry| known.contains(entry))
+            && !removed.iter().any(|entry| known.contains(entry))
+    };
+    let mut nowhere = removed.clone();
+    let change_one = |id: NodeId, address: &(String, u16)| {
+        if !removed.is_empty() {
+            let known = listed(ask(address, &list, &security())?)?;
+            nowhere.retain(|entry| !known.contains(entry));
+            if is_done(&known) {
+                return Ok(format!("node {id} has no such {what}"));
+            }
+        }
+        change_node(address, &security(), request, &list, is_done)?;
+        Ok(format!("changed node {id}"))
+    };
+    on_each_node(nodes(bootstrap, true)?, change_one)?;
+    nowhere.first().map_or(Ok(()), |entry| {
+        let text = format!(
+            "no node has the {what} {entry:?}. Check its spelling. A file that a node refuses to \
+             load needs --file"
+        );
+        Err(SecurityError::new(text).into())
+    })
+}
+
+/// Has `change_one` change each node, and prints its lines.
+pub(super) fn on_each_node(
+    nodes: Nodes,
+    mut change_one: impl FnMut(NodeId, &(String, u16)) -> Result<String, SecurityError>,
+) -> Result<(), CliError> {
+    let (mut lines, mut faults) = (Vec::new(), Vec::new());
+    for &id in nodes.addresses.keys() {
+        match nodes.locate(id).and_then(|address| change_one(id, address)) {
+            Ok(line) => lines.push(line),
+            Err(error) => faults.push(format!("node {id} ({error})")),
+        }
+    }
+    let shared = nodes.shared_ids.iter();
+    let advice = "use --file on both. A replaced disk stays listed for five minutes, or until \
+                  `quorate quorum transfer`";
+    faults.extend(shared.map(|id| format!("a second node with id {id} ({advice})")));
+    let advice = "the leader refuses it. Stop it, and use --file there. It stays listed for 30 s";
+    faults.extend(
+        nodes
+            .refused
+            .iter()
+            .map(|one| format!("node {} at {} ({advice})", one.node_id, one.address)),
+    );
+    let unlisted = nodes.unlisted;
+    faults.extend(unlisted.map(|error| format!("those that only the leader can list ({error})")));
+    print_lines(&lines)?;
+    if !faults.is_empty() {
+        let nodes = faults.join(", ");
+        return Err(CliError::NotOnAllNodes { nodes });
+    }
+    Ok(())
+}

@@ -1,0 +1,127 @@
+//! Changes the users and rules in the log, and switches a quorum to them.
+
+use super::files::on_each_node;
+use super::nodes::nodes;
+use crate::cli::CliError;
+use crate::cli::args::{Addresses, Bootstrap};
+use crate::cli::connect::{connect, options, run as run_on_quorum, security};
+use crate::cli::output::print_lines;
+use quorate_client::access::{ask, ask_for_change};
+use quorate_client::{Client, status_request};
+use quorate_raft::NodeId;
+use quorate_security::SecurityError;
+use quorate_wire::describe_user_scram_credentials::AccessStatus;
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::collections::BTreeMap;
+
+/// Runs one call on the leader.
+pub(super) fn at_leader<T>(
+    bootstrap: &Bootstrap,
+    call: impl AsyncFnOnce(&mut Client) -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    let (Addresses(ref addresses), kind) = bootstrap.addresses()?;
+    run_on_quorum(async |search| {
+        let options = options(&bootstrap.quorum.topic);
+        call(&mut connect(addresses, kind, options, search).await?).await
+    })
+}
+
+/// Where the quorum keeps users and rules, and whether its files have `user`.
+pub(super) fn status(bootstrap: &Bootstrap, user: &str) -> Result<AccessStatus, CliError> {
+    at_leader(bootstrap, async |client| {
+        Ok(client.access_status(status_request(user)).await?)
+    })
+}
+
+/// Makes a change in the log, with `commit`. `in_files` is the part of it that belongs to nodes or
+/// super users, and goes to the files of all nodes first.
+pub(super) fn change(
+    bootstrap: &Bootstrap,
+    in_files: Option<ApiRequest>,
+    commit: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
+) -> Result<(), CliError> {
+    // The change may take the password with which this command logs in. So it connects first.
+    let (Addresses(ref addresses), kind) = bootstrap.addresses()?;
+    let nodes = in_files
+        .as_ref()
+        .map(|_| nodes(bootstrap, true))
+        .transpose()?;
+    run_on_quorum(async |search| {
+        let options = options(&bootstrap.quorum.topic);
+        let mut client = connect(addresses, kind, options, search).await?;
+        let mut changed = 0;
+        let written = nodes.zip(in_files).map(|(nodes, request)| {
+            on_each_node(nodes, |id, address| {
+                ask_for_change(address, &security(), &request)?;
+                changed += 1;
+                Ok(format!("changed node {id}"))
+            })
+        });
+        if written.is_none() || changed > 0 {
+            commit(&mut client).await?;
+            print_lines(&["committed the change".to_owned()])?;
+        }
+        written.unwrap_or(Ok(()))
+    })
+}
+
+fn status_at(address: &(String, u16)) -> Result<AccessStatus, SecurityError> {
+    let status = match ask(address, &status_request("").into(), &security())? {
+        ApiResponse::DescribeUserScramCredentials(mut response) => response.status.pop(),
+        _ => None,
+    };
+    status.ok_or_else(|| SecurityError::new("it is not secured, or runs a release before 0.4.0"))
+}
+
+/// The checksum that all voters have of their files.
+fn common_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
+    let nodes = nodes(bootstrap, true)?;
+    let mut faults: Vec<String> = nodes.unlisted.iter().cloned().collect();
+    let mut checksums: BTreeMap<i64, Vec<NodeId>> = BTreeMap::new();
+    for &id in &nodes.voters {
+        match nodes.locate(id).and_then(status_at) {
+            Err(error) => faults.push(format!("node {id}: {error}")),
+            Ok(status) => {
+                faults.extend(status.obstacle.map(|why| format!("node {id}: {why}")));
+                checksums.entry(status.checksum).or_default().push(id);
+            }
+        }
+    }
+    if faults.is_empty() && checksums.len() > 1 {
+        let groups: Vec<String> = checksums.values().map(|ids| format!("{ids:?}")).collect();
+        faults.push(format!(
+            "the voters differ in users, rules, super.users or allow.everyone.if.no.acl.found. \
+             These groups agree: {}. Compare `quorate user list --file` and `quorate acl list \
+             --file`, and repeat the missing changes. A user that was added with --file on each \
+             node has different salts: add it again with --bootstrap-server",
+            groups.join(" and ")
+        ));
+    }
+    match checksums.into_keys().next().filter(|_| faults.is_empty()) {
+        Some(checksum) => Ok(checksum),
+        None => {
+            Err(SecurityError::new(format!("nothing was switched: {}", faults.join("; "))).into())
+        }
+    }
+}
+
+/// `quorate security switch`
+pub(in crate::cli) fn switch(bootstrap: &Bootstrap) -> Result<(), CliError> {
+    let before = status(bootstrap, "")?;
+    let is_done = before.is_in_log && !before.is_withheld;
+    // A repeated command waits for the commit, as the first one did.
+    let checksum = if is_done {
+        0
+    } else {
+        common_checksum(bootstrap)?
+    };
+    at_leader(bootstrap, async |client| {
+        Ok(client.switch_access(checksum).await?)
+    })?;
+    print_lines(&[match is_done {
+        true => "the log has the users and rules already (nothing changed)".to_owned(),
+        false => "the log now has the users and rules. The files count only for the passwords of \
+                  nodes and super users, and for the rules with CLUSTER_ACTION"
+            .to_owned(),
+    }])
+}

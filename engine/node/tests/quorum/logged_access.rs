@@ -1,0 +1,452 @@
+//! Users and rules in the log, with real processes.
+
+use crate::common::{
+    Finished, PASSWORD, QUORATE, Secured, Started, TOPIC, TestResult, USER, Way, assert_refused,
+    call, get, pause, quorate, read_all, run, s, scratch_dir, voters, wait_for, wait_for_log,
+};
+use crate::histories::format_anew;
+use crate::older_releases::{THIRD, release, switch};
+use crate::restoring::{SMALL, ask, compact_past, restore, save, upgrade};
+use quorate_client::access::list_users;
+use quorate_client::blocking_client::BlockingClient;
+use quorate_raft::{ErrorCode, Offset};
+use quorate_security::{ClientSecurity, Credential, Hash, Rule, parse_rules};
+use quorate_wire::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quorate_wire::heartbeat::HeartbeatRequest;
+use quorate_wire::metadata::MetadataRequest;
+use quorate_wire::{ApiResponse, Uuid};
+use rustix::process::Signal;
+use std::fmt::Write;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::{fs, io, thread};
+
+const SCRAM: Way = Way::Login("SCRAM-SHA-256");
+
+fn switched(count: u16, settings: &str) -> TestResult<Secured> {
+    let secured = Secured::of(voters(count).setting(settings))?;
+    secured.switch();
+    Ok(secured)
+}
+
+fn connect_to(address: &str, security: &ClientSecurity) -> io::Result<BlockingClient> {
+    let (host, port) = address.rsplit_once(':').expect("a port");
+    BlockingClient::connect(host, port.parse().expect("a port"), "test", s(20), security)
+}
+
+/// A connection of the user at one node.
+fn log_in(secured: &Secured, id: i32) -> io::Result<BlockingClient> {
+    let security = secured.security(SCRAM).expect("the settings");
+    connect_to(&secured.voters.listener(id, SCRAM.listener()), &security)
+}
+
+fn is_open(client: &mut BlockingClient) -> bool {
+    client.ask(&MetadataRequest::default().into()).is_ok()
+}
+
+/// Whether the node tells the user that its password is wrong.
+fn is_told_off(secured: &Secured, id: i32) -> bool {
+    log_in(secured, id).is_err_and(|error| error.to_string().contains("refuses the login"))
+}
+
+fn command(secured: &Secured, words: &[&str], input: &str) -> Finished {
+    run(secured.voters.client(words), input, s(60))
+}
+
+fn create(secured: &Secured, creations: Vec<AclCreation>) -> TestResult<Vec<ErrorCode>> {
+    let request = CreateAclsRequest {
+        creations,
+        ..Default::default()
+    };
+    let port = secured.voters.port(secured.voters.leader()?.leader_id);
+    let response: CreateAclsResponse = call(port, request);
+    Ok(response.results.iter().map(|it| it.error_code).collect())
+}
+
+fn rules(text: &str) -> Vec<AclCreation> {
+    let rules = parse_rules(text).expect("rules");
+    rules.iter().map(Rule::to_wire).collect()
+}
+
+#[test]
+fn removal_ends_connections_and_holds_on_a_voter_that_missed_it() -> TestResult {
+    let mut secured = switched(3, "")?;
+    secured.voters.stop(3)?;
+    let mut open = [log_in(&secured, 1)?, log_in(&secured, 2)?];
+    // A new password ends no connection, but a new user with the old name does.
+    command(&secured, &["user", "add", USER], PASSWORD).expect_success();
+    assert!(open.iter_mut().all(is_open));
+    command(&secured, &["user", "remove", USER], "").expect_success();
+    command(&secured, &["user", "add", USER], "another").expect_success();
+    for id in [1, 2] {
+        wait_for_log(&secured.voters, id, &["was removed"]);
+    }
+    assert!(!open.iter_mut().any(is_open));
+    assert_refused(
+        &command(&secured, &["user", "remove", "bob"], ""),
+        &["no user"],
+    );
+
+    secured.voters.kill_all(&[1, 2])?;
+    secured.voters.start(3)?;
+    let mut admin = wait_for("the node's port", s(30), || {
+        connect_to(&secured.voters.address(3), &ClientSecurity::default()).ok()
+    });
+    assert!(is_open(&mut admin), "a super user gets in");
+    assert!(log_in(&secured, 3).is_err() && !is_told_off(&secured, 3));
+    secured.voters.start(1)?;
+    wait_for("the refusal", s(30), || {
+        assert!(log_in(&secured, 3).is_err());
+        is_told_off(&secured, 3).then_some(())
+    });
+    Ok(())
+}
+
+#[test]
+fn failover_ends_no_connection_and_a_lost_quorum_ends_all() -> TestResult {
+    let mut secured = switched(3, "")?;
+    let old = secured.voters.leader()?.leader_id;
+    let others = secured.voters.others(old);
+    let mut open = [log_in(&secured, others[0])?, log_in(&secured, others[1])?];
+    secured.voters.kill(old)?;
+    secured.voters.append("after the election\n")?;
+    assert!(open.iter_mut().all(is_open));
+    secured.voters.kill(others[1])?;
+    wait_for("the end", s(40), || (!is_open(&mut open[0])).then_some(()));
+    let ready = get(&secured.voters.admin_address(others[0]), "/readyz?verbose")?;
+    assert!(ready.body.contains("only nodes and super users"));
+    secured.voters.start(old)?;
+    wait_for("a login", s(40), || {
+        assert!(!is_told_off(&secured, others[0]));
+        log_in(&secured, others[0]).ok()
+    });
+    Ok(())
+}
+
+#[test]
+fn reader_of_the_topic_sees_no_secret_and_its_backup_opens_nothing() -> TestResult {
+    let mut secured = switched(1, "allow.everyone.if.no.acl.found=false")?;
+    command(&secured, &["acl", "add", "allow READ topic * hidden"], "").expect_success();
+    secured.voters.append("record\n")?;
+    let has_secret = |bytes: &[u8]| {
+        let has = |word: &[u8]| bytes.windows(word.len()).any(|part| part == word);
+        has(b"salt=") || has(b"User:hidden")
+    };
+    let partition = FetchPartition {
+        partition_max_bytes: 1 << 20,
+        fetch_offset: Offset(0),
+        ..Default::default()
+    };
+    let fetch = FetchRequest {
+        max_bytes: 1 << 20,
+        topics: vec![FetchTopic {
+            topic: TOPIC.to_owned(),
+            topic_id: Uuid(1_u128.to_be_bytes()),
+            partitions: vec![partition],
+        }],
+        ..Default::default()
+    };
+    // From memory, and after a restart from the disk.
+    for _ in 0..2 {
+        let read = wait_for("the records", s(30), || {
+            let response = log_in(&secured, 1).ok()?.ask(&fetch.clone().into()).ok()?;
+            let ApiResponse::Fetch(response) = response else {
+                panic!("{response:?}")
+            };
+            let read = response.responses[0].partitions[0].records.concat();
+            read.ends_with(b"record\0").then_some(read)
+        });
+        assert!(!has_secret(&read));
+        secured.voters.stop(1)?;
+        secured.voters.restart(1)?;
+    }
+
+    let (whole, partial) = (secured.file("whole"), secured.file("partial"));
+    save(&secured.voters, &whole);
+    let by_reader = secured.client(SCRAM, &["snapshot", "save", &partial.to_string_lossy()])?;
+    let said = run(by_reader, "", s(60)).expect_success();
+    assert!(said.contains("users and rules: not in this file"), "{said}");
+    assert!(has_secret(&fs::read(&whole)?) && !has_secret(&fs::read(&partial)?));
+
+    let said = restore(&mut secured.voters, &whole)?;
+    assert!(
+        said.contains("3 rules and 1 users") && said.contains(USER),
+        "{said}"
+    );
+    run(secured.client(SCRAM, &["append"])?, "more\n", s(60)).expect_success();
+    (secured.voters).set(1, "allow.everyone.if.no.acl.found=true")?;
+    let said = restore(&mut secured.voters, &partial)?;
+    assert!(said.contains("without its users and rules"), "{said}");
+    let tail = secured.client(Way::Certificate, &["tail"])?;
+    assert_refused(&run(tail, "", s(60)), &["AUTHORIZATION_FAILED"]);
+    Ok(())
+}
+
+#[test]
+fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> TestResult {
+    let mut secured = Secured::format(voters(2))?;
+    let write = |secured: &Secured, id: i32, rules: &str| -> TestResult {
+        Ok(fs::write(
+            secured.voters.data_dir(id).join("acls.txt"),
+            rules,
+        )?)
+    };
+    for id in [1, 2] {
+        secured.voters.set(id, "super.users=User:ANONYMOUS")?;
+        write(&secured, id, "allow ALL cluster * localhost\n")?;
+    }
+    secured.voters.start_all()?;
+    let try_switch = || command(&secured, &["security", "switch"], "");
+    assert_refused(
+        &try_switch(),
+        &["Add: allow CLUSTER_ACTION cluster * User:localhost"],
+    );
+    let right = "allow CLUSTER_ACTION cluster * User:localhost";
+    command(&secured, &["acl", "add", right], "").expect_success();
+    let set_rules = |rules: &str, words: &str| -> TestResult {
+        write(
+            &secured,
+            2,
+            &format!("allow ALL cluster * localhost\n{right}\n{rules}"),
+        )?;
+        secured.voters.signal(2, Signal::HUP)?;
+        wait_for_log(&secured.voters, 2, &[words]);
+        Ok(())
+    };
+    set_rules("allow READ topic * eve\n", "3 rules")?;
+    assert_refused(&try_switch(), &["the voters differ", "[1]", "[2]"]);
+    command(&secured, &["acl", "add", "allow READ topic * eve"], "").expect_success();
+    try_switch().expect_success();
+    assert!(try_switch().expect_success().contains("already"));
+
+    // No record stops a node, and no change of a file goes unnoticed.
+    let stops = rules("deny ALL cluster * User:*\ndeny CLUSTER_ACTION cluster * localhost");
+    assert_eq!(create(&secured, stops)?, [ErrorCode::INVALID_REQUEST; 2]);
+    assert_refused(
+        &command(&secured, &["acl", "remove", right], ""),
+        &["CLUSTER_ACTION"],
+    );
+    let dir = secured.voters.data_dir(2);
+    wait_for("the marker", s(30), || {
+        fs::metadata(dir.join("quorate-switched")).ok()
+    });
+    let file = dir.join("users.txt").display().to_string();
+    let by_file = quorate(&["user", "remove", USER, "--file", &file], "", s(20));
+    assert_refused(&by_file, &["keeps users and rules in its log"]);
+    set_rules("", "differ in rule `allow READ topic * User:eve`")?;
+    secured.voters.append("it replicates\n")?;
+    Ok(())
+}
+
+#[test]
+fn rules_for_groups_limit_the_users_that_they_name() -> TestResult {
+    let secured = switched(1, "")?;
+    let mut client = log_in(&secured, 1)?;
+    let mut is_denied = |group: &str| {
+        let request = HeartbeatRequest {
+            group_id: group.to_owned(),
+            ..Default::default()
+        };
+        matches!(client.ask(&request.into()), Ok(ApiResponse::Heartbeat(response))
+            if response.error_code == ErrorCode::GROUP_AUTHORIZATION_FAILED)
+    };
+    assert!(!is_denied("other"));
+    let mut rule = rules("allow READ topic:app-* * alice");
+    rule[0].resource_type = 3;
+    assert_eq!(create(&secured, rule)?, [ErrorCode::NONE]);
+    assert!(is_denied("other") && !is_denied("app-1"));
+    let listed = ask(&secured.voters, &["acl", "list"]);
+    assert!(
+        listed.contains("allow READ group:app-* * User:alice"),
+        "{listed}"
+    );
+    Ok(())
+}
+
+#[test]
+fn full_tables_take_no_more_and_reach_a_new_disk_in_a_snapshot() -> TestResult {
+    let mut secured = Secured::format(voters(3).setting(SMALL))?;
+    let credential = Credential::of_password(Hash::Sha256, "secret");
+    let read = |name: &str| fs::read_to_string(secured.voters.data_dir(1).join(name));
+    let (mut users, mut lines) = (read("users.txt")?, read("acls.txt")?);
+    for number in 1..20_000 {
+        writeln!(users, "SCRAM-SHA-256 {credential} user-{number}")?;
+    }
+    for number in 2..200_000 {
+        writeln!(lines, "allow READ topic * user-{number}")?;
+    }
+    for id in 1..=3 {
+        fs::write(secured.voters.data_dir(id).join("users.txt"), &users)?;
+        fs::write(secured.voters.data_dir(id).join("acls.txt"), &lines)?;
+    }
+    secured.voters.start_all()?;
+    secured.switch();
+    assert_refused(
+        &command(&secured, &["user", "add", "bob"], "secret"),
+        &["20000 users"],
+    );
+    let add = ["acl", "add", "allow READ topic * bob"];
+    assert_refused(&command(&secured, &add, ""), &["200000 rules"]);
+
+    upgrade(&secured.voters);
+    ask(
+        &secured.voters,
+        &["quorum", "policy", "--set", "cleanup.policy=compact"],
+    );
+    compact_past(&secured.voters, secured.voters.leader()?.high_watermark.0);
+    secured.voters.kill(3)?;
+    format_anew(&secured.voters, 3, &[]);
+    secured.voters.start(3)?;
+    let mut client = wait_for("a login", s(90), || log_in(&secured, 3).ok());
+    let ApiResponse::DescribeUserScramCredentials(listed) = client.ask(&list_users())? else {
+        panic!("another response")
+    };
+    assert_eq!(listed.results.len(), 20_000);
+    assert_eq!(
+        ask(&secured.voters, &["acl", "list"]).lines().count(),
+        200_000
+    );
+    let saved = ask(
+        &secured.voters,
+        &["snapshot", "save", &secured.file("all").to_string_lossy()],
+    );
+    assert!(saved.contains("20000 users, 200000 rules"), "{saved}");
+    let many = vec![rules("allow READ topic * user-2").remove(0); 10_001];
+    assert_eq!(
+        create(&secured, many)?,
+        [ErrorCode::POLICY_VIOLATION; 10_001]
+    );
+    Ok(())
+}
+
+/// Ends the threads of a load, also if its test fails.
+struct EndOfLoad<'a>(&'a AtomicBool);
+
+impl Drop for EndOfLoad<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Release);
+    }
+}
+
+#[test]
+fn secured_quorum_of_the_third_release_upgrades_and_switches_under_load() -> TestResult {
+    let mut secured = Secured::of(voters(3).program(release(THIRD)))?;
+    let stranger = secured.settings(SCRAM).replace(PASSWORD, "wrong");
+    fs::write(secured.file("stranger"), stranger)?;
+    let (servers, own) = (secured.bootstrap(SCRAM), secured.settings_file(SCRAM)?);
+    let stranger = secured.file("stranger");
+    let as_user = |words: &str, settings: &Path| {
+        let words = format!(
+            "{words} --bootstrap-server {servers} --command-config {}",
+            settings.display()
+        );
+        quorate(&Vec::from_iter(words.split(' ')), "line\n", s(60))
+    };
+    let (appended, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
+    thread::scope(|scope| -> TestResult {
+        let _end = EndOfLoad(&is_over);
+        let load = scope.spawn(|| {
+            while !is_over.load(Ordering::Acquire) {
+                as_user("append", &own).expect_success();
+                appended.fetch_add(1, Ordering::AcqRel);
+            }
+        });
+        scope.spawn(|| {
+            while !is_over.load(Ordering::Acquire) {
+                assert_refused(&as_user("append", &stranger), &["login"]);
+                assert_refused(&as_user("quorum upgrade", &own), &["AUTHORIZATION_FAILED"]);
+            }
+        });
+        let wait_for_load = || {
+            let before = appended.load(Ordering::Acquire);
+            while appended.load(Ordering::Acquire) < before + 3 && !load.is_finished() {
+                pause(s(1) / 50);
+            }
+        };
+        for id in 1..=3 {
+            wait_for_load();
+            let early = [
+                "security",
+                "switch",
+                "--bootstrap-server",
+                &secured.voters.bootstrap(),
+            ];
+            let early = quorate(&early, "", s(60));
+            assert_refused(&early, &["before 0.4.0"]);
+            switch(&mut secured.voters, id, Path::new(QUORATE))?;
+        }
+        secured.switch();
+        wait_for_load();
+        Ok(())
+    })?;
+    assert!(read_all(&secured.voters.bootstrap()).len() >= appended.into_inner());
+    secured.voters.stop(1)?;
+    secured.voters.set_program(1, &release(THIRD));
+    secured.voters.start(1)?;
+    assert!(!secured.voters.wait_for_end(1)?.success());
+    Ok(())
+}
+
+#[test]
+fn new_quorum_of_start_takes_its_files_and_a_new_disk_needs_none() -> TestResult {
+    let (mut nodes, dir) = (Started::new(3)?, scratch_dir());
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let login = |user: &str, password: &str| {
+        format!(
+            "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
+             username=\"{user}\" password=\"{password}\";\n"
+        )
+    };
+    let settings = "listener.security.protocol.map=CLIENT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT
+        sasl.mechanism.controller.protocol=SCRAM-SHA-256
+        authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+        super.users=User:node;User:admin\n";
+    fs::write(path("node"), settings.to_owned() + &login("node", "first"))?;
+    for user in ["node", "admin", "app"] {
+        quorate(
+            &["user", "add", user, "--file", &path("users.txt")],
+            "first",
+            s(20),
+        )
+        .expect_success();
+    }
+    for id in 1..=3 {
+        fs::create_dir(nodes.dir(id))?;
+        fs::copy(path("users.txt"), nodes.dir(id).join("users.txt"))?;
+        nodes.start_with(id, &["--config", &path("node")]);
+    }
+    let client = |user: &str, password: &str| -> TestResult<String> {
+        let settings = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n";
+        fs::write(path(user), settings.to_owned() + &login(user, password))?;
+        Ok(path(user))
+    };
+    let server = nodes.client(1);
+    let as_admin = |words: &str, input: &str| {
+        let words = format!(
+            "{words} --bootstrap-server {server} --command-config {}",
+            path("admin")
+        );
+        quorate(&Vec::from_iter(words.split(' ')), input, s(60)).expect_success()
+    };
+    client("admin", "first")?;
+    assert!(as_admin("security switch", "").contains("already"));
+    // The password of a super user changes in the files and in the log.
+    let said = as_admin("user add admin", "second");
+    assert!(
+        said.contains("changed node 3") && said.contains("committed"),
+        "{said}"
+    );
+
+    nodes.empty(3);
+    nodes.start_with(3, &["--config", &path("node")]);
+    let logs_in = |user: &str, password: &str| -> TestResult<bool> {
+        let security = ClientSecurity::from_file(Path::new(&client(user, password)?))?;
+        Ok(connect_to(&nodes.client(3), &security).is_ok())
+    };
+    nodes.wait("a login", s(60), || {
+        logs_in("app", "first").ok()?.then_some(())
+    });
+    assert!(logs_in("admin", "second")? && !logs_in("admin", "first")?);
+    Ok(())
+}

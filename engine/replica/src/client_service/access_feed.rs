@@ -1,0 +1,128 @@
+//! Passes the log's users and rules to the guard, and tells it whether they are current.
+
+use crate::now::Now;
+use crate::replica::{CAUGHT_UP_WITHIN_MS, Replica};
+use bytes::Bytes;
+use quorate_format::without_access;
+use quorate_net::connection_set::Origin;
+use quorate_raft::{ACCESS_IN_LOG, Generation, Instant, Offset, Role};
+use quorate_security::{Guard, LoggedAccess, is_in_use};
+use quorate_storage::AccessTables;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+type Tables = Option<Arc<AccessTables>>;
+
+#[derive(Default)]
+pub(crate) struct AccessFeed {
+    /// The guard has this.
+    told: LoggedAccess,
+    /// Versions of the tables, each with the high watermark from which on it is committed.
+    uncommitted: VecDeque<(Offset, Tables)>,
+    /// Some version was committed since the start, so `told.committed` is known.
+    knows_committed: bool,
+    /// `told.newest` is that of the log in this generation.
+    generation: Option<Generation>,
+    /// No record of users or rules is at or after this offset.
+    records_end: Offset,
+    /// The log has all that a leader had committed at this time.
+    caught_up_at: Option<Instant>,
+    /// A high watermark of the leader that the log lacks, and when it was heard.
+    awaited: Option<(Offset, Instant)>,
+    /// Checks of an earlier generation of the guard lack changes that other leaders have made.
+    valid_from: u64,
+}
+
+impl AccessFeed {
+    /// Whether a commit can bring news.
+    pub(super) fn awaits_commit(&self) -> bool {
+        !self.uncommitted.is_empty()
+    }
+
+    /// When the tables stop being current, unless a leader is heard.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let is_serving = self.told.newest.is_some() && !self.told.is_unsure;
+        let at = self.caught_up_at.filter(|_| is_serving)?;
+        Some(at.plus_ms(CAUGHT_UP_WITHIN_MS + 1))
+    }
+
+    /// Whether the rights of a request were checked before this node had the changes of an earlier
+    /// leader. Such a request may have waited through an election.
+    #[inline]
+    pub(super) fn is_outdated(&self, origin: Origin) -> bool {
+        let checked = origin.slot.access().generation;
+        checked != 0 && u64::from(checked) < self.valid_from
+    }
+
+    /// Takes the users and rules out of the batches that a consumer reads from `from` on.
+    #[inline]
+    pub(super) fn hide(&self, replica: &Replica, from: Offset, records: &mut [Bytes]) {
+        let is_known = self.generation == Some(replica.raft().generation())
+            && (replica.derived_state()).is_some_and(|log| is_same(&log.access, &self.told.newest));
+        if from < self.records_end || !is_known {
+            for part in records {
+                *part = without_access(std::mem::take(part));
+            }
+        }
+    }
+
+    /// Call it before a change gets its response, and in each full turn.
+    pub(super) fn follow(&mut self, now: Now, replica: &Replica, guard: Option<&Guard>) {
+        let raft = replica.raft();
+        let mut news = self.told.clone();
+        if self.generation != Some(raft.generation()) {
+            self.uncommitted.clear();
+            self.generation = None;
+        }
+        if let Some(log) = replica.derived_state()
+            && (self.generation.is_none() || !is_same(&log.access, &news.newest))
+        {
+            let end = raft.log_end_offset();
+            news.newest.clone_from(&log.access);
+            self.uncommitted.push_back((end, log.access.clone()));
+            self.generation = Some(raft.generation());
+            self.records_end = log.access.as_ref().map_or(Offset(0), |_| end);
+        }
+        let is_committed = |(end, _): &mut (Offset, Tables)| Some(*end) <= raft.high_watermark();
+        while let Some((_, tables)) = self.uncommitted.pop_front_if(is_committed) {
+            (news.committed, self.knows_committed) = (tables, true);
+        }
+        let is_switched = news.newest.as_deref().is_some_and(is_in_use);
+        let may_be_switched = is_switched
+            || raft.may_have_switched_to(ACCESS_IN_LOG)
+            || raft.log_end_offset() == Offset(0);
+        news.is_unsure = !self.is_current(now.instant, replica) && may_be_switched;
+        if news != self.told {
+            let generation = guard.map_or(0, |guard| guard.follow_log(&news));
+            if is_switched && raft.role() != Role::Leader {
+                self.valid_from = generation;
+            }
+            self.told = news;
+        }
+    }
+
+    fn is_current(&mut self, now: Instant, replica: &Replica) -> bool {
+        let (raft, end) = (replica.raft(), replica.raft().log_end_offset());
+        // After a truncation, the tables lack the newest records until they are made again.
+        if replica.derived_state().is_some() {
+            let leads = raft.leads_for_sure(now) && raft.high_watermark().is_some();
+            let had_all = raft.behind_ms(now).map(|ms| now.minus_ms(ms));
+            // Under full load, a follower can keep a short distance for good.
+            let reached = self.awaited.take_if(|(awaited, _)| *awaited <= end);
+            let times = [leads.then_some(now), had_all, reached.map(|(_, at)| at)];
+            self.caught_up_at = times.into_iter().fold(self.caught_up_at, Option::max);
+        } else if raft.role() != Role::Follower {
+            return false;
+        }
+        match raft.following().and_then(|it| it.leader_high_watermark) {
+            Some(committed) if committed > end => _ = self.awaited.get_or_insert((committed, now)),
+            _ => self.awaited = None,
+        }
+        let is_recent = |at| now.ms_since(at) <= CAUGHT_UP_WITHIN_MS;
+        self.knows_committed && self.caught_up_at.is_some_and(is_recent)
+    }
+}
+
+fn is_same(one: &Tables, other: &Tables) -> bool {
+    one.as_ref().map(Arc::as_ptr) == other.as_ref().map(Arc::as_ptr)
+}

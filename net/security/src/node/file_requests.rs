@@ -1,0 +1,168 @@
+//! Gives out the files of this node, and passes changes of them on to the thread that writes them.
+//!
+//! The response to a change waits in its connection until the change is written.
+
+use super::change::{Change, user_changes};
+use super::guard::Guard;
+use super::reloader::Written;
+use super::rule_ref::{Filter, RuleRef};
+use super::state::State;
+use crate::node::rules::Rule;
+use quorate_raft::ErrorCode;
+use quorate_wire::alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlteredUser,
+};
+use quorate_wire::apis::refusals;
+use quorate_wire::create_acls::{AclCreation, AclCreationResult, CreateAclsResponse};
+use quorate_wire::delete_acls::{DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsResponse};
+use quorate_wire::describe_user_scram_credentials::{
+    DescribeUserScramCredentialsResponse, SecurityFiles,
+};
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::collections::BTreeSet;
+use std::sync::PoisonError;
+use std::sync::mpsc::sync_channel;
+
+const OFF: &str = "access rules are off on this node. Set authorizer.class.name";
+
+pub(super) const NO_LOGIN: &str = "this node has no listener with a login, so it does not read its \
+                        users.txt. Change that file with `quorate user --file`";
+
+const NOT_PRIVATE: &str = "a node gives its files only over TLS, and only to a user with a \
+                           certificate or a login";
+
+/// The response of a node that has neither users nor rules.
+#[must_use]
+pub fn answer_without_security(request: &ApiRequest) -> ApiResponse {
+    let text = match request {
+        ApiRequest::AlterUserScramCredentials(_) | ApiRequest::DescribeUserScramCredentials(_) => {
+            NO_LOGIN
+        }
+        _ => OFF,
+    };
+    refusals::with_error(request, 0, ErrorCode::SECURITY_DISABLED, text)
+        .expect("each of these requests is answered")
+}
+
+impl Guard {
+    /// The response to a request for the files, or for a change of them. That to a change holds
+    /// only if the change is written. `is_private`: the sender has a name, and TLS.
+    pub(super) fn serve_files(
+        &self,
+        request: &ApiRequest,
+        is_private: bool,
+    ) -> Option<(ApiResponse, Option<Written>)> {
+        let refuse =
+            |error, text: &str| Some((refusals::with_error(request, 0, error, text)?, None));
+        let invalid = |text: &str| refuse(ErrorCode::INVALID_REQUEST, text);
+        let (response, change) = match request {
+            ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_)
+                if self.settings.rules_file.is_none() =>
+            {
+                return Some((answer_without_security(request), None));
+            }
+            ApiRequest::AlterUserScramCredentials(_) if !self.settings.has_login() => {
+                return invalid(NO_LOGIN);
+            }
+            ApiRequest::DescribeUserScramCredentials(_) if !is_private => {
+                return invalid(NOT_PRIVATE);
+            }
+            ApiRequest::DescribeUserScramCredentials(_) => {
+                return match self.check_complete() {
+                    Ok(()) => Some((files(&self.state()), None)),
+                    Err(error) => invalid(&error.to_string()),
+                };
+            }
+            ApiRequest::CreateAcls(request) => add(&request.creations),
+            ApiRequest::DeleteAcls(request) => remove(&self.state(), &request.filters),
+            ApiRequest::AlterUserScramCredentials(request) => match user_changes(request) {
+                Ok(changes) => (altered_users(request), Change::Users(changes)),
+                Err(error) => {
+                    return refuse(ErrorCode::UNSUPPORTED_SASL_MECHANISM, &error.to_string());
+                }
+            },
+            _ => return None,
+        };
+        if let Err(error) = self.check_complete() {
+            return invalid(&error.to_string());
+        }
+        let (sender, written) = sync_channel(1);
+        let changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner);
+        match changes
+            .as_ref()
+            .map(|queue| queue.try_send((change, sender)))
+        {
+            Some(Ok(())) => Some((response, Some(Written::new(written)))),
+            None => Some((answer_without_security(request), None)),
+            Some(Err(_)) => refuse(
+                ErrorCode::REQUEST_TIMED_OUT,
+                "too many changes wait. Repeat this one",
+            ),
+        }
+    }
+}
+
+fn add(creations: &[AclCreation]) -> (ApiResponse, Change) {
+    let rules: Vec<_> = creations.iter().map(Rule::from_wire).collect();
+    let results = rules.iter().map(|rule| match rule {
+        Ok(_) => AclCreationResult::default(),
+        Err(error) => AclCreationResult {
+            error_code: ErrorCode::INVALID_REQUEST,
+            error_message: Some(error.to_string()),
+        },
+    });
+    let response = CreateAclsResponse {
+        results: results.collect(),
+        ..Default::default()
+    };
+    let good = rules.into_iter().flatten().collect();
+    (response.into(), Change::Rules(good, Vec::new()))
+}
+
+fn remove(state: &State, filters: &[DeleteAclsFilter]) -> (ApiResponse, Change) {
+    let mut removed = Vec::new();
+    let mut results = Vec::new();
+    for filter in filters {
+        let filter = Filter::from(filter);
+        let rules = state.rules().into_iter().flat_map(|rules| &rules.rules);
+        let found: Vec<&Rule> = rules
+            .filter(|rule| filter.covers(&RuleRef::from(*rule)))
+            .collect();
+        let deleted = found.iter().map(|rule| RuleRef::from(*rule).deleted());
+        results.push(DeleteAclsFilterResult {
+            matching_acls: deleted.collect(),
+            ..Default::default()
+        });
+        removed.extend(found.into_iter().cloned());
+    }
+    let response = DeleteAclsResponse {
+        filter_results: results,
+        ..Default::default()
+    };
+    (response.into(), Change::Rules(Vec::new(), removed))
+}
+
+fn altered_users(request: &AlterUserScramCredentialsRequest) -> ApiResponse {
+    let removed = request.deletions.iter().map(|one| &one.name);
+    let set = request.upsertions.iter().map(|one| &one.name);
+    let names: BTreeSet<&String> = removed.chain(set).collect();
+    let results = names.into_iter().map(|name| AlteredUser {
+        user: name.clone(),
+        ..Default::default()
+    });
+    AlterUserScramCredentialsResponse {
+        results: results.collect(),
+        ..Default::default()
+    }
+    .into()
+}
+
+fn files(state: &State) -> ApiResponse {
+    let bytes = |text: &str| text.as_bytes().to_vec().into();
+    let [users, rules] = state.texts().map(|text| text.map(bytes));
+    DescribeUserScramCredentialsResponse {
+        files: vec![SecurityFiles { users, rules }],
+        ..Default::default()
+    }
+    .into()
+}

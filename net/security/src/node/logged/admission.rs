@@ -1,0 +1,203 @@
+//! Decides who gets in and with which rights, by the files or by the log. Nothing here takes a lock
+//! once the quorum has switched.
+
+use super::tables::{Tables, gives_node_right};
+use super::view::{LoggedAccess, View};
+use crate::SecurityError;
+use crate::login::scram::{Credential, Hash};
+use crate::login::users::Passwords;
+use crate::node::guard::Guard;
+use crate::node::principal::Principal;
+use crate::node::rule_ref::RuleRef;
+use crate::node::rules::Rights;
+use crate::node::state::State;
+use crate::settings::ListenerSettings;
+use quorate_wire::ListenerKind;
+use quorate_wire::right::{Operation, Resource};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+pub(super) const UNSURE: &str = "this node has not caught up with a leader, so its users and rules \
+    may be outdated. It admits only nodes and super users until then";
+
+impl Guard {
+    /// Takes the news of the replica. Returns the generation of the checks that know it.
+    #[doc(hidden)]
+    pub fn follow_log(&self, logged: &LoggedAccess) -> u64 {
+        let view = Arc::new(View::of(logged, &self.settings));
+        let before = self.view.swap(Arc::clone(&view));
+        if view.is_switched() != before.is_switched() {
+            self.review_files();
+        }
+        if let Some(tables) = view.shown().filter(|_| !view.is_unsure)
+            && (before.is_unsure || !before.is_switched())
+        {
+            tracing::info!("the log's users and rules count: {}", tables.summary());
+        } else if view.is_switched() && view.is_unsure && !before.is_unsure {
+            tracing::warn!("{UNSURE}");
+        }
+        self.raise_generation()
+    }
+
+    pub(in crate::node) fn is_switched(&self) -> bool {
+        self.view.load().is_switched()
+    }
+
+    /// Whether users or rules matter on this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_users_or_rules(&self) -> bool {
+        self.settings.has_login() || self.settings.rules_file.is_some()
+    }
+
+    /// Why this node admits only nodes and super users, if it does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn closed_reason(&self) -> Option<&'static str> {
+        (self.view.load().is_unsure && self.has_users_or_rules()).then_some(UNSURE)
+    }
+
+    pub(super) fn is_super_user(&self, principal: &Principal) -> bool {
+        (self.settings.super_users.iter()).any(|user| principal.is(user))
+    }
+
+    /// Refuses a connection that must end, or not begin. `since`: if it has logged in, the offset
+    /// since which the log had its user then.
+    pub(in crate::node) fn admit(
+        &self,
+        listener: &ListenerSettings,
+        (principal, host): (&Principal, IpAddr),
+        since: Option<i64>,
+    ) -> Result<Rights, SecurityError> {
+        let (is_client, has_login) = (
+            listener.kind == ListenerKind::Client,
+            listener.protocol.has_login(),
+        );
+        if is_client && (self.is_locked() || !self.is_switched()) {
+            self.check_serving(has_login)?;
+        }
+        if self.is_removed(principal, since) {
+            return Err(SecurityError::new(format!(
+                "{:?} was removed",
+                principal.name
+            )));
+        }
+        let rights = self.rights_of(principal, host);
+        let is_node = !is_client && rights.has(Resource::Cluster, Operation::ClusterAction);
+        let is_guarded = has_login || self.settings.rules_file.is_some();
+        let is_closed = is_guarded && self.view.load().is_unsure;
+        match is_closed && !is_node && !self.is_super_user(principal) {
+            true => Err(SecurityError::new(UNSURE)),
+            false => Ok(rights),
+        }
+    }
+
+    /// Whether a login no longer counts. With files, it always does.
+    fn is_removed(&self, principal: &Principal, since: Option<i64>) -> bool {
+        let (view, state) = (self.view.load(), self.state.load());
+        let name = principal.name.strip_prefix("User:").unwrap_or_default();
+        let Some(tables) = view.newest().filter(|_| since.is_some()) else {
+            return false;
+        };
+        match state.local.users.contains(name) {
+            true => tables.since(name).is_none() && state.local_user(name).is_none(),
+            false => tables.since(name) != since,
+        }
+    }
+
+    /// The rights of a client that was admitted earlier, or by another node.
+    pub(in crate::node) fn rights_of_sender(
+        &self,
+        (principal, host): (&Principal, IpAddr),
+        since: Option<i64>,
+    ) -> Rights {
+        match self.is_removed(principal, since) {
+            true => Rights::default(),
+            false => self.rights_of(principal, host),
+        }
+    }
+
+    /// What a user may do by the rules of now.
+    fn rights_of(&self, principal: &Principal, host: IpAddr) -> Rights {
+        let (view, state) = (self.view.load(), self.state.load());
+        let Some(newest) = &view.newest else {
+            return self.rights_by_files(principal, host);
+        };
+        if self.settings.rules_file.is_none() || self.is_super_user(principal) {
+            return Rights::ALL;
+        }
+        let topic = &self.settings.topic;
+        let committed = match &view.committed {
+            _ if view.is_unsure => Rights::default(),
+            Some(committed) => committed.rights(principal, host, topic),
+            None => self.rights_by_files(principal, host),
+        };
+        let of_nodes = Rights::of(Resource::Cluster, Operation::ClusterAction);
+        let rights = committed.and(newest.rights(principal, host, topic));
+        let is_node = match state.absent.rules {
+            true => gives_node_right(newest.read().rules_for(principal, host)),
+            false => state.local.is_node(principal, host),
+        };
+        match is_node {
+            true => rights.or(of_nodes),
+            false => rights.without(of_nodes),
+        }
+    }
+
+    /// The users that can log in now at a listener of this kind.
+    pub(in crate::node) fn passwords(&self, kind: ListenerKind) -> Arc<dyn Passwords> {
+        let (view, state) = (self.view.load_full(), self.state());
+        match view.is_switched() || view.is_unsure {
+            true => Arc::new(Logins { view, state, kind }),
+            false => state.users(),
+        }
+    }
+
+    /// Whether the files of the nodes have the login of this user.
+    pub(super) fn is_file_user(&self, tables: Tables<'_>, name: &str) -> bool {
+        let principal = Principal::user(name);
+        let gives_right = |rule: RuleRef<'_>| rule.is_for_nodes() && !rule.is_deny;
+        self.state.load().local.users.contains(name)
+            || name != "*" && tables.rules_of(&principal.name).any(gives_right)
+    }
+}
+
+/// The users at one moment, of a node that does not simply go by its file.
+struct Logins {
+    view: Arc<View>,
+    state: Arc<State>,
+    kind: ListenerKind,
+}
+
+impl Passwords for Logins {
+    fn find(&self, name: &str, hash: Hash) -> Option<Credential> {
+        // On a controller listener, only its rights tell whether a user is a node.
+        let may_try = !self.view.is_unsure
+            || self.kind == ListenerKind::Controller
+            || self.state.local.users.contains(name);
+        let Some(newest) = self.view.newest().filter(|_| may_try) else {
+            return self.state.users().find(name, hash).filter(|_| may_try);
+        };
+        if let Some(own) = self.state.local_user(name) {
+            return own.get(&hash).cloned();
+        }
+        let is_committed = (self.view.shown()).is_some_and(|shown| shown.has_password(name, hash));
+        newest.credential(name, hash).filter(|_| is_committed)
+    }
+
+    fn decoy(&self, name: &str, hash: Hash) -> Credential {
+        match self.view.newest().and_then(|tables| tables.decoy(hash)) {
+            Some(model) => Credential::of_nobody(&model.secret_for(name).0, name, Some(&model)),
+            None => self.state.users().decoy(name, hash),
+        }
+    }
+
+    fn since(&self, name: &str) -> i64 {
+        let newest = self.view.newest();
+        newest.and_then(|tables| tables.since(name)).unwrap_or(0)
+    }
+
+    fn is_unsure(&self) -> bool {
+        self.view.is_unsure
+    }
+}

@@ -1,0 +1,101 @@
+//! The users and rules in a backup, and the words for them.
+
+use super::editor::Editor;
+use super::tables::{GUARDED, IN_USE, Tables, WITHHELD};
+use crate::SecurityError;
+use quorate_format::AccessTable;
+use quorate_storage::{AccessTables, FileDisk, open_snapshot, state_in_snapshot};
+use quorate_wire::describe_user_scram_credentials::AccessStatus;
+use std::fmt::Display;
+use std::path::Path;
+
+impl Tables<'_> {
+    pub(super) fn summary(self) -> String {
+        let users = self.0.row_count(AccessTable::Users);
+        let rules = self.0.entry_count(AccessTable::Rules);
+        format!("{users} users, {rules} rules")
+    }
+}
+
+/// The tables for the backup of a quorum with this status; `None` if it uses files. If the status
+/// lacks them, they are empty, and give no right even by `allow.everyone.if.no.acl.found`.
+///
+/// # Errors
+/// They are malformed.
+#[doc(hidden)]
+pub fn tables_for_backup(status: &AccessStatus) -> Result<Option<AccessTables>, SecurityError> {
+    if !status.is_in_log {
+        return Ok(None);
+    }
+    let tables = AccessTables::decode(status.tables.as_deref().unwrap_or_default());
+    let tables = tables.ok_or_else(|| SecurityError::new("the leader has sent malformed users"))?;
+    let mut editor = Editor::of(&tables);
+    editor.set_fact(IN_USE, true);
+    editor.set_fact(GUARDED, status.has_authorizer);
+    editor.set_fact(WITHHELD, status.is_withheld || status.tables.is_none());
+    Ok(Some(editor.tables))
+}
+
+/// The users and rules that a snapshot or a backup has.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct SavedAccess {
+    /// The quorum kept them in its log.
+    pub is_in_log: bool,
+    /// It did, but the file lacks them.
+    pub is_withheld: bool,
+    /// The quorum had rules or an authorizer.
+    pub is_guarded: bool,
+    /// Sorted.
+    pub users: Vec<String>,
+    pub rules: usize,
+}
+
+impl SavedAccess {
+    #[must_use]
+    pub fn of(tables: Option<&AccessTables>) -> Self {
+        let Some(tables) = tables.map(Tables).filter(|tables| tables.has(IN_USE)) else {
+            return Self::default();
+        };
+        let rules = tables.0.entry_count(AccessTable::Rules);
+        Self {
+            is_in_log: true,
+            is_withheld: tables.has(WITHHELD),
+            is_guarded: tables.has(GUARDED) || rules > 0,
+            users: tables.user_names().map(str::to_owned).collect(),
+            rules,
+        }
+    }
+
+    /// # Errors
+    /// The file is no whole backup.
+    pub fn in_file(path: &Path) -> Result<Self, SecurityError> {
+        let fault = |error: &dyn Display| SecurityError::new(error.to_string());
+        let info = open_snapshot(&FileDisk, path).map_err(|error| fault(&error))?;
+        let state = state_in_snapshot(path, info.id.offset).map_err(|error| fault(&error))?;
+        Ok(Self::of(state.and_then(|state| state.access).as_deref()))
+    }
+
+    /// Says which users a restore brings back.
+    #[must_use]
+    pub fn restored(&self) -> String {
+        let (count, rules) = (self.users.len(), self.rules);
+        let names: Vec<String> = self.users.iter().map(|name| format!("{name:?}")).collect();
+        let brought = match count {
+            0 => format!("restored {rules} rules and no user"),
+            _ => format!(
+                "restored {rules} rules and {count} users, also those that were removed after the \
+                 backup: {}",
+                names.join(", ")
+            ),
+        };
+        match self.is_withheld {
+            false => brought,
+            true => format!(
+                "{brought}. The backup was saved without its users and rules, so no right is given \
+                 by default. As a super user, add them again, or import files with `quorate \
+                 security switch`"
+            ),
+        }
+    }
+}

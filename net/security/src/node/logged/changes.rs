@@ -1,0 +1,299 @@
+//! Turns a request for a change of users or rules into the edits of one record, on the leader.
+
+use super::editor::Editor;
+use super::tables::{ALL_USERS, Tables};
+use crate::SecurityError;
+use crate::login::users::UserChange;
+use crate::node::change::{CLUSTER, TOPIC, password_removal, password_update};
+use crate::node::guard::Guard;
+use crate::node::rule_ref::{Filter, GROUP, RuleRef};
+use crate::node::rules::Rule;
+use crate::node::state::check_effect;
+use quorate_raft::{ErrorCode, Offset};
+use quorate_storage::AccessTables;
+use quorate_wire::alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlteredUser,
+};
+use quorate_wire::apis::refusals::with_error;
+use quorate_wire::create_acls::{
+    AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
+};
+use quorate_wire::delete_acls::{DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse};
+use quorate_wire::right::{Operation, Resource};
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Users or rules that one request may change, as in Kafka.
+const ENTRIES_MAX: usize = 10_000;
+
+/// The edits of one request. A follower takes its record in one turn.
+const EDIT_BYTES_MAX: usize = 2 << 20;
+
+/// Rules that the filters of one request may look at.
+const LOOKS_MAX: usize = 1_000_000;
+
+const NODE_RULE: &str = "the files of the nodes have the rules for CLUSTER_ACTION, so that no \
+    record can stop replication. Use `quorate acl`, which also changes the files";
+
+const FILE_USER: &str = "the files of the nodes have the passwords of nodes and super users, so \
+    that no record can lock them out. Use `quorate user`, which also changes the files";
+
+/// The error for one entry, or for a whole request.
+type Refusal = (ErrorCode, String);
+
+fn because(code: ErrorCode) -> impl Fn(SecurityError) -> Refusal {
+    move |error| (code, error.to_string())
+}
+
+fn invalid(text: &str) -> Refusal {
+    (ErrorCode::INVALID_REQUEST, text.to_owned())
+}
+
+fn too_much() -> Refusal {
+    let text = format!(
+        "one request may change {ENTRIES_MAX} users or rules with {} MiB, and its filters may look \
+         at {LOOKS_MAX} rules. Nothing was changed. Send smaller requests, or name the users",
+        EDIT_BYTES_MAX >> 20
+    );
+    (ErrorCode::POLICY_VIOLATION, text)
+}
+
+fn code_and_text(outcome: Result<(), Refusal>) -> (ErrorCode, Option<String>) {
+    outcome.map_or_else(|(code, text)| (code, Some(text)), |()| Default::default())
+}
+
+/// The outcome of a request.
+#[doc(hidden)]
+pub struct Planned {
+    /// The edits of its record; empty if nothing changes.
+    pub edits: Vec<u8>,
+    /// It holds once the log is committed up to that record.
+    pub response: ApiResponse,
+}
+
+impl Guard {
+    /// Plans the change of a request for a log that has these `tables` at its `end`.
+    ///
+    /// # Panics
+    /// If the request is no change of users or rules.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn plan(&self, tables: &AccessTables, end: Offset, request: &ApiRequest) -> Planned {
+        let mut editor = Editor::of(tables);
+        let planned = match request {
+            ApiRequest::CreateAcls(one) => self.add_rules(&mut editor, one),
+            ApiRequest::DeleteAcls(one) => remove_rules(&mut editor, Tables(tables), one),
+            ApiRequest::AlterUserScramCredentials(one) => self.alter_users(&mut editor, one, end),
+            other => panic!("{} changes no user and no rule", other.api()),
+        };
+        let fits = editor.edits.len() <= EDIT_BYTES_MAX;
+        match planned.and_then(|response| fits.then_some(response).ok_or_else(too_much)) {
+            Ok(response) => Planned {
+                edits: editor.edits,
+                response,
+            },
+            Err((code, text)) => Planned {
+                edits: Vec::new(),
+                response: with_error(request, 0, code, &text).expect("it is no Produce"),
+            },
+        }
+    }
+
+    fn add_rules(
+        &self,
+        editor: &mut Editor,
+        request: &CreateAclsRequest,
+    ) -> Result<ApiResponse, Refusal> {
+        if request.creations.len() > ENTRIES_MAX {
+            return Err(too_much());
+        }
+        let is_log_open = self.settings.allows_without_rule
+            && (editor.read().unnamed(&self.settings.topic)).has(Resource::Topic, Operation::Read)
+            && !(request.creations.iter().filter_map(RuleRef::of_wire))
+                .any(|rule| rule.covers(TOPIC, &self.settings.topic));
+        let results = request.creations.iter().map(|wire| {
+            let rule = self.check_rule(editor.read(), wire, is_log_open);
+            let added = rule.and_then(|rule| match rule.is_for_nodes() && !request.knows_files {
+                true => Err(invalid(NODE_RULE)),
+                false => (editor.add_rule(&rule)).map_err(because(ErrorCode::POLICY_VIOLATION)),
+            });
+            let (error_code, error_message) = code_and_text(added);
+            AclCreationResult {
+                error_code,
+                error_message,
+            }
+        });
+        let response = CreateAclsResponse {
+            results: results.collect(),
+            ..Default::default()
+        };
+        Ok(response.into())
+    }
+
+    /// Refuses a rule that is malformed, would not do what it says, or would stop a node.
+    fn check_rule<'a>(
+        &self,
+        tables: Tables<'_>,
+        wire: &'a AclCreation,
+        is_log_open: bool,
+    ) -> Result<RuleRef<'a>, Refusal> {
+        let rule = RuleRef::of_wire(wire).filter(|rule| !rule.name.is_empty());
+        let rule = rule.ok_or_else(|| {
+            invalid(
+                "a rule needs the cluster, a topic or a group with a literal or prefixed name, one \
+                 of their operations, allow or deny, and * or an IP address as its host",
+            )
+        })?;
+        if rule.name.contains(char::is_control) {
+            return Err(invalid("the name of the resource has a control character"));
+        }
+        // The checks of a file's rule, with a resource and an operation that they accept.
+        let mut stand_in = wire.clone();
+        stand_in.host = rule.host.map_or("*".to_owned(), |host| host.to_string());
+        if rule.resource == GROUP {
+            (stand_in.resource_type, stand_in.operation) = (CLUSTER, Operation::All as i8);
+        }
+        let line = Rule::from_wire(&stand_in).map_err(|_| {
+            invalid("the principal must be User:NAME, and no topic has a space or * in its name")
+        })?;
+        check_effect(&self.settings, vec![line], is_log_open)
+            .map_err(because(ErrorCode::INVALID_REQUEST))?;
+        let name = rule.principal.strip_prefix("User:").unwrap_or_default();
+        let is_node = || {
+            rule.principal == ALL_USERS
+                || self.is_file_user(tables, name)
+                || (self.known_voters().iter()).any(|(_, voter, _)| voter.is(rule.principal))
+        };
+        match rule.concerns_nodes() && !rule.is_for_nodes() && is_node() {
+            true => Err(invalid(
+                "this rule would deny CLUSTER_ACTION to a node. Deny the other operations",
+            )),
+            false => Ok(rule),
+        }
+    }
+
+    fn alter_users(
+        &self,
+        editor: &mut Editor,
+        request: &AlterUserScramCredentialsRequest,
+        end: Offset,
+    ) -> Result<ApiResponse, Refusal> {
+        let mut by_user: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+        for one in &request.deletions {
+            let changes = by_user.entry(&one.name).or_default();
+            changes.push(password_removal(one));
+        }
+        for one in &request.upsertions {
+            let changes = by_user.entry(&one.name).or_default();
+            changes.push(password_update(one));
+        }
+        if by_user.len() > ENTRIES_MAX {
+            return Err(too_much());
+        }
+        let results = by_user.into_iter().map(|(name, changes)| {
+            let changes: Result<Vec<UserChange>, _> = changes.into_iter().collect();
+            let changes = changes.map_err(|(code, error)| because(code)(error));
+            let altered = changes.and_then(|changes| {
+                self.check_user(editor.read(), name, &changes, request)?;
+                alter_user(editor, &changes, end).map_err(because(ErrorCode::POLICY_VIOLATION))
+            });
+            let (error_code, error_message) = code_and_text(altered);
+            AlteredUser {
+                user: name.to_owned(),
+                error_code,
+                error_message,
+            }
+        });
+        let response = AlterUserScramCredentialsResponse {
+            results: results.collect(),
+            ..Default::default()
+        };
+        Ok(response.into())
+    }
+
+    fn check_user(
+        &self,
+        tables: Tables<'_>,
+        name: &str,
+        changes: &[UserChange],
+        request: &AlterUserScramCredentialsRequest,
+    ) -> Result<(), Refusal> {
+        let hashes: BTreeSet<_> = changes.iter().map(UserChange::hash).collect();
+        if hashes.len() < changes.len() {
+            let text = "the request changes one password of this user twice";
+            return Err((ErrorCode::DUPLICATE_RESOURCE, text.to_owned()));
+        }
+        if !request.knows_files && self.is_file_user(tables, name) {
+            return Err(invalid(FILE_USER));
+        }
+        let is_missing = |change: &UserChange| matches!(change, UserChange::Remove(_, hash) if !tables.has_password(name, *hash));
+        // `quorate user remove` names all mechanisms.
+        let is_unknown = match request.knows_files || request.for_this_node {
+            true => changes.iter().all(is_missing),
+            false => changes.iter().any(is_missing),
+        };
+        if is_unknown {
+            let text = format!("there is no user {name:?} with this mechanism");
+            return Err((ErrorCode::RESOURCE_NOT_FOUND, text));
+        }
+        let checked = changes.iter().try_for_each(|it| self.check_user_change(it));
+        checked.map_err(because(ErrorCode::INVALID_REQUEST))
+    }
+}
+
+/// Makes all changes of one user, or none.
+fn alter_user(
+    editor: &mut Editor,
+    changes: &[UserChange],
+    end: Offset,
+) -> Result<(), SecurityError> {
+    let (tables, length) = (editor.tables.clone(), editor.edits.len());
+    // Removals go last, so that a user that changes its mechanism stays the same one.
+    let altered = changes.iter().rev().try_for_each(|change| match change {
+        UserChange::Set(name, hash, new) => editor.set_password((name, *hash), new, end.0),
+        UserChange::Remove(name, hash) => {
+            editor.remove_password(name, *hash);
+            Ok(())
+        }
+    });
+    if altered.is_err() {
+        editor.tables = tables;
+        editor.edits.truncate(length);
+    }
+    altered
+}
+
+/// Each filter is matched against the tables `before` the request, as in Kafka.
+fn remove_rules<'a>(
+    editor: &mut Editor,
+    before: Tables<'a>,
+    request: &'a DeleteAclsRequest,
+) -> Result<ApiResponse, Refusal> {
+    let filters: Vec<Filter<'_>> = request.filters.iter().map(Filter::from).collect();
+    if filters.iter().map(|one| before.cost_of(one)).sum::<usize>() > LOOKS_MAX {
+        return Err(too_much());
+    }
+    let (mut response, mut count) = (DeleteAclsResponse::default(), 0);
+    for filter in &filters {
+        let rules = before.matching(filter);
+        count += rules.len();
+        if count > ENTRIES_MAX {
+            return Err(too_much());
+        }
+        let deleted = rules.iter().map(|rule| {
+            let mut deleted = rule.deleted();
+            if rule.is_for_nodes() && !request.knows_files {
+                (deleted.error_code, deleted.error_message) =
+                    code_and_text(Err(invalid(NODE_RULE)));
+            } else {
+                editor.remove_rule(rule);
+            }
+            deleted
+        });
+        response.filter_results.push(DeleteAclsFilterResult {
+            matching_acls: deleted.collect(),
+            ..Default::default()
+        });
+    }
+    Ok(response.into())
+}

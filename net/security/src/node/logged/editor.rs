@@ -1,0 +1,135 @@
+//! Makes the edits of a record, and keeps the tables within their limits.
+
+use super::tables::{DECOY, Tables, hash_key, resource_row, rule_key};
+use crate::SecurityError;
+use crate::login::scram::{Credential, Hash};
+use crate::node::rule_ref::{GROUP, RuleRef};
+use quorate_format::{AccessEdit, AccessTable};
+use quorate_storage::AccessTables;
+
+pub(super) const USERS_MAX: usize = 20_000;
+pub(super) const RULES_MAX: usize = 200_000;
+
+/// The longest name of a user or a resource, and the longest text of a credential.
+const FIELD_BYTES_MAX: usize = 1024;
+
+/// An entry with its count takes less.
+const ENTRY_BYTES_MAX: usize = 8 * FIELD_BYTES_MAX;
+
+/// The tables, and the edits that have led to them.
+pub(super) struct Editor {
+    pub tables: AccessTables,
+    pub edits: Vec<u8>,
+}
+
+fn check_length(what: &str, text: &str) -> Result<(), SecurityError> {
+    match text.len() <= FIELD_BYTES_MAX {
+        true => Ok(()),
+        false => Err(SecurityError::new(format!(
+            "{what} has {} bytes, and the limit is {FIELD_BYTES_MAX}",
+            text.len()
+        ))),
+    }
+}
+
+impl Editor {
+    pub(super) fn of(tables: &AccessTables) -> Self {
+        Self {
+            tables: tables.clone(),
+            edits: Vec::new(),
+        }
+    }
+
+    pub(super) fn read(&self) -> Tables<'_> {
+        Tables(&self.tables)
+    }
+
+    pub(super) fn apply(&mut self, edit: AccessEdit<'_>) {
+        self.tables.apply(edit);
+        edit.put(&mut self.edits);
+    }
+
+    fn set(&mut self, table: AccessTable, row: &[u8], key: &[u8], value: Option<&[u8]>) {
+        self.apply(AccessEdit::Set {
+            table,
+            row,
+            key,
+            value,
+        });
+    }
+
+    pub(super) fn set_fact(&mut self, fact: &[u8], holds: bool) {
+        self.set(AccessTable::Facts, fact, &[], holds.then_some(&[]));
+    }
+
+    fn check_room(&self, what: &str, count: usize, max: usize) -> Result<(), SecurityError> {
+        let limit = match self.tables.bytes() + ENTRY_BYTES_MAX > AccessTables::BYTES_MAX {
+            true => format!("{} MiB of users and rules", AccessTables::BYTES_MAX >> 20),
+            false if count >= max => format!("{max} {what}"),
+            false => return Ok(()),
+        };
+        Err(SecurityError::new(format!(
+            "the log has reached its limit of {limit}. Remove some first"
+        )))
+    }
+
+    /// `offset`: where the record will stand.
+    pub(super) fn set_password(
+        &mut self,
+        (name, hash): (&str, Hash),
+        credential: &Credential,
+        offset: i64,
+    ) -> Result<(), SecurityError> {
+        let text = credential.to_string();
+        check_length("the name of the user", name)?;
+        check_length("the salt with the hashes", &text)?;
+        let since = self.read().since(name);
+        let others = self.tables.row_count(AccessTable::Users) - usize::from(since.is_some());
+        self.check_room("users", others, USERS_MAX)?;
+        let key = hash_key(hash);
+        if self.tables.get(AccessTable::Facts, DECOY, &key).is_none() {
+            let decoy = credential.decoy(hash).to_string();
+            self.set(AccessTable::Facts, DECOY, &key, Some(decoy.as_bytes()));
+        }
+        let value = [&since.unwrap_or(offset).to_be_bytes(), text.as_bytes()].concat();
+        self.set(AccessTable::Users, name.as_bytes(), &key, Some(&value));
+        Ok(())
+    }
+
+    pub(super) fn remove_password(&mut self, name: &str, hash: Hash) {
+        self.set(AccessTable::Users, name.as_bytes(), &hash_key(hash), None);
+    }
+
+    pub(super) fn add_rule(&mut self, rule: &RuleRef<'_>) -> Result<(), SecurityError> {
+        check_length("the name of the user", rule.principal)?;
+        check_length("the name of the resource", rule.name)?;
+        if !self.read().has_rule(rule) {
+            let count = self.tables.entry_count(AccessTable::Rules);
+            self.check_room("rules", count, RULES_MAX)?;
+            self.set_rule(rule, true);
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_rule(&mut self, rule: &RuleRef<'_>) {
+        if self.read().has_rule(rule) {
+            self.set_rule(rule, false);
+        }
+    }
+
+    fn set_rule(&mut self, rule: &RuleRef<'_>, is_added: bool) {
+        let (row, key) = (rule.principal.as_bytes(), rule_key(rule));
+        self.set(AccessTable::Rules, row, &key, is_added.then_some(&[]));
+        if rule.resource == GROUP {
+            return;
+        }
+        let row = resource_row(rule.resource, rule.pattern, rule.name.as_bytes());
+        let stored = self.tables.get(AccessTable::Resources, &row, &[]);
+        let before = stored.and_then(<[u8]>::first_chunk).copied();
+        let before = u32::from_be_bytes(before.unwrap_or_default());
+        let count = before.saturating_add_signed(if is_added { 1 } else { -1 });
+        let bytes = count.to_be_bytes();
+        let value = (count > 0).then_some(&bytes[..]);
+        self.set(AccessTable::Resources, &row, &[], value);
+    }
+}

@@ -1,0 +1,73 @@
+//! The file `quorate-switched` in a data directory: the entries that the node's files had when it
+//! first used the log's users and rules. It has no secrets. Its lines are:
+//!
+//! - `local NAME`: a node or a super user, whose login is still in the file
+//! - `user CHECKSUM NAME`, and each rule as in its file
+
+use crate::SecurityError;
+use crate::login::users::UserChange;
+use crate::node::change::Change;
+use crate::node::rule_ref::RuleRef;
+use crate::node::rules::{Rule, parse_rules};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+pub(super) const MARKER_NAME: &str = "quorate-switched";
+
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Marker {
+    pub local: BTreeSet<String>,
+    /// A checksum of the credentials of each user.
+    pub users: BTreeMap<String, i64>,
+    pub rules: BTreeSet<Rule>,
+}
+
+impl Marker {
+    /// Damaged lines are left out, so their entries count as changed.
+    pub(super) fn read(dir: &Path) -> Option<Self> {
+        let bytes = fs::read(dir.join(MARKER_NAME)).ok()?;
+        let mut marker = Self::default();
+        for line in String::from_utf8_lossy(&bytes).lines() {
+            match line.split_once(' ') {
+                Some(("local", name)) => _ = marker.local.insert(name.to_owned()),
+                Some(("user", rest)) => {
+                    let (sum, name) = rest.split_once(' ').unwrap_or_default();
+                    let user = sum.parse().ok().map(|sum| (name.to_owned(), sum));
+                    marker.users.extend(user);
+                }
+                _ => marker.rules.extend(parse_rules(line).unwrap_or_default()),
+            }
+        }
+        Some(marker)
+    }
+
+    pub(super) fn text(&self) -> String {
+        let local = self.local.iter().map(|name| format!("local {name}\n"));
+        let users = (self.users.iter()).map(|(name, sum)| format!("user {sum} {name}\n"));
+        let rules = self.rules.iter().map(|rule| format!("{rule}\n"));
+        local.chain(users).chain(rules).collect()
+    }
+}
+
+/// Refuses a change of a file in `dir` that its node would not obey.
+pub(in crate::node) fn check_file_counts(dir: &Path, change: &Change) -> Result<(), SecurityError> {
+    let Some(marker) = Marker::read(dir) else {
+        return Ok(());
+    };
+    let counts = match change {
+        // After a removal, the log's copy would count.
+        Change::Users(changes) => (changes.iter())
+            .all(|one| matches!(one, UserChange::Set(name, ..) if marker.local.contains(name))),
+        Change::Rules(added, removed) => {
+            (added.iter().chain(removed)).all(|rule| RuleRef::from(rule).is_for_nodes())
+        }
+    };
+    counts.then_some(()).ok_or_else(|| {
+        SecurityError::new(
+            "the quorum of this directory keeps users and rules in its log, so nothing was \
+             changed. Use --bootstrap-server instead of --file. Only the passwords of nodes and \
+             super users, and the rules for CLUSTER_ACTION, can be set in a file",
+        )
+    })
+}

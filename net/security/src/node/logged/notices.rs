@@ -1,0 +1,161 @@
+//! Reports a file that says something else than the log. It runs on the reloader's thread.
+//!
+//! The files may keep the entries that were imported, however the log changes. An entry that has
+//! changed in a file since then is reported until the log agrees, or the change is undone.
+
+use super::marker::{MARKER_NAME, Marker};
+use super::tables::Tables;
+use crate::login::scram::{Credential, Hash};
+use crate::node::guard::Guard;
+use crate::node::rewrite::replace;
+use crate::node::rule_ref::RuleRef;
+use crate::node::rules::{Rule, parse_rules};
+use crate::node::state::{State, checksum_of};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// A report names so many entries.
+const NAMED_MAX: usize = 5;
+
+/// Compares the files of a node with its log.
+#[derive(Default)]
+pub(in crate::node) struct Notices {
+    /// The entries at the switch.
+    marker: Option<Marker>,
+    /// The files that were compared last, their entries, and those to look up in the log.
+    state: Option<Arc<State>>,
+    files: Marker,
+    users: BTreeSet<String>,
+    rules: BTreeSet<Rule>,
+    /// The result of the last look. A command changes the files first and then the log.
+    found: Option<String>,
+}
+
+fn sum_of(find: impl Fn(Hash) -> Option<Credential>) -> Option<i64> {
+    let line = |hash: Hash| Some(format!("{} {}", hash.mechanism(), find(hash)?));
+    let lines: Vec<String> = Hash::ALL.into_iter().filter_map(line).collect();
+    (!lines.is_empty()).then(|| checksum_of(&lines))
+}
+
+fn entries_of(state: &State) -> Marker {
+    let users = state.users();
+    let sums = users
+        .iter()
+        .filter_map(|(name, own)| Some((name.to_owned(), sum_of(|hash| own.get(&hash).cloned())?)));
+    let rules = state.rules().filter(|_| !state.absent.rules);
+    Marker {
+        local: state.local.users.clone(),
+        users: sums.filter(|_| !state.absent.users).collect(),
+        rules: rules.iter().flat_map(|it| it.rules.clone()).collect(),
+    }
+}
+
+impl Notices {
+    /// Call it every few seconds. Returns a difference that the look before has found too.
+    pub(in crate::node) fn look(&mut self, guard: &Guard) -> Option<String> {
+        let (view, state) = (guard.view.load_full(), guard.state());
+        let Some(committed) = view.committed.as_ref().filter(|_| !view.is_unsure) else {
+            return self.found.clone().filter(|_| view.is_switched());
+        };
+        let tables = committed.read();
+        if (self.state.as_ref()).is_none_or(|last| !Arc::ptr_eq(last, &state)) {
+            self.take_files(guard, &state, tables);
+            self.state = Some(Arc::clone(&state));
+        }
+        let mut rules = self.rules.clone();
+        if state.rules().is_some() && !state.absent.rules {
+            rules.extend(self.node_rules(tables));
+        }
+        let found = self.differences(tables, &self.users, &rules).map(|entries| {
+            format!(
+                "the files of this node and the log differ in {entries}. The log counts, except \
+                 for the passwords of nodes and super users, and the rules for CLUSTER_ACTION. \
+                 Make the change with `quorate user` or `quorate acl`, or undo it in the file"
+            )
+        });
+        std::mem::replace(&mut self.found, found).filter(|last| self.found.as_ref() == Some(last))
+    }
+
+    /// The rules for CLUSTER_ACTION, in the file or in the log.
+    fn node_rules(&self, tables: Tables<'_>) -> Vec<Rule> {
+        let is_for_nodes = |rule: &&Rule| RuleRef::from(*rule).is_for_nodes();
+        let own = self.files.rules.iter().filter(is_for_nodes).cloned();
+        let logged = tables.all_rules().filter(RuleRef::is_for_nodes);
+        let logged = logged.flat_map(|rule| parse_rules(&rule.to_string()).unwrap_or_default());
+        own.chain(logged).collect()
+    }
+
+    /// Names those of these entries in which the files and the log differ.
+    fn differences(
+        &self,
+        tables: Tables<'_>,
+        users: &BTreeSet<String>,
+        rules: &BTreeSet<Rule>,
+    ) -> Option<String> {
+        let logged = |name: &str| sum_of(|hash| tables.credential(name, hash));
+        let users = (users.iter()).filter(|it| self.files.users.get(*it) != logged(it).as_ref());
+        let rules = (rules.iter())
+            .filter(|rule| self.files.rules.contains(rule) != tables.has_rule(&(*rule).into()));
+        let users = users.map(|name| format!("user {name:?}"));
+        let all: Vec<String> = (users.chain(rules.map(|rule| format!("rule `{rule}`")))).collect();
+        let named = all[..all.len().min(NAMED_MAX)].join(", ");
+        match all.len() {
+            0 => None,
+            1..=NAMED_MAX => Some(named),
+            count => Some(format!("{named} and {} more", count - NAMED_MAX)),
+        }
+    }
+
+    /// Finds the entries that have changed since the switch, and keeps the marker up to date.
+    fn take_files(&mut self, guard: &Guard, state: &State, tables: Tables<'_>) {
+        self.files = entries_of(state);
+        let dir = guard.data_dir.as_deref();
+        let stored = self.marker.take().or_else(|| Marker::read(dir?));
+        let mut marker = stored.clone().unwrap_or_else(|| {
+            let names = self.files.users.keys().cloned().collect();
+            if let Some(entries) = self.differences(tables, &names, &self.files.rules) {
+                tracing::warn!("the log has not taken this from the files of this node: {entries}");
+            }
+            self.files.clone()
+        });
+        marker.local.clone_from(&self.files.local);
+        forget_emptied(&mut marker, &self.files);
+        let names = marker.users.keys().chain(self.files.users.keys());
+        let changed = names.filter(|name| marker.users.get(*name) != self.files.users.get(*name));
+        let has_file = guard.settings.has_login() && !state.absent.users;
+        let local = self.files.local.iter().filter(|_| has_file);
+        self.users = changed.chain(local).filter(|_| has_file).cloned().collect();
+        let changed = marker.rules.symmetric_difference(&self.files.rules);
+        self.rules = changed.cloned().collect();
+        if let Some(dir) = dir.filter(|_| stored.as_ref() != Some(&marker))
+            && let Err(error) = replace(&dir.join(MARKER_NAME), &marker.text())
+        {
+            tracing::warn!(%error, "cannot write {MARKER_NAME}. Check the data directory");
+        }
+        self.marker = Some(marker);
+    }
+}
+
+/// An operator may remove all imported entries from a file at once, or the whole file.
+fn forget_emptied(marker: &mut Marker, files: &Marker) {
+    let has_users = |all: &Marker| all.users.keys().any(|name| !files.local.contains(name));
+    let has_rules = |all: &Marker| {
+        all.rules
+            .iter()
+            .any(|it| !RuleRef::from(it).concerns_nodes())
+    };
+    let warn = |what: &str| {
+        tracing::warn!(
+            "the imported {what} are gone from the files of this node. The log still has them, and \
+             they count. `quorate user` and `quorate acl` remove them there"
+        );
+    };
+    if has_users(marker) && !has_users(files) {
+        marker.users.clone_from(&files.users);
+        warn("users");
+    }
+    if has_rules(marker) && !has_rules(files) {
+        marker.rules.clone_from(&files.rules);
+        warn("rules");
+    }
+}

@@ -1,0 +1,171 @@
+//! Users and access rules, as control records of type 10008. They need log version 3.
+//!
+//! A record has edits of four tables. `quorate-security` gives the rows their meaning. The value is
+//! two bytes for its version, 0, and then the edits:
+//!
+//! | bytes | field of an edit |
+//! |---|---|
+//! | 1 | 0: empty all tables, and no field follows. 1: put. 2: delete |
+//! | 1 | table |
+//! | 2 and more | length and bytes of the row's name |
+//! | 2 and more | the same for the key in that row |
+//! | 2 and more | the same for the value, only in a put |
+
+use crate::batch::BatchHeader;
+use crate::control::{control_batch, filler_at, first_value};
+use bytes::{Buf, BufMut, Bytes};
+use quorate_raft::{Epoch, Offset};
+
+const ACCESS: i16 = 10_008;
+
+const CLEAR: u8 = 0;
+const PUT: u8 = 1;
+const DELETE: u8 = 2;
+
+/// One of the tables.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum AccessTable {
+    Users,
+    Rules,
+    /// The number of rules for each resource.
+    Resources,
+    /// Facts about all tables.
+    Facts,
+}
+
+impl AccessTable {
+    pub const ALL: [Self; 4] = [Self::Users, Self::Rules, Self::Resources, Self::Facts];
+}
+
+/// One change of the tables.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum AccessEdit<'a> {
+    Clear,
+    /// Without a value, the key is deleted.
+    Set {
+        table: AccessTable,
+        row: &'a [u8],
+        key: &'a [u8],
+        value: Option<&'a [u8]>,
+    },
+}
+
+impl<'a> AccessEdit<'a> {
+    /// # Panics
+    /// If a field has more than 65,535 bytes.
+    pub fn put(self, out: &mut Vec<u8>) {
+        let Self::Set {
+            table,
+            row,
+            key,
+            value,
+        } = self
+        else {
+            return out.put_u8(CLEAR);
+        };
+        out.put_slice(&[value.map_or(DELETE, |_| PUT), table as u8]);
+        for field in [row, key].into_iter().chain(value) {
+            out.put_u16(u16::try_from(field.len()).expect("the leader has checked the length"));
+            out.put_slice(field);
+        }
+    }
+
+    pub fn take(rest: &mut &'a [u8]) -> Option<Self> {
+        let kind = rest.try_get_u8().ok()?;
+        if kind == CLEAR {
+            return Some(Self::Clear);
+        }
+        let table = *AccessTable::ALL.get(usize::from(rest.try_get_u8().ok()?))?;
+        let mut field = || {
+            let length = usize::from(rest.try_get_u16().ok()?);
+            rest.split_off(..length)
+        };
+        Some(Self::Set {
+            table,
+            row: field()?,
+            key: field()?,
+            value: match kind {
+                PUT => Some(field()?),
+                DELETE => None,
+                _ => return None,
+            },
+        })
+    }
+}
+
+/// The batch with these encoded edits. It has no place in the log yet.
+#[doc(hidden)]
+#[must_use]
+pub fn access_batch(edits: &[u8], time_ms: i64) -> Vec<u8> {
+    let value = [&[0, 0], edits].concat();
+    control_batch((Offset(0), Epoch(0)), time_ms, ACCESS, &value)
+}
+
+/// The encoded edits, if `batch` is one of [`access_batch`].
+#[doc(hidden)]
+#[must_use]
+pub fn access_edits_in(batch: &[u8]) -> Option<&[u8]> {
+    first_value(batch, ACCESS)?.strip_prefix(&[0, 0])
+}
+
+/// Batches of the log for a reader that must not see users and rules: a filler takes the offset of
+/// each such record. A control batch that is cut off at the end is left out.
+#[doc(hidden)]
+#[must_use]
+pub fn without_access(batches: Bytes) -> Bytes {
+    let (mut shown, mut copied, mut at) = (Vec::new(), 0, 0);
+    while let Some(Ok(header)) = batches.get(at..).map(BatchHeader::parse) {
+        let end = at + header.size;
+        let batch = batches.get(at..end);
+        if header.is_control() && batch.is_none_or(|batch| first_value(batch, ACCESS).is_some()) {
+            shown.extend_from_slice(&batches[copied..at]);
+            if batch.is_some() {
+                let place = (header.base_offset, header.epoch);
+                shown.extend(filler_at(place, header.max_timestamp));
+            }
+            copied = end.min(batches.len());
+        }
+        at = end;
+    }
+    if copied == 0 {
+        return batches;
+    }
+    shown.extend_from_slice(&batches[copied..]);
+    shown.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{batches, filler_batch, stamp};
+
+    #[test]
+    fn a_reader_gets_the_offset_of_a_record_and_none_of_its_bytes() {
+        let mut secret = access_batch(b"secret", 7);
+        stamp(&mut secret, Offset(5), Epoch(2));
+        let other = filler_batch(1);
+        let all = [&other[..], &secret, &other, &secret[..secret.len() - 1]].concat();
+        let shown = without_access(all.into());
+        assert!(!shown.windows(5).any(|part| part == b"secre"));
+        let places = batches(&shown).map(|found| found.unwrap().0.base_offset.0);
+        assert_eq!(places.collect::<Vec<_>>(), [0, 5, 0]);
+    }
+
+    #[test]
+    fn an_edit_comes_back_and_a_cut_one_does_not() {
+        for value in [None, Some(&b"value"[..])] {
+            let edit = AccessEdit::Set {
+                table: AccessTable::Rules,
+                row: b"row",
+                key: b"",
+                value,
+            };
+            let mut bytes = Vec::new();
+            edit.put(&mut bytes);
+            assert!(AccessEdit::take(&mut &bytes[..]) == Some(edit));
+            assert!((0..bytes.len()).all(|end| AccessEdit::take(&mut &bytes[..end]).is_none()));
+        }
+    }
+}

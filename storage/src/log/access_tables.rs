@@ -1,0 +1,198 @@
+//! The users and access rules, as the log says them up to some offset.
+//!
+//! Here they are only bytes, in tables of rows with keys. A copy shares its memory with the
+//! original, and a row is found without an allocation.
+
+use quorate_format::{AccessEdit, AccessTable};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+
+/// Stored bytes of an entry besides its three fields.
+const ENTRY_BYTES: usize = 8;
+
+/// About the memory that a change copies: a path of the table, and each entry of its row.
+const PATH_MEMORY: u64 = 4096;
+const ENTRY_MEMORY: u64 = 64;
+
+/// The keys of one row, with their values.
+#[doc(hidden)]
+pub type AccessRow = BTreeMap<Arc<[u8]>, Arc<[u8]>>;
+
+/// Only administrators choose the names, so the hash needs no secret key.
+type Rows = imbl::GenericHashMap<
+    Arc<[u8]>,
+    Arc<AccessRow>,
+    BuildHasherDefault<DefaultHasher>,
+    imbl::shared_ptr::DefaultSharedPtr,
+>;
+
+/// All tables.
+#[doc(hidden)]
+#[derive(Clone, Default)]
+pub struct AccessTables {
+    rows: [Rows; AccessTable::ALL.len()],
+    entries: [usize; AccessTable::ALL.len()],
+    bytes: usize,
+    /// Rises by the memory that each change takes while an earlier copy exists.
+    memory_copied: u64,
+}
+
+/// Without the content, which is secret.
+impl fmt::Debug for AccessTables {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "AccessTables({:?})", self.entries)
+    }
+}
+
+impl PartialEq for AccessTables {
+    fn eq(&self, other: &Self) -> bool {
+        self.rows == other.rows
+    }
+}
+
+impl AccessTables {
+    /// The space for all tables in the first batch of a snapshot.
+    pub const BYTES_MAX: usize = 48 << 20;
+
+    #[must_use]
+    pub fn row(&self, table: AccessTable, name: &[u8]) -> Option<&AccessRow> {
+        self.rows[table as usize].get(name).map(|row| &**row)
+    }
+
+    #[must_use]
+    pub fn get(&self, table: AccessTable, row: &[u8], key: &[u8]) -> Option<&[u8]> {
+        self.row(table, row)?.get(key).map(|value| &**value)
+    }
+
+    /// All rows of a table, sorted by name.
+    #[must_use]
+    pub fn rows(&self, table: AccessTable) -> Vec<(&[u8], &AccessRow)> {
+        let rows = self.rows[table as usize].iter();
+        let mut rows: Vec<_> = rows.map(|(name, row)| (&**name, &**row)).collect();
+        rows.sort_unstable_by_key(|(name, _)| *name);
+        rows
+    }
+
+    #[must_use]
+    pub fn row_count(&self, table: AccessTable) -> usize {
+        self.rows[table as usize].len()
+    }
+
+    /// The keys in all rows of a table.
+    #[must_use]
+    pub fn entry_count(&self, table: AccessTable) -> usize {
+        self.entries[table as usize]
+    }
+
+    /// The length of [`Self::encode`].
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// About the memory that `earlier` does not share.
+    pub(crate) fn memory_beside(&self, earlier: Option<&Self>) -> usize {
+        let before = earlier.map_or(0, |earlier| earlier.memory_copied);
+        // More than a whole copy is never taken.
+        let copied = usize::try_from(self.memory_copied.saturating_sub(before));
+        copied.unwrap_or(usize::MAX).min(self.bytes)
+    }
+
+    pub fn apply(&mut self, edit: AccessEdit<'_>) {
+        let AccessEdit::Set {
+            table,
+            row: name,
+            key,
+            value,
+        } = edit
+        else {
+            return *self = Self::default();
+        };
+        let rows = &mut self.rows[table as usize];
+        let shared = rows.entry(name.into()).or_default();
+        self.memory_copied += PATH_MEMORY;
+        if Arc::strong_count(shared) > 1 {
+            self.memory_copied += ENTRY_MEMORY * shared.len() as u64;
+        }
+        let row = Arc::make_mut(shared);
+        let before = match value {
+            Some(value) => row.insert(key.into(), value.into()),
+            None => row.remove(key),
+        };
+        if row.is_empty() {
+            rows.remove(name);
+        }
+        let bytes_of = |value: &[u8]| ENTRY_BYTES + name.len() + key.len() + value.len();
+        self.bytes = self.bytes + value.map_or(0, bytes_of) - before.as_deref().map_or(0, bytes_of);
+        let entries = &mut self.entries[table as usize];
+        *entries = *entries + usize::from(value.is_some()) - usize::from(before.is_some());
+    }
+
+    /// Applies encoded edits. `None` if one is malformed; those before it are applied.
+    pub fn apply_all(&mut self, mut edits: &[u8]) -> Option<()> {
+        while !edits.is_empty() {
+            self.apply(AccessEdit::take(&mut edits)?);
+        }
+        Some(())
+    }
+
+    /// The edits that make these tables of empty ones.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(self.bytes);
+        for table in AccessTable::ALL {
+            for (row, entries) in self.rows(table) {
+                for (key, value) in entries {
+                    let edit = AccessEdit::Set {
+                        table,
+                        row,
+                        key,
+                        value: Some(value),
+                    };
+                    edit.put(&mut out);
+                }
+            }
+        }
+        out
+    }
+
+    /// Reads the bytes of [`Self::encode`].
+    #[must_use]
+    pub fn decode(edits: &[u8]) -> Option<Self> {
+        let mut tables = Self::default();
+        tables.apply_all(edits).map(|()| tables)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_follow_the_edits_and_a_copy_keeps_its_entries() {
+        let set = |row, key, value| AccessEdit::Set {
+            table: AccessTable::Users,
+            row,
+            key,
+            value,
+        };
+        let mut tables = AccessTables::default();
+        tables.apply(set(b"a", b"1", Some(b"x")));
+        tables.apply(set(b"a", b"1", Some(b"longer")));
+        tables.apply(set(b"b", b"1", Some(b"")));
+        let copy = tables.clone();
+        tables.apply(set(b"b", b"1", None));
+        tables.apply(set(b"c", b"1", None));
+        for (tables, count) in [(&tables, 1), (&copy, 2)] {
+            assert_eq!(tables.row_count(AccessTable::Users), count);
+            assert_eq!(tables.entry_count(AccessTable::Users), count);
+            assert_eq!(tables.bytes(), tables.encode().len());
+            assert_eq!(
+                AccessTables::decode(&tables.encode()).as_ref(),
+                Some(tables)
+            );
+        }
+    }
+}
