@@ -279,7 +279,12 @@ fn a_check_of_rights_asks_for_no_memory() {
         takes_plain_peers: false,
     };
     let guard = Guard::load(settings, Default::default(), None).unwrap();
-    let tables = AccessTables::decode(&guard.import(None).unwrap().concat()).map(Arc::new);
+    let (mut import, mut tables) = (guard.begin_import().unwrap(), AccessTables::default());
+    while !Guard::is_imported(&tables) {
+        let edits = import.next_record(&guard, Some(&tables)).unwrap();
+        tables.apply_all(&edits).unwrap();
+    }
+    let tables = Some(Arc::new(tables));
     let logged = LoggedAccess {
         newest: tables.clone(),
         committed: tables,

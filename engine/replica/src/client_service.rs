@@ -6,6 +6,7 @@
 
 mod access_changes;
 mod access_feed;
+mod access_import;
 mod admission;
 mod appends;
 mod broker;
@@ -97,7 +98,7 @@ impl ClientService {
     pub fn follow_access(&mut self, now: Now, replica: &mut Replica) {
         let mut none = Vec::new();
         let (cx, waiting) = &mut self.parts(now, replica, &mut none);
-        waiting.access.found(cx);
+        waiting.access.follow_import(cx);
         self.broker.follow_access(now, replica);
     }
 

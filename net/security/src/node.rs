@@ -25,6 +25,7 @@ pub use file_requests::answer_without_security;
 pub use guard::{Gate, Guard};
 pub use logged::backups::{SavedAccess, tables_for_backup};
 pub use logged::changes::Planned;
+pub use logged::switch::Import;
 pub use logged::view::{LoggedAccess, is_in_use};
 pub use reloader::Reloader;
 #[doc(hidden)]

@@ -1,6 +1,6 @@
 //! `quorate user`, `quorate acl`, `quorate security` and `quorate certs`.
 //!
-//! A change goes to one file, to the log, or to the files of all nodes if the quorum has not switched.
+//! A change goes to one file, to the log, or to the files of all nodes.
 
 mod copy;
 mod files;

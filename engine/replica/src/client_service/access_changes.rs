@@ -1,18 +1,18 @@
-//! Changes of users and rules on the leader, and the switch that moves them into the log.
+//! Changes of users and rules on the leader, and the request for the switch.
 //!
 //! The guard plans the record. Its response waits for the commit, also if nothing changes, since
 //! only a commit proves that this leader's tables were current. Then it waits a moment for a second
 //! record to reach the other voters: that one brings them the high watermark, so a new user can log
 //! in at each of them.
 
+use super::access_import::{AccessImport, append, late, refused};
 use super::broker::Broker;
 use super::context::{Context, Requester, Waits};
-use super::refusals::{Refusal, features_response, named, not_leader};
-use crate::now::Now;
+use super::refusals::{Refusal, features_response, not_leader};
 use crate::replica::Replica;
 use crate::work::response::Answer;
-use quorate_raft::{ACCESS_IN_LOG, ErrorCode, Instant, Offset, VoterChangeError};
-use quorate_security::{Guard, answer_without_security, is_in_use};
+use quorate_raft::{Instant, Offset};
+use quorate_security::{answer_without_security, is_in_use};
 use quorate_wire::update_features::{ACCESS_FEATURE, UpdateFeaturesRequest};
 use quorate_wire::{ApiRequest, ApiResponse};
 
@@ -22,14 +22,14 @@ const COMMIT_WAIT_MS: u64 = 4_000;
 /// How long a committed change waits for the other voters.
 const SPREAD_WAIT_MS: u64 = 500;
 
-/// How soon the gate for formats is tried again.
+/// How soon the next steps are tried again.
 const RETRY_MS: u64 = 50;
 
 /// Changes that may wait at a time.
 const WAITING_MAX: usize = 1024;
 
 enum Step {
-    /// The switch waits for the gate. The files must have this checksum.
+    /// The switch waits for the gate and the import. The files must have this checksum.
     Gate(i64),
     /// The log must be committed up to here. Then the response holds.
     Commit(Offset, Box<ApiResponse>),
@@ -48,13 +48,12 @@ struct Change {
 pub(super) struct AccessChanges {
     waiting: Vec<Change>,
     retry_at: Option<Instant>,
-    /// This node has tried to begin a new log with its files.
-    has_tried_founding: bool,
+    import: AccessImport,
 }
 
 impl Waits for AccessChanges {
     fn needs_each_turn(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.waiting.is_empty() || self.import.is_running()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
@@ -66,6 +65,7 @@ impl Waits for AccessChanges {
     }
 
     fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
+        self.import = AccessImport::default();
         responses.extend(self.waiting.drain(..).map(|change| match change.step {
             Step::Spread(_, response) => change.requester.answer(*response),
             _ => refuse(change.requester, &change.request, &not_leader()),
@@ -88,21 +88,23 @@ pub(super) fn is_for_log(cx: &Context, requester: Requester) -> bool {
     requester.origin.slot.access().generation != 0 && tables.is_some_and(is_in_use)
 }
 
-fn guard_of<'a>(cx: &Context<'a>) -> Option<&'a Guard> {
-    cx.broker.options.guard.as_deref()
-}
-
 impl AccessChanges {
     /// Takes a change of users or rules.
     pub(super) fn take(&mut self, cx: &mut Context, requester: Requester, request: ApiRequest) {
-        let Some(guard) = guard_of(cx).filter(|_| is_for_log(cx, requester)) else {
+        let Some(guard) = cx
+            .broker
+            .options
+            .guard
+            .as_deref()
+            .filter(|_| is_for_log(cx, requester))
+        else {
             return cx.respond(requester, answer_without_security(&request));
         };
         let step = self.check_may_take(cx).and_then(|()| {
             let log = cx.replica.derived_state().ok_or_else(not_leader)?;
             let tables = log.access.as_deref().ok_or_else(not_leader)?;
             let planned = guard.plan(tables, cx.replica.raft().log_end_offset(), &request);
-            let end = append(cx.now, cx.replica, &[planned.edits])?;
+            let end = append(cx, &planned.edits)?;
             Ok(Step::Commit(end, planned.response.into()))
         });
         self.begin(cx, requester, request, step);
@@ -168,11 +170,18 @@ impl AccessChanges {
         for mut change in std::mem::take(&mut self.waiting) {
             let (raft, is_late) = (cx.replica.raft(), change.deadline <= cx.now.instant);
             let step = match change.step {
-                Step::Gate(checksum) => pass_gate(cx, checksum, is_late),
+                Step::Gate(checksum) => {
+                    (self.import.pursue(cx, checksum, is_late)).map(|end| match end {
+                        Some(end) => {
+                            Step::Commit(end, features_response(&[ACCESS_FEATURE], Ok(())).into())
+                        }
+                        None => Step::Gate(checksum),
+                    })
+                }
                 Step::Commit(end, response) if Some(end) <= raft.high_watermark() => {
                     change.deadline = cx.now.instant.plus_ms(SPREAD_WAIT_MS);
                     let is_alone = raft.voters().len() == 1;
-                    let second = || append(cx.now, cx.replica, &[]).unwrap_or(end);
+                    let second = || append(cx, &[]).unwrap_or(end);
                     let end = if is_alone {
                         end
                     } else {
@@ -199,40 +208,10 @@ impl AccessChanges {
         }
     }
 
-    /// Has the first leader of a secured `quorate start` begin its log with its files.
-    pub(super) fn found(&mut self, cx: &mut Context) {
-        if self.has_tried_founding || !cx.replica.may_begin_with_access() {
-            return;
-        }
-        let Some(guard) = guard_of(cx).filter(|guard| guard.has_users_or_rules()) else {
-            return;
-        };
-        self.has_tried_founding = true;
-        let imported = check_followers(cx).and_then(|()| import(cx, guard));
-        if let Err(Refusal { message, .. }) = imported {
-            tracing::warn!(
-                "users and rules stay in the files of the nodes: {message}. Then run `quorate \
-                 security switch`"
-            );
-        }
+    /// Takes the next step of an import, and begins that of a new quorum.
+    pub(super) fn follow_import(&mut self, cx: &mut Context) {
+        self.import.step(cx);
     }
-}
-
-fn refused(text: impl Into<String>) -> Refusal {
-    Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, text)
-}
-
-fn late(text: &str) -> Refusal {
-    Refusal::new(ErrorCode::REQUEST_TIMED_OUT, text)
-}
-
-/// Appends a record for each of these edits, or a filler if there are none. Returns the log's end.
-fn append(now: Now, replica: &mut Replica, records: &[Vec<u8>]) -> Result<Offset, Refusal> {
-    if replica.is_disk_full() {
-        let text = "the disk of the leader is full, so nothing was changed. Free disk space";
-        return Err(Refusal::new(ErrorCode::KAFKA_STORAGE_ERROR, text));
-    }
-    replica.append_access(now, records).ok_or_else(not_leader)
 }
 
 fn has_spread(cx: &Context, end: Offset) -> bool {
@@ -246,57 +225,4 @@ fn has_spread(cx: &Context, end: Offset) -> bool {
                 || raft.acknowledged_by(id) >= Some(end)
                 || raft.is_silent(cx.now.instant, id)
         })
-}
-
-fn check_followers(cx: &Context) -> Result<(), Refusal> {
-    if cx.broker.options.rules.for_kraft {
-        return Err(refused(
-            "this log is kept for Kafka's controllers, which cannot read it then",
-        ));
-    }
-    match &cx
-        .replica
-        .raft()
-        .followers_below(cx.now.instant, ACCESS_IN_LOG)[..]
-    {
-        [] => Ok(()),
-        ids => Err(refused(format!(
-            "these nodes are Kafka's, or run a release before 0.4.0: {}. Upgrade or stop them",
-            named(ids)
-        ))),
-    }
-}
-
-fn import(cx: &mut Context, guard: &Guard) -> Result<Offset, Refusal> {
-    let log = cx.replica.derived_state().ok_or_else(not_leader)?;
-    let records = guard.import(log.access.as_deref());
-    let records = records.map_err(|error| refused(error.to_string()))?;
-    append(cx.now, cx.replica, &records)
-}
-
-/// Takes the next step of the switch. Nothing is changed before all checks have passed.
-fn pass_gate(cx: &mut Context, checksum: i64, is_late: bool) -> Result<Step, Refusal> {
-    let done = |end| Step::Commit(end, features_response(&[ACCESS_FEATURE], Ok(())).into());
-    let guard = guard_of(cx).ok_or_else(|| refused("this node has no users and no rules"))?;
-    let log = cx.replica.derived_state().ok_or_else(not_leader)?;
-    if log.access.as_deref().is_some_and(Guard::is_imported) {
-        return append(cx.now, cx.replica, &[]).map(done);
-    }
-    check_followers(cx)?;
-    if guard.switch_checksum() != checksum {
-        return Err(refused(
-            "the files of the leader have just changed. Try again",
-        ));
-    }
-    match cx.replica.prepare_log_version(cx.now, ACCESS_IN_LOG) {
-        Ok(()) => import(cx, guard).map(done),
-        Err(VoterChangeError::NotLeader(_)) => Err(not_leader()),
-        Err(_) if !is_late => Ok(Step::Gate(checksum)),
-        Err(VoterChangeError::Unsupported(ids)) => Err(refused(format!(
-            "these voters have not confirmed that they read log version {ACCESS_IN_LOG}: {}. Start \
-             them with release 0.4.0 or later, and try again",
-            named(&ids)
-        ))),
-        Err(_) => Err(late("the voters or the leader are changing. Try again")),
-    }
 }

@@ -21,7 +21,8 @@ pub(crate) struct AccessFeed {
     uncommitted: VecDeque<(Offset, Tables)>,
     /// Some version was committed since the start, so `told.committed` is known.
     knows_committed: bool,
-    /// `told.newest` is that of the log in this generation.
+    /// The tables at the end of the log, also during an import, and the generation of that log.
+    seen: Tables,
     generation: Option<Generation>,
     /// No record of users or rules is at or after this offset.
     records_end: Offset,
@@ -58,7 +59,7 @@ impl AccessFeed {
     #[inline]
     pub(super) fn hide(&self, replica: &Replica, from: Offset, records: &mut [Bytes]) {
         let is_known = self.generation == Some(replica.raft().generation())
-            && (replica.derived_state()).is_some_and(|log| is_same(&log.access, &self.told.newest));
+            && (replica.derived_state()).is_some_and(|log| is_same(&log.access, &self.seen));
         if from < self.records_end || !is_known {
             for part in records {
                 *part = without_access(std::mem::take(part));
@@ -75,11 +76,12 @@ impl AccessFeed {
             self.generation = None;
         }
         if let Some(log) = replica.derived_state()
-            && (self.generation.is_none() || !is_same(&log.access, &news.newest))
+            && (self.generation.is_none() || !is_same(&log.access, &self.seen))
         {
             let end = raft.log_end_offset();
-            news.newest.clone_from(&log.access);
-            self.uncommitted.push_back((end, log.access.clone()));
+            self.seen.clone_from(&log.access);
+            news.newest = log.access.clone().filter(|tables| is_in_use(tables));
+            self.uncommitted.push_back((end, news.newest.clone()));
             self.generation = Some(raft.generation());
             self.records_end = log.access.as_ref().map_or(Offset(0), |_| end);
         }
@@ -87,7 +89,7 @@ impl AccessFeed {
         while let Some((_, tables)) = self.uncommitted.pop_front_if(is_committed) {
             (news.committed, self.knows_committed) = (tables, true);
         }
-        let is_switched = news.newest.as_deref().is_some_and(is_in_use);
+        let is_switched = news.newest.is_some();
         let may_be_switched = is_switched
             || raft.may_have_switched_to(ACCESS_IN_LOG)
             || raft.log_end_offset() == Offset(0);

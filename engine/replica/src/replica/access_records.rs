@@ -9,25 +9,24 @@ use quorate_security::is_in_use;
 use quorate_storage::DerivedState;
 
 impl Replica {
-    /// Appends a record for each of these encoded edits, or a filler if there are none. Returns the
-    /// end of the log, or `None` if this replica takes no appends.
-    pub(crate) fn append_access(&mut self, now: Now, records: &[Vec<u8>]) -> Option<Offset> {
-        let records = records.iter().filter(|edits| !edits.is_empty());
-        let mut batches: Vec<_> = records.map(|it| access_batch(it, now.wall_ms)).collect();
-        if batches.is_empty() {
-            batches.push(filler_batch(now.wall_ms));
-        }
-        for batch in &batches {
-            self.append_as_leader(now, &batch[..], 1).ok()?;
-        }
+    /// Appends a record with these encoded edits, or a filler if there are none. Returns the end of
+    /// the log, or `None` if this replica takes no appends.
+    pub(crate) fn append_access(&mut self, now: Now, edits: &[u8]) -> Option<Offset> {
+        let batch = match edits {
+            [] => filler_batch(now.wall_ms),
+            edits => access_batch(edits, now.wall_ms),
+        };
+        self.append_as_leader(now, &batch[..], 1).ok()?;
         self.obey_condition_settings();
         Some(self.raft.log_end_offset())
     }
 
-    /// Whether this replica leads a new log of `quorate start` that has neither data nor users.
+    /// Whether this replica leads a new log of `quorate start` that still lacks its users: it has
+    /// no data yet, or an earlier leader has begun the import.
     pub(crate) fn may_begin_with_access(&self) -> bool {
-        let is_blank = |log: &DerivedState| {
-            log.data_end <= Offset(0) && !log.access.as_deref().is_some_and(is_in_use)
+        let is_blank = |log: &DerivedState| match &log.access {
+            Some(tables) => !is_in_use(tables),
+            None => log.data_end <= Offset(0),
         };
         self.first_conditions.is_some()
             && self.raft.role() == Role::Leader

@@ -132,7 +132,10 @@ impl World {
         records: &Bytes,
     ) -> Result<(), Violation> {
         let id = id_of(node);
-        let entries = entries_of(records).unwrap_or_default();
+        let mut entries = entries_of(records).unwrap_or_default();
+        if self.scenario.has_rules() {
+            self.see_through_fillers(&mut entries, records);
+        }
         let mut end = from;
         self.checkers.states.follow(self.checkers.committed.log());
         for (entry, found) in entries.iter().zip(batches(records)) {

@@ -2,7 +2,7 @@
 //! changes them. No write may commit under a right whose removal was acknowledged before it was
 //! sent, and reads must end in time.
 
-use crate::checkers::Violation;
+use crate::checkers::{Entry, Violation};
 use crate::clients::door::{CLIENTS, GUARDED, host_of};
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
 use crate::world::World;
@@ -10,6 +10,7 @@ use crate::world::node::{Input, Running};
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::service::{FETCH_VERSION, fetch_request};
 use crate::world::setup::{id_of, origin};
+use quorate_format::{access_edits_in, batches};
 use quorate_raft::Role;
 use quorate_replica::replica::CAUGHT_UP_WITHIN_MS;
 use quorate_security::{Access, Guard, Rule, parse_rules};
@@ -177,6 +178,19 @@ impl World {
             _ => {}
         }
         Ok(())
+    }
+
+    /// A reader gets a filler in the place of a record of rules, and never that record.
+    pub(crate) fn see_through_fillers(&self, entries: &mut [Entry], records: &[u8]) {
+        for (entry, (_, range)) in entries.iter_mut().zip(batches(records).flatten()) {
+            let is_hidden = access_edits_in(&records[range]).is_none();
+            assert!(is_hidden, "a reader sees the rules at {}", entry.base);
+            let place = |one: &Entry| (one.end, one.epoch, one.is_control);
+            let whole = self.checkers.committed.log().at(entry.base);
+            if let Some(whole) = whole.filter(|it| it.is_control && place(it) == place(entry)) {
+                *entry = whole;
+            }
+        }
     }
 
     /// After a full turn: no forbidden batch is committed, and the node has stopped to admit reads.

@@ -14,7 +14,7 @@ pub(super) mod local;
 pub(super) mod marker;
 pub(super) mod notices;
 mod requests;
-mod switch;
+pub(super) mod switch;
 mod tables;
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,7 @@
 //! Verifies the certificate of an open connection again, after a change of what is trusted.
 
 use super::certificate::Details;
-use super::explain;
+use super::failures::explain;
 use super::rules::CertificateRules;
 use crate::SecurityError;
 use aws_lc_rs::digest::{Context, SHA256};

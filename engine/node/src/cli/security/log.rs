@@ -13,22 +13,28 @@ use quorate_security::SecurityError;
 use quorate_wire::describe_user_scram_credentials::AccessStatus;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-/// Runs one call on the leader.
-pub(super) fn at_leader<T>(
+/// Large files take many commits.
+const IMPORT_DEADLINE: Duration = Duration::from_secs(120);
+
+/// Runs one call on the leader. It may take as long as `deadline`, or as any other command.
+fn at_leader<T>(
     bootstrap: &Bootstrap,
+    deadline: Duration,
     call: impl AsyncFnOnce(&mut Client) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
     let (Addresses(ref addresses), kind) = bootstrap.addresses()?;
     run_on_quorum(async |search| {
-        let options = options(&bootstrap.quorum.topic);
+        let mut options = options(&bootstrap.quorum.topic);
+        options.deadline = options.deadline.max(deadline);
         call(&mut connect(addresses, kind, options, search).await?).await
     })
 }
 
 /// Where the quorum keeps users and rules, and whether its files have `user`.
 pub(super) fn status(bootstrap: &Bootstrap, user: &str) -> Result<AccessStatus, CliError> {
-    at_leader(bootstrap, async |client| {
+    at_leader(bootstrap, Duration::ZERO, async |client| {
         Ok(client.access_status(status_request(user)).await?)
     })
 }
@@ -115,7 +121,7 @@ pub(in crate::cli) fn switch(bootstrap: &Bootstrap) -> Result<(), CliError> {
     } else {
         common_checksum(bootstrap)?
     };
-    at_leader(bootstrap, async |client| {
+    at_leader(bootstrap, IMPORT_DEADLINE, async |client| {
         Ok(client.switch_access(checksum).await?)
     })?;
     print_lines(&[match is_done {

@@ -226,7 +226,9 @@ impl Guard {
         if !request.knows_files && self.is_file_user(tables, name) {
             return Err(invalid(FILE_USER));
         }
-        let is_missing = |change: &UserChange| matches!(change, UserChange::Remove(_, hash) if !tables.has_password(name, *hash));
+        let is_missing = |change: &UserChange| {
+            matches!(change, UserChange::Remove(..)) && !tables.has_password(name, change.hash())
+        };
         // `quorate user remove` names all mechanisms.
         let is_unknown = match request.knows_files || request.for_this_node {
             true => changes.iter().all(is_missing),

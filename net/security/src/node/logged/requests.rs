@@ -117,12 +117,14 @@ impl Guard {
         }
         let names = asked.users.iter().flatten().map(|user| &user.name);
         let is_file_user = |name: &&String| shown.is_some_and(|it| self.is_file_user(it, name));
+        let may_import = shown.is_none_or(|tables| tables.has(WITHHELD));
+        let obstacle = may_import.then(|| self.check_switch().err()).flatten();
         let status = AccessStatus {
             is_in_log: shown.is_some(),
             is_withheld: shown.is_some_and(|tables| tables.has(WITHHELD)),
             has_authorizer: self.settings.rules_file.is_some(),
             checksum: self.switch_checksum(),
-            obstacle: self.check_switch().err().map(|error| error.to_string()),
+            obstacle: obstacle.map(|error| error.to_string()),
             file_users: names.filter(is_file_user).cloned().collect(),
             tables: (shown.filter(|_| is_for_backup)).map(|tables| tables.0.encode().into()),
         };

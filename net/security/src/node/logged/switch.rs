@@ -1,16 +1,18 @@
 //! The switch from files to the log: the reasons against it, and the records that import the files.
 
-use super::editor::Editor;
+use super::editor::{Editor, RULES_MAX, USERS_MAX};
 use super::tables::{IN_USE, Tables, WITHHELD};
 use crate::SecurityError;
 use crate::node::guard::Guard;
 use crate::node::rule_ref::RuleRef;
+use crate::node::state::State;
 use quorate_format::AccessEdit;
 use quorate_storage::AccessTables;
 use std::mem;
+use std::sync::Arc;
 
 /// An import is cut into records of about this size.
-const RECORD_BYTES: usize = 256 << 10;
+const RECORD_BYTES: usize = 64 << 10;
 
 impl Guard {
     /// The same on nodes whose files and settings give the same users the same rights.
@@ -29,9 +31,17 @@ impl Guard {
             ));
         }
         self.check_complete()?;
+        let state = self.state();
+        let rules = state.rules().map_or(0, |all| all.rules.len());
+        if state.users().iter().count() > USERS_MAX || rules > RULES_MAX {
+            return Err(SecurityError::new(format!(
+                "its files have more than the {USERS_MAX} users and {RULES_MAX} rules that the log \
+                 takes. Remove some first"
+            )));
+        }
         match self.file_fault() {
             Some(fault) => Err(SecurityError::new(fault)),
-            None => (self.state()).check_node_rights(&self.settings, &self.known_voters()),
+            None => state.check_node_rights(&self.settings, &self.known_voters()),
         }
     }
 
@@ -42,40 +52,73 @@ impl Guard {
         Tables(tables).has(IN_USE) && !Tables(tables).has(WITHHELD)
     }
 
-    /// The edits of the records that import the files into a log with these tables. Only the last
-    /// record puts them to use. After a restore without users, those that were added since stay.
+    /// Begins to import the files.
     ///
     /// # Errors
-    /// A file is missing or wrong, a node would lose its right, or a limit is passed.
+    /// A file is missing, wrong or too long, or a node would lose its right.
     #[doc(hidden)]
-    pub fn import(&self, tables: Option<&AccessTables>) -> Result<Vec<Vec<u8>>, SecurityError> {
+    pub fn begin_import(&self) -> Result<Import, SecurityError> {
         self.check_switch()?;
+        Ok(Import {
+            files: self.state(),
+            users: 0,
+            rules: 0,
+            has_begun: false,
+        })
+    }
+}
+
+/// An import that is under way. It takes many small records, so that no loop stalls.
+#[doc(hidden)]
+pub struct Import {
+    files: Arc<State>,
+    /// The entries that are done.
+    users: usize,
+    rules: usize,
+    has_begun: bool,
+}
+
+impl Import {
+    /// The edits of the next record for a log with these tables. The last record puts them to use,
+    /// see [`Guard::is_imported`]. After a restore without users, those that were added since stay.
+    ///
+    /// # Errors
+    /// A limit is passed, or the files have changed.
+    pub fn next_record(
+        &mut self,
+        guard: &Guard,
+        tables: Option<&AccessTables>,
+    ) -> Result<Vec<u8>, SecurityError> {
+        if guard.state().checksum != self.files.checksum {
+            return Err(SecurityError::new(
+                "the files of the leader have changed meanwhile",
+            ));
+        }
         let mut editor = Editor::of(tables.unwrap_or(&AccessTables::default()));
-        if !editor.read().has(IN_USE) {
+        if !mem::replace(&mut self.has_begun, true) && !editor.read().has(IN_USE) {
             editor.apply(AccessEdit::Clear);
         }
-        let mut records = Vec::new();
-        let mut cut = |editor: &mut Editor| {
+        for (name, credentials) in self.files.users().iter().skip(self.users) {
             if editor.edits.len() >= RECORD_BYTES {
-                records.push(mem::take(&mut editor.edits));
+                return Ok(editor.edits);
             }
-        };
-        let state = self.state();
-        for (name, credentials) in state.users().iter() {
             if editor.read().since(name).is_none() {
                 for (hash, credential) in credentials {
                     editor.set_password((name, *hash), credential, 0)?;
                 }
             }
-            cut(&mut editor);
+            self.users += 1;
         }
-        for rule in state.rules().into_iter().flat_map(|rules| &rules.rules) {
+        let rules = self.files.rules().map_or(&[][..], |all| &all.rules);
+        for rule in &rules[self.rules..] {
+            if editor.edits.len() >= RECORD_BYTES {
+                return Ok(editor.edits);
+            }
             editor.add_rule(&RuleRef::from(rule))?;
-            cut(&mut editor);
+            self.rules += 1;
         }
         editor.set_fact(WITHHELD, false);
         editor.set_fact(IN_USE, true);
-        records.push(editor.edits);
-        Ok(records)
+        Ok(editor.edits)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! | table | row | key | value |
 //! |---|---|---|---|
-//! | users | name | number of the mechanism | 8 bytes [`Tables::since`], then the credential as text |
+//! | users | name | number of the mechanism | 8 bytes [`Tables::since`], the credential as text |
 //! | rules | principal | resource, pattern, deny, operation, length of the host, host, name | |
 //! | resources | resource, pattern, name | | 4 bytes: the number of its rules |
 //! | facts | a name below | | |

@@ -16,7 +16,7 @@ use std::sync::Arc;
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct LoggedAccess {
-    /// The tables at the end of the log.
+    /// The tables at the end of the log, if they are in use.
     pub newest: Option<Arc<AccessTables>>,
     /// Those at the high watermark, or a little before it.
     pub committed: Option<Arc<AccessTables>>,
@@ -68,7 +68,7 @@ pub(in crate::node) struct View {
 impl View {
     pub(super) fn of(logged: &LoggedAccess, settings: &NodeSettings) -> Self {
         let version = |tables: &Option<Arc<AccessTables>>| {
-            let tables = tables.clone().filter(|tables| is_in_use(tables))?;
+            let tables = tables.clone()?;
             let of_all = match settings.allows_without_rule {
                 true => Tables(&tables).unnamed(&settings.topic),
                 false => Rights::default(),

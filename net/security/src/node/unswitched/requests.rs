@@ -11,8 +11,8 @@ use quorate_wire::apis::refusals::with_error;
 use quorate_wire::{ApiRequest, ApiResponse};
 
 const ELSEWHERE: &str = "each node has its own file of rules. Use `quorate acl add` and `quorate \
-                         acl remove`, which change the files of all nodes. Kafka's tools work after \
-                         `quorate security switch`";
+                         acl remove`, which change the files of all nodes. Kafka's tools work \
+                         after `quorate security switch`";
 const USERS_ELSEWHERE: &str = "each node has its own file of users. Use `quorate user add` and \
                                `quorate user remove`, which change the files of all nodes. Kafka's \
                                tools work after `quorate security switch`";

@@ -1,0 +1,153 @@
+//! Imports the leader's files of users and rules into the log: after the gate for formats, or as
+//! the first records of a new quorum. Each record waits for the commit of the one before it.
+
+use super::context::Context;
+use super::refusals::{Refusal, named, not_leader};
+use quorate_raft::{ACCESS_IN_LOG, ErrorCode, Offset, VoterChangeError};
+use quorate_security::{Guard, Import, SecurityError};
+
+/// The import of one leadership.
+#[derive(Default)]
+pub(super) struct AccessImport {
+    /// With the end of its last record.
+    running: Option<(Import, Offset)>,
+    /// Why the last one has ended, until a client has heard of it.
+    failure: Option<Refusal>,
+    has_tried_founding: bool,
+}
+
+pub(super) fn refused(text: impl Into<String>) -> Refusal {
+    Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, text)
+}
+
+pub(super) fn late(text: &str) -> Refusal {
+    Refusal::new(ErrorCode::REQUEST_TIMED_OUT, text)
+}
+
+fn failed(error: SecurityError) -> Refusal {
+    refused(error.to_string())
+}
+
+/// Appends a record with these edits, or a filler if there are none. Returns the end of the log.
+pub(super) fn append(cx: &mut Context, edits: &[u8]) -> Result<Offset, Refusal> {
+    if cx.replica.is_disk_full() {
+        let text = "the disk of the leader is full, so nothing was changed. Free disk space";
+        return Err(Refusal::new(ErrorCode::KAFKA_STORAGE_ERROR, text));
+    }
+    (cx.replica.append_access(cx.now, edits)).ok_or_else(not_leader)
+}
+
+fn is_imported(cx: &Context) -> Result<bool, Refusal> {
+    let log = cx.replica.derived_state().ok_or_else(not_leader)?;
+    Ok(log.access.as_deref().is_some_and(Guard::is_imported))
+}
+
+fn check_followers(cx: &Context) -> Result<(), Refusal> {
+    if cx.broker.options.rules.for_kraft {
+        return Err(refused(
+            "this log is kept for Kafka's controllers, which cannot read it then",
+        ));
+    }
+    match &cx
+        .replica
+        .raft()
+        .followers_below(cx.now.instant, ACCESS_IN_LOG)[..]
+    {
+        [] => Ok(()),
+        ids => Err(refused(format!(
+            "these nodes are Kafka's, or run a release before 0.4.0: {}. Upgrade or stop them",
+            named(ids)
+        ))),
+    }
+}
+
+impl AccessImport {
+    pub(super) fn is_running(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// Takes the next step of the switch for a client. Nothing is changed before all checks have
+    /// passed. Returns the offset whose commit completes the switch, once there is one.
+    pub(super) fn pursue(
+        &mut self,
+        cx: &mut Context,
+        checksum: i64,
+        is_late: bool,
+    ) -> Result<Option<Offset>, Refusal> {
+        let guard = cx.broker.options.guard.as_deref();
+        let guard = guard.ok_or_else(|| refused("this node has no users and no rules"))?;
+        if is_imported(cx)? {
+            return append(cx, &[]).map(Some);
+        }
+        self.failure.take().map_or(Ok(()), Err)?;
+        if self.is_running() {
+            return match is_late {
+                true => Err(late("the import goes on. Ask again")),
+                false => Ok(None),
+            };
+        }
+        check_followers(cx)?;
+        if guard.switch_checksum() != checksum {
+            return Err(refused(
+                "the files of the leader have just changed. Try again",
+            ));
+        }
+        match cx.replica.prepare_log_version(cx.now, ACCESS_IN_LOG) {
+            Ok(()) => {
+                self.running = Some((guard.begin_import().map_err(failed)?, Offset(0)));
+                self.step(cx);
+                Ok(None)
+            }
+            Err(VoterChangeError::NotLeader(_)) => Err(not_leader()),
+            Err(_) if !is_late => Ok(None),
+            Err(VoterChangeError::Unsupported(ids)) => Err(refused(format!(
+                "these voters have not confirmed that they read log version {ACCESS_IN_LOG}: {}. \
+                 Start them with release 0.4.0 or later, and try again",
+                named(&ids)
+            ))),
+            Err(_) => Err(late("the voters or the leader are changing. Try again")),
+        }
+    }
+
+    /// Appends the next record if it is due. The first leader of a secured `quorate start` begins
+    /// the import by itself.
+    pub(super) fn step(&mut self, cx: &mut Context) {
+        let Some(guard) = cx.broker.options.guard.as_deref() else {
+            return;
+        };
+        let founds = !self.has_tried_founding
+            && !self.is_running()
+            && cx.replica.may_begin_with_access()
+            && guard.has_users_or_rules();
+        self.has_tried_founding |= founds;
+        let begun = founds.then(|| {
+            check_followers(cx)?;
+            self.running = Some((guard.begin_import().map_err(failed)?, Offset(0)));
+            Ok(())
+        });
+        if let Err(refusal) = begun
+            .unwrap_or(Ok(()))
+            .and_then(|()| self.append_next(cx, guard))
+        {
+            tracing::warn!(
+                "users and rules stay in the files of the nodes: {}. To move them into the log, \
+                 run `quorate security switch`",
+                refusal.message
+            );
+            // A later client must not hear of the founding.
+            self.failure = Some(refusal).filter(|_| !founds);
+        }
+    }
+
+    fn append_next(&mut self, cx: &mut Context, guard: &Guard) -> Result<(), Refusal> {
+        let committed = cx.replica.raft().high_watermark().unwrap_or_default();
+        let Some((mut import, _)) = self.running.take_if(|(_, end)| *end <= committed) else {
+            return Ok(());
+        };
+        let log = cx.replica.derived_state().ok_or_else(not_leader)?;
+        let edits = import.next_record(guard, log.access.as_deref());
+        let end = append(cx, &edits.map_err(failed)?)?;
+        self.running = (!is_imported(cx)?).then_some((import, end));
+        Ok(())
+    }
+}

@@ -1,0 +1,91 @@
+//! The failures of TLS in an operator's words.
+
+use super::stores::NOT_VERSION_3;
+use super::verifier::Refusal;
+use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
+
+pub(super) const WRONG_USAGE: &str = "is not meant for this use. A node needs keyUsage=digitalSignature and \
+    extendedKeyUsage=serverAuth,clientAuth, or neither extension. A client needs clientAuth";
+
+/// A failure of a handshake or a connection as an operator knows it.
+pub(crate) fn explain(error: &Error) -> String {
+    use CertificateError as Bad;
+    if let Some(refusal) = Refusal::of(error) {
+        return refusal.to_string();
+    }
+    let words = match error {
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
+            "the other side does not use TLS. Set its security.protocol to SSL or SASL_SSL"
+        }
+        Error::NoCertificatesPresented => {
+            "it has no certificate, and ssl.client.auth=required asks for one"
+        }
+        Error::InvalidCertificate(bad) => match bad {
+            Bad::Expired | Bad::ExpiredContext { .. } => "its certificate has expired",
+            Bad::NotValidYet | Bad::NotValidYetContext { .. } => {
+                "its certificate is not valid yet. Check the clocks"
+            }
+            Bad::UnknownIssuer => "no certificate in ssl.truststore has signed its certificate",
+            Bad::NotValidForNameContext {
+                expected,
+                presented,
+            } if presented.is_empty() => {
+                return format!(
+                    "its certificate has no subjectAltName for {}. Its CN counts only for a host \
+                     name. Make another one with -addext subjectAltName=DNS:HOST,IP:ADDRESS",
+                    expected.to_str()
+                );
+            }
+            Bad::InvalidPurpose | Bad::InvalidPurposeContext { .. } => {
+                return format!("its certificate {WRONG_USAGE}");
+            }
+            Bad::UnsupportedSignatureAlgorithmContext { .. } => {
+                "its certificate has a weak or unknown signature, such as SHA-1. Sign it again \
+                 with -sha256"
+            }
+            Bad::Other(other) if other.to_string() == "UnsupportedCertVersion" => {
+                return format!("its certificate {NOT_VERSION_3}");
+            }
+            Bad::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
+                "its certificate is that of an authority (CA:TRUE). Put it into ssl.truststore, or \
+                 make it again with openssl req -addext basicConstraints=CA:FALSE"
+            }
+            Bad::NotValidForNameContext {
+                expected,
+                presented,
+            } => {
+                let (expected, presented) = (expected.to_str(), presented.join(", "));
+                return format!("its certificate is for {presented}, not for {expected}");
+            }
+            Bad::NotValidForName => "its certificate is for another host",
+            Bad::BadSignature => "its certificate has a wrong signature",
+            _ => return format!("its certificate is refused: {error}"),
+        },
+        Error::AlertReceived(alert) => return explain_alert(*alert),
+        Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
+            "it has no cipher in common with this side"
+        }
+        Error::PeerIncompatible(_) => {
+            "it has no TLS version in common with this side (ssl.enabled.protocols)"
+        }
+        other => return format!("TLS failed: {other}"),
+    };
+    words.to_owned()
+}
+
+fn explain_alert(alert: AlertDescription) -> String {
+    use AlertDescription as Alert;
+    let why = match alert {
+        Alert::UnknownCA => "no certificate in its trust store has signed it",
+        Alert::CertificateExpired => "it has expired",
+        Alert::CertificateRequired => return "it asks for a client certificate".to_owned(),
+        Alert::BadCertificate | Alert::CertificateUnknown | Alert::UnsupportedCertificate => {
+            "it is not accepted there"
+        }
+        Alert::ProtocolVersion => {
+            return "it has no TLS version in common with this side".to_owned();
+        }
+        other => return format!("it ended the TLS connection with {other:?}"),
+    };
+    format!("it refuses the certificate of this side: {why}")
+}
