@@ -267,19 +267,6 @@ pub fn fetch_files(
     Ok([files.users, files.rules].map(|file| file.as_deref().map(text_of)))
 }
 
-/// Has a node of 0.3.0 or later change its file. It responds when the change counts.
-///
-/// # Errors
-/// It refuses, or does not respond.
-#[doc(hidden)]
-pub fn ask_for_change(
-    address: &(String, u16),
-    security: &ClientSecurity,
-    request: &ApiRequest,
-) -> Result<(), SecurityError> {
-    refusal(&ask(address, request, security)?).map_or(Ok(()), Err)
-}
-
 /// Has a node change its file, and waits until it counts.
 ///
 /// # Errors

@@ -19,12 +19,12 @@ use quorate_wire::update_features::{
 };
 use std::cell::Cell;
 
-/// Asks where a node keeps users and rules, and whether `user` is in its files.
+/// Asks where a node keeps users and rules. An older release lists one unknown user instead.
 #[doc(hidden)]
 #[must_use]
-pub fn status_request(user: &str) -> DescribeUserScramCredentialsRequest {
+pub fn status_request() -> DescribeUserScramCredentialsRequest {
     DescribeUserScramCredentialsRequest {
-        users: Some(vec![UserName { name: user.into() }]),
+        users: Some(vec![UserName::default()]),
         wants_status: true,
         ..Default::default()
     }

@@ -4,6 +4,7 @@
 //! What they send arrives at once, and so does the response: the way there and back is part of the
 //! pause before they send again.
 
+pub(crate) mod administrator;
 pub(crate) mod calls;
 pub(crate) mod change;
 pub(crate) mod door;

@@ -25,10 +25,10 @@ use crate::checkers::{
     Acknowledged, Committed, Contents, DurableLog, History, Kept, Keys, Leaders, Leaderships, OpId,
     Reads, States, Violation, Votes,
 };
+use crate::clients::administrator::Rights;
 use crate::clients::change::Change;
 use crate::clients::key_clients::KeyClients;
 use crate::clients::program::Program;
-use crate::clients::rights::Rights;
 use crate::clients::workload::{Batches, Client, Idempotent, Pass, Reader};
 use crate::faults::plan::{Phase, Planned};
 use crate::mutant::Mutant;

@@ -4,7 +4,6 @@ mod authorizer;
 #[doc(hidden)]
 pub mod change;
 mod connection;
-mod file_requests;
 mod guard;
 mod logged;
 mod names;
@@ -16,12 +15,12 @@ mod rewrite;
 mod rule_ref;
 mod rules;
 mod state;
+mod unsecured;
 mod unswitched;
 mod user_list;
 
 pub use change::Change;
 pub use connection::{ConnectionSecurity, Verdict};
-pub use file_requests::answer_without_security;
 pub use guard::{Gate, Guard};
 pub use logged::backups::{SavedAccess, tables_for_backup};
 pub use logged::changes::Planned;
@@ -35,5 +34,6 @@ pub use rewrite::{change_file, install_file};
 pub use rule_ref::rule_line;
 pub use rules::{Pattern, Rights, Rule, Rules, parse_rules};
 pub use state::security_of_node;
+pub use unsecured::answer_without_security;
 #[doc(hidden)]
 pub use unswitched::missing::FileSet;

@@ -23,6 +23,7 @@ impl ConnectionSet {
             (ApiResponse::Fetch(fetch), _) if open.security.has_lost_read() => {
                 Cow::Owned(denied_records(fetch))
             }
+            (ApiResponse::ListGroups(list), _) => Cow::Owned(open.security.visible_groups(list)),
             _ => Cow::Borrowed(response),
         };
         match open.protocol.respond_with(origin.slot, response) {

@@ -19,7 +19,7 @@ use quorate_client::access::{exactly, list_rules, list_users, listed_user};
 use quorate_dev::certs::Authority;
 use quorate_security::change::user_changes;
 use quorate_security::{
-    Change, Credential, Files, Hash, ITERATIONS, Pattern, Rule, SecurityError, Users, change_file,
+    Change, Credential, Files, Hash, ITERATIONS, Rule, SecurityError, Users, change_file,
     parse_rules, random,
 };
 use quorate_wire::ApiRequest;
@@ -28,7 +28,6 @@ use quorate_wire::alter_user_scram_credentials::{
 };
 use quorate_wire::create_acls::CreateAclsRequest;
 use quorate_wire::delete_acls::DeleteAclsRequest;
-use quorate_wire::right::Operation;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, IsTerminal, Write};
@@ -84,7 +83,7 @@ fn change_one_file(path: &Path, change: &Change) -> Result<(), CliError> {
 }
 
 fn not_in_log(entry: &str) -> CliError {
-    SecurityError::new(format!("the log has no {entry}. Check its spelling")).into()
+    SecurityError::new(format!("check the spelling: the log has no {entry}")).into()
 }
 
 fn change_user(
@@ -102,17 +101,15 @@ fn change_user(
         for_this_node: true,
         ..request.clone()
     });
-    let status = log::status(bootstrap, &args.name)?;
-    if !status.is_in_log {
+    if !log::status(bootstrap)?.is_in_log {
         return files::change_all(bootstrap, &change, &for_files);
     }
-    request.knows_files = true;
+    request.from_command = true;
     let commit = async |client: &mut Client| match client.alter_user(request).await? {
         true => Ok(()),
         false => Err(not_in_log(&format!("user {:?}", args.name))),
     };
-    let is_in_files = status.file_users.contains(&args.name);
-    log::change(bootstrap, is_in_files.then_some(for_files), commit)
+    log::change(bootstrap, commit)
 }
 
 /// `quorate acl`
@@ -135,7 +132,7 @@ fn additions(rules: &[Rule], is_for_files: bool) -> CreateAclsRequest {
     CreateAclsRequest {
         creations: rules.iter().map(Rule::to_wire).collect(),
         for_this_node: is_for_files,
-        knows_files: !is_for_files,
+        from_command: !is_for_files,
         ..Default::default()
     }
 }
@@ -144,8 +141,14 @@ fn removals(rules: &[Rule], is_for_files: bool) -> DeleteAclsRequest {
     DeleteAclsRequest {
         filters: rules.iter().map(|rule| exactly(&rule.to_wire())).collect(),
         for_this_node: is_for_files,
-        knows_files: !is_for_files,
+        from_command: !is_for_files,
         ..Default::default()
+    }
+}
+
+fn warn_of_part(count: usize) {
+    if count > 1 {
+        tracing::warn!("some of the rules may have been added. `quorate acl list` shows them");
     }
 }
 
@@ -159,34 +162,36 @@ fn change_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
     if let Some(path) = &args.place.file {
         return change_one_file(path, &change);
     }
-    let for_files = |rules: &[Rule]| match adds {
-        true => ApiRequest::from(additions(rules, true)),
-        false => removals(rules, true).into(),
+    let for_files = match adds {
+        true => ApiRequest::from(additions(&rules, true)),
+        false => removals(&rules, true).into(),
     };
-    let status = log::status(bootstrap, "")?;
+    let status = log::status(bootstrap)?;
     if !status.is_in_log {
-        return files::change_all(bootstrap, &change, &for_files(&rules));
+        return files::change_all(bootstrap, &change, &for_files);
     }
     if !status.has_authorizer {
         tracing::warn!("rules take effect only when the nodes have authorizer.class.name");
     }
     let commit = async |client: &mut Client| {
+        let others = match rules.len() {
+            1 => "",
+            _ => ". The rules that it had are removed",
+        };
         let mut unknown = None;
         for part in rules.chunks(RULES_AT_ONCE) {
             if adds {
-                client.add_rules(additions(part, false)).await?;
+                let added = client.add_rules(additions(part, false)).await;
+                added.inspect_err(|_| warn_of_part(rules.len()))?;
             } else if let Some(at) = client.remove_rules(removals(part, false)).await? {
                 unknown = unknown.or(part.get(at));
             }
         }
-        unknown.map_or(Ok(()), |rule| Err(not_in_log(&format!("rule `{rule}`"))))
+        unknown.map_or(Ok(()), |rule| {
+            Err(not_in_log(&format!("rule `{rule}`{others}")))
+        })
     };
-    let is_for_nodes = |rule: &&Rule| {
-        rule.pattern == Pattern::Cluster && rule.operation == Operation::ClusterAction
-    };
-    let of_nodes: Vec<Rule> = rules.iter().filter(is_for_nodes).cloned().collect();
-    let in_files = (!of_nodes.is_empty()).then(|| for_files(&of_nodes));
-    log::change(bootstrap, in_files, commit)
+    log::change(bootstrap, commit)
 }
 
 /// `quorate certs`

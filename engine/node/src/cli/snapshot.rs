@@ -133,7 +133,7 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
 
 /// The users and rules of the log. Without the right to read them, a mark takes their place.
 async fn access(client: &mut Client) -> Result<Option<Arc<AccessTables>>, CliError> {
-    let mut request = status_request("");
+    let mut request = status_request();
     let mut status = client.access_status(request.clone()).await?;
     if status.is_in_log {
         client.confirm_leader().await?;
@@ -322,13 +322,13 @@ impl<'a> Shown<'a> {
         if !voters.is_empty() {
             lines.push(format!("voters: {}", voters.join(", ")));
         }
+        let counts = format!("{} users, {} rules", self.users.len(), self.rules);
         lines.push(match self.lacks_users {
-            true => "users and rules: not in this file".to_owned(),
-            false => format!(
-                "users and rules: {} users, {} rules",
-                self.users.len(),
-                self.rules
-            ),
+            false => format!("users and rules: {counts}"),
+            true if self.users.len() + self.rules == 0 => {
+                "users and rules: not in this file".into()
+            }
+            true => format!("users and rules: {counts}, but not those from before a restore"),
         });
         let settings = self.settings.iter();
         lines.extend(settings.map(|(name, value)| format!("{name}={value}")));

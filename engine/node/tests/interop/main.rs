@@ -396,3 +396,15 @@ fn the_table_names_the_versions_that_are_tested() {
         );
     }
 }
+
+#[test]
+fn librdkafkas_admin_client_changes_users_and_rules() -> TestResult {
+    let python = Toolchain::Python.prepare();
+    let secured = Secured::start(3)?;
+    secured.switch();
+    let mut command = python.command("admin_confluent.py");
+    command.arg(secured.voters.bootstrap());
+    let said = common::run(command, "", Duration::from_secs(90)).expect_success();
+    assert_eq!(said, "['alice', 'bob'] True\nTrue\n['alice'] False\n");
+    Ok(())
+}

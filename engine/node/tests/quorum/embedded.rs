@@ -5,7 +5,9 @@
 mod quorum;
 
 use crate::common::{Finished, get, quorate, read_all, s, scrape};
+use quorate_client::blocking_client::BlockingClient;
 use quorate_engine::{Config, Node};
+use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 use quorum::{Quorum, add, count, counter, until};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -204,4 +206,60 @@ fn own_files_that_are_ahead_of_a_recovered_log_are_refused() {
     let refusal = start(end + 9).unwrap_err().to_string();
     assert!(refusal.contains("own files"), "{refusal}");
     assert_eq!(add(&start(end).unwrap()), 2);
+}
+
+#[test]
+fn a_state_has_no_rules_for_its_readers_and_its_backup_has_them() {
+    let (old, new) = (Quorum::of(1), Quorum::of(1));
+    let secured = |config: Config| {
+        let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+        (config.set("authorizer.class.name", authorizer)).set("super.users", "User:ANONYMOUS")
+    };
+    let node = Node::start(secured(old.config(0).format_if_empty()), counter(None)).unwrap();
+    add(&node);
+    let address = old.address(0);
+    let ask = |words: &str| {
+        run(&format!("{words}|--bootstrap-controller={address}"), "").expect_success()
+    };
+    ask("security|switch");
+    ask("acl|add|allow READ topic * in-snapshot");
+    node.snapshot_now().wait().unwrap();
+    ask("acl|add|allow READ topic * in-log");
+
+    let (host, port) = address.rsplit_once(':').unwrap();
+    let mut client = BlockingClient::connect(
+        host,
+        port.parse().unwrap(),
+        "test",
+        s(20),
+        &Default::default(),
+    )
+    .unwrap();
+    let mut fetch = |request: FetchStateRequest| {
+        let response = FetchStateResponse::try_from(client.ask(&request.into()).unwrap()).unwrap();
+        let bytes = response.bytes.as_deref().unwrap();
+        assert!(!bytes.is_empty() && !bytes.windows(8).any(|part| part == b"User:in-"));
+        response
+    };
+    let plan = fetch(FetchStateRequest::default());
+    for position in [0, -1] {
+        fetch(FetchStateRequest {
+            offset: plan.snapshot_end,
+            position,
+            epoch: plan.epoch,
+        });
+    }
+
+    let backup = old.dir(9);
+    let saved = ask(&format!("snapshot|save|{}", backup.display()));
+    assert!(saved.contains("0 users, 2 rules"), "{saved}");
+    let restored = || new.config(0).restore_if_empty(&backup);
+    assert!(
+        Node::start(restored(), counter(None)).is_err(),
+        "it has no authorizer"
+    );
+    assert_eq!(
+        count(&Node::start(secured(restored()), counter(None)).unwrap()),
+        1
+    );
 }

@@ -7,11 +7,12 @@ use crate::common::{
 use crate::histories::format_anew;
 use crate::older_releases::{THIRD, release, switch};
 use crate::restoring::{SMALL, ask, compact_past, restore, save, upgrade};
-use quorate_client::access::list_users;
+use quorate_client::access::{exactly, list_users};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_security::{ClientSecurity, Credential, Hash, Rule, parse_rules};
 use quorate_wire::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
+use quorate_wire::delete_acls::{DeleteAclsRequest, DeleteAclsResponse};
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use quorate_wire::heartbeat::HeartbeatRequest;
 use quorate_wire::metadata::MetadataRequest;
@@ -217,12 +218,27 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
     set_rules("allow READ topic * eve\n", "3 rules")?;
     assert_refused(&try_switch(), &["the voters differ", "[1]", "[2]"]);
     command(&secured, &["acl", "add", "allow READ topic * eve"], "").expect_success();
-    try_switch().expect_success();
+    // It also refuses an edit that the node has not loaded yet.
+    let rules_of_two = secured.voters.data_dir(2).join("acls.txt");
+    let loaded = fs::read_to_string(&rules_of_two)?;
+    fs::write(&rules_of_two, format!("{loaded}allow READ topic * late\n"))?;
+    assert_refused(&try_switch(), &["nothing was switched"]);
+    fs::write(&rules_of_two, loaded)?;
+    wait_for("the switch", s(30), || {
+        try_switch().status.success().then_some(())
+    });
     assert!(try_switch().expect_success().contains("already"));
 
     // No record stops a node, and no change of a file goes unnoticed.
-    let stops = rules("deny ALL cluster * User:*\ndeny CLUSTER_ACTION cluster * localhost");
-    assert_eq!(create(&secured, stops)?, [ErrorCode::INVALID_REQUEST; 2]);
+    for stops in [
+        "deny ALL cluster * User:*",
+        "deny CLUSTER_ACTION cluster * localhost",
+    ] {
+        assert_eq!(
+            create(&secured, rules(stops))?,
+            [ErrorCode::INVALID_REQUEST]
+        );
+    }
     assert_refused(
         &command(&secured, &["acl", "remove", right], ""),
         &["CLUSTER_ACTION"],
@@ -254,13 +270,27 @@ fn rules_for_groups_limit_the_users_that_they_name() -> TestResult {
     assert!(!is_denied("other"));
     let mut rule = rules("allow READ topic:app-* * alice");
     rule[0].resource_type = 3;
-    assert_eq!(create(&secured, rule)?, [ErrorCode::NONE]);
+    assert_eq!(create(&secured, rule.clone())?, [ErrorCode::NONE]);
     assert!(is_denied("other") && !is_denied("app-1"));
     let listed = ask(&secured.voters, &["acl", "list"]);
     assert!(
         listed.contains("allow READ group:app-* * User:alice"),
         "{listed}"
     );
+    let request = DeleteAclsRequest {
+        filters: vec![exactly(&rule[0])],
+        ..Default::default()
+    };
+    let _: DeleteAclsResponse = call(secured.voters.port(1), request);
+    assert!(
+        is_denied("other") && is_denied("app-1"),
+        "a removal gives no right"
+    );
+
+    // Each of these would do something else than it says.
+    let mut wrong = rules("allow ALTER cluster * eve\ndeny READ topic * \"ev*\"");
+    wrong[0].resource_name = "staging".to_owned();
+    assert_eq!(create(&secured, wrong)?, [ErrorCode::INVALID_REQUEST; 2]);
     Ok(())
 }
 
@@ -431,22 +461,50 @@ fn new_quorum_of_start_takes_its_files_and_a_new_disk_needs_none() -> TestResult
     };
     client("admin", "first")?;
     assert!(as_admin("security switch", "").contains("already"));
-    // The password of a super user changes in the files and in the log.
-    let said = as_admin("user add admin", "second");
-    assert!(
-        said.contains("changed node 3") && said.contains("committed"),
-        "{said}"
-    );
-
-    nodes.empty(3);
-    nodes.start_with(3, &["--config", &path("node")]);
-    let logs_in = |user: &str, password: &str| -> TestResult<bool> {
-        let security = ClientSecurity::from_file(Path::new(&client(user, password)?))?;
-        Ok(connect_to(&nodes.client(3), &security).is_ok())
+    // A node that is down keeps the old password of a super user in its file.
+    nodes.kill(2);
+    as_admin("user add admin", "second");
+    nodes.start_with(2, &["--config", &path("node")]);
+    let logs_in = |address: &str, user: &str, password: &str| {
+        let settings = client(user, password).expect("a file");
+        let security = ClientSecurity::from_file(Path::new(&settings)).expect("the settings");
+        connect_to(address, &security).is_ok()
     };
-    nodes.wait("a login", s(60), || {
-        logs_in("app", "first").ok()?.then_some(())
-    });
-    assert!(logs_in("admin", "second")? && !logs_in("admin", "first")?);
+    for id in [2, 3] {
+        if id == 3 {
+            nodes.empty(3);
+            nodes.start_with(3, &["--config", &path("node")]);
+        }
+        let address = nodes.client(id);
+        nodes.wait("a login", s(60), || {
+            logs_in(&address, "app", "first").then_some(())
+        });
+        assert!(logs_in(&address, "admin", "second") && !logs_in(&address, "admin", "first"));
+    }
+
+    // Only a super user changes a super user, and a new password in a file counts at once.
+    client("admin", "second")?;
+    let as_user = |user: &str, words: &[&str]| {
+        let place = [
+            "--bootstrap-server",
+            &server,
+            "--command-config",
+            &path(user),
+        ];
+        quorate(&[words, &place].concat(), "", s(60))
+    };
+    as_user("admin", &["acl", "add", "allow ALL cluster * app"]).expect_success();
+    assert_refused(
+        &as_user("app", &["user", "remove", "admin"]),
+        &["only a super user"],
+    );
+    assert_refused(
+        &as_user("admin", &["user", "remove", "admin"]),
+        &["its own login"],
+    );
+    let file = nodes.dir(2).join("users.txt").display().to_string();
+    quorate(&["user", "add", "admin", "--file", &file], "third", s(20)).expect_success();
+    nodes.wait_for_log(2, "differ in user \"admin\"");
+    assert!(logs_in(&nodes.client(2), "admin", "third"));
     Ok(())
 }

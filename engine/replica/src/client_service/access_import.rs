@@ -55,7 +55,8 @@ fn check_followers(cx: &Context) -> Result<(), Refusal> {
     {
         [] => Ok(()),
         ids => Err(refused(format!(
-            "these nodes are Kafka's, or run a release before 0.4.0: {}. Upgrade or stop them",
+            "these nodes are Kafka's, or run a release before 0.4.0: {}. Upgrade them, or \
+             remove them for good",
             named(ids)
         ))),
     }

@@ -3,6 +3,7 @@
 //! sent, and reads must end in time.
 
 use crate::checkers::{Entry, Violation};
+use crate::clients::administrator::Asked;
 use crate::clients::door::{CLIENTS, GUARDED, host_of};
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
 use crate::world::World;
@@ -18,30 +19,9 @@ use quorate_wire::create_acls::CreateAclsRequest;
 use quorate_wire::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use quorate_wire::update_features::{ACCESS_FEATURE, FeatureUpdate, UpdateFeaturesRequest};
 use quorate_wire::{ApiRequest, ApiResponse};
-use std::collections::BTreeMap;
 
 /// For each client, of 1000 steps at a leader, those that change its right.
 const CHANGES_PER_MILLE: [u64; CLIENTS] = [150, 50, 6];
-
-enum Asked {
-    Switch,
-    /// The removal of a client's right, after so many grants.
-    Removal(usize, u64),
-    /// A Fetch of a client whose right was removed at this time.
-    LateRead(usize, Nanos),
-}
-
-/// The knowledge of the administrator.
-#[derive(Default)]
-pub(crate) struct Rights {
-    is_switched: bool,
-    grants: [u64; CLIENTS],
-    /// When the removal was acknowledged, unless a grant was sent since it was.
-    removed_at: [Option<Nanos>; CLIENTS],
-    /// The batches that a client has sent since then.
-    forbidden: [Vec<u64>; CLIENTS],
-    asked: BTreeMap<u64, Asked>,
-}
 
 impl World {
     /// Gives some nodes a step of these clients.

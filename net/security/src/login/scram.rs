@@ -190,6 +190,11 @@ impl Credential {
         .filter(|one| (1..=ITERATIONS_MAX).contains(&one.iterations))
     }
 
+    /// It is random, so it tells this credential from all others.
+    pub(crate) fn salt(&self) -> &[u8] {
+        &self.salt
+    }
+
     /// How often the password was hashed.
     #[must_use]
     pub fn iterations(&self) -> u32 {
@@ -395,16 +400,23 @@ impl ClientExchange {
 
 /// A user name without SCRAM's escapes.
 fn unescaped(name: &str) -> Result<String, SecurityError> {
-    let text = name.replace("=2C", ",").replace("=3D", "\u{0}");
-    match text.contains('=') {
+    let parts: Vec<String> = name.split("=3D").map(|it| it.replace("=2C", ",")).collect();
+    match parts.iter().any(|part| part.contains('=')) {
         true => Err(broken()),
-        false => Ok(text.replace('\u{0}', "=")),
+        false => Ok(parts.join("=")),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_escape_stands_for_an_equals_sign() {
+        assert_eq!(unescaped("a=3D2C=2Cb").as_deref(), Ok("a=2C,b"));
+        assert_eq!(unescaped("a\0b").as_deref(), Ok("a\0b"));
+        assert!(unescaped("a=b").is_err());
+    }
 
     /// The example of RFC 7677.
     #[test]

@@ -141,18 +141,25 @@ pub(super) fn password_update(one: &ScramUpsertion) -> Result<UserChange, UserFa
     }
     let (salt, salted) = (one.salt.as_deref(), one.salted_password.as_deref());
     let (salt, salted) = (salt.unwrap_or_default(), salted.unwrap_or_default());
+    if salt.is_empty() || salted.is_empty() {
+        return Err(unacceptable(SecurityError::new(
+            "the salt or the hashed password is empty",
+        )));
+    }
     let credential = Credential::of_salted(hash, salted, salt, iterations);
     let name = user_name(&one.name).map_err(unacceptable)?;
     Ok(UserChange::Set(name, hash, credential))
 }
 
-/// Whether the sender of a change has looked after the files, as `quorate acl` does.
-pub(super) fn knows_files(request: &ApiRequest) -> bool {
-    match request {
-        ApiRequest::CreateAcls(request) => request.knows_files,
-        ApiRequest::DeleteAcls(request) => request.knows_files,
-        _ => false,
-    }
+/// Whether `quorate user` or `quorate acl` sends a change, also that of an older release.
+pub(super) fn is_from_command(request: &ApiRequest) -> bool {
+    is_for_this_node(request)
+        || match request {
+            ApiRequest::CreateAcls(request) => request.from_command,
+            ApiRequest::DeleteAcls(request) => request.from_command,
+            ApiRequest::AlterUserScramCredentials(request) => request.from_command,
+            _ => false,
+        }
 }
 
 /// Whether a request changes the files of this node only, as `quorate user` and `quorate acl` ask

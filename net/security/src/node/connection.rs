@@ -5,12 +5,13 @@ use super::authorizer::missing_right;
 use super::guard::Gate;
 use super::reloader::Written;
 use crate::login::Login;
-use crate::node::principal::{ANONYMOUS, Principal};
+use crate::node::principal::Principal;
 use crate::node::rules::Rights;
 use crate::tls::channel::Channel;
 use crate::{Access, SecurityError};
 use quorate_raft::{Instant, NodeId};
 use quorate_wire::apis::refusals;
+use quorate_wire::list_groups::ListGroupsResponse;
 use quorate_wire::right::{Operation, Resource};
 use quorate_wire::{ApiRequest, ApiResponse, ListenerKind, RequestSender};
 use std::net::IpAddr;
@@ -167,6 +168,20 @@ impl ConnectionSecurity {
         })
     }
 
+    /// The list without the groups that the client may not see.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn visible_groups(&self, list: &ListGroupsResponse) -> ApiResponse {
+        let mut list = list.clone();
+        if let Some(known) = &self.known
+            && let Some(principal) = &known.principal
+        {
+            let (guard, user) = (&known.gate.guard, (principal, known.host));
+            (list.groups).retain(|it| guard.allows_group(user, &it.group_id, Operation::Describe));
+        }
+        list.into()
+    }
+
     pub(crate) fn gate(&self) -> Option<&Gate> {
         Some(&self.known.as_ref()?.gate)
     }
@@ -198,6 +213,13 @@ impl ConnectionSecurity {
         known.is_some_and(|known| known.gate.takes_plain())
             && self.channel.is_open()
             && !self.channel.is_encrypted()
+    }
+}
+
+fn principal_of_sender(sender: &RequestSender) -> Principal {
+    Principal {
+        name: sender.principal.clone(),
+        former: sender.former_principal.clone(),
     }
 }
 
@@ -257,14 +279,12 @@ impl Known {
                 }
             }
             request => {
-                let has_name = |user: &Principal| user.name != ANONYMOUS;
-                let proof = || {
-                    (
-                        self.principal.as_ref().is_some_and(has_name),
-                        channel.is_encrypted(),
-                    )
-                };
-                if let Some((response, written)) = guard.respond(request, proof) {
+                // A node that passes a request on speaks for its client.
+                let passed = request.sender().last().filter(|_| !self.is_client());
+                let passed = passed.map(principal_of_sender);
+                if let Some(sender) = passed.as_ref().or(self.principal.as_ref())
+                    && let Some((response, written)) = guard.respond(request, sender, channel)
+                {
                     self.written = written;
                     return Ok(Verdict::Answer(Box::new(response)));
                 }
@@ -297,8 +317,7 @@ impl Known {
         let Some(sender) = request.sender().last().filter(|_| !self.is_client()) else {
             return true;
         };
-        let (name, former) = (sender.principal.clone(), sender.former_principal.clone());
-        let principal = Principal { name, former };
+        let principal = principal_of_sender(sender);
         sender.host.parse().is_ok_and(|host| {
             let since = Some(sender.user_since).filter(|since| *since >= 0);
             let rights = guard.rights_of_sender((&principal, host), since);

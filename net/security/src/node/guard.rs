@@ -152,8 +152,9 @@ impl Guard {
     /// Reads the files again. What is wrong stays as it was, and is told.
     #[doc(hidden)]
     pub fn reload(&self) -> Vec<SecurityError> {
-        let (known, is_switched) = (&self.known_voters(), self.is_switched());
-        let voters = Voters { known, is_switched };
+        let (known, view) = (&self.known_voters(), self.view.load_full());
+        let logged = view.tables();
+        let voters = Voters { known, logged };
         let (state, faults) = self.state().again(&self.settings, voters);
         self.state.store(Arc::new(state));
         self.seen().load_fault = faults.first().map(ToString::to_string);
@@ -202,8 +203,8 @@ impl Guard {
 
     /// Whether a file of rules may have this text.
     pub(super) fn check_rules(&self, text: &str) -> Result<(), SecurityError> {
-        let (known, is_switched) = (&self.known_voters(), self.is_switched());
-        (self.state()).check_rules(&self.settings, text, Voters { known, is_switched })
+        let (known, logged) = (&self.known_voters(), None);
+        (self.state()).check_rules(&self.settings, text, Voters { known, logged })
     }
 
     /// Whether the nodes can still log in after this change.

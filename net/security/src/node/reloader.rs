@@ -157,14 +157,13 @@ impl Reloader {
 
     fn write(&self, change: &Change) -> Result<(), SecurityError> {
         let settings = &self.guard.settings;
-        let may_be_new = !change.is_in(self.guard.loaded_files());
-        let first = (self.guard.first_lines(change)).or_else(|| may_be_new.then(String::new));
+        let must_exist = change.is_in(self.guard.loaded_files());
         match (change, &settings.rules_file) {
-            (Change::Users(changes), _) => rewrite(&settings.users_file, first, |text| {
+            (Change::Users(changes), _) => rewrite(&settings.users_file, must_exist, |text| {
                 (changes.iter()).try_for_each(|change| self.guard.check_user_change(change))?;
                 changed(text, change)
             }),
-            (Change::Rules(..), Some(path)) => rewrite(path, first, |text| {
+            (Change::Rules(..), Some(path)) => rewrite(path, must_exist, |text| {
                 let new = changed(text, change)?;
                 self.guard.check_rules(&new)?;
                 Ok(new)

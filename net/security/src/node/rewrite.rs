@@ -61,17 +61,15 @@ fn unknown_entry(text: &str, change: &Change) -> Result<Option<String>, Security
 /// change, because its log has the users and rules.
 pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
     check_file_counts(folder_of(path), change).map_err(|error| error.at(path.display()))?;
-    let must_exist = change.is_in(FileSet::loaded_in(folder_of(path)));
-    rewrite(
-        path,
-        (!must_exist).then(String::new),
-        |text| match unknown_entry(text, change)? {
+    let loaded = FileSet::loaded_in(folder_of(path));
+    rewrite(path, change.is_in(loaded), |text| {
+        match unknown_entry(text, change)? {
             Some(entry) => Err(SecurityError::new(format!(
                 "it has no {entry}, so nothing was changed"
             ))),
             None => changed(text, change),
-        },
-    )
+        }
+    })
 }
 
 /// Gives a file of users or rules this text, and makes it if need be. Whether it has changed.
@@ -81,7 +79,7 @@ pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
 #[doc(hidden)]
 pub fn install_file(path: &Path, text: &str, may_replace: bool) -> Result<bool, SecurityError> {
     let mut is_new = !path.exists();
-    rewrite(path, Some(String::new()), |old| {
+    rewrite(path, false, |old| {
         is_new |= old != text;
         match may_replace || old.is_empty() || old == text {
             true => Ok(text.to_owned()),
@@ -93,11 +91,10 @@ pub fn install_file(path: &Path, text: &str, may_replace: bool) -> Result<bool, 
     Ok(is_new)
 }
 
-/// Replaces the text of a file durably, or leaves it as it is. `first` stands for the text of a
-/// missing file, if it may be missing.
+/// Replaces the text of a file durably, or leaves it as it is.
 pub(super) fn rewrite(
     path: &Path,
-    first: Option<String>,
+    must_exist: bool,
     change: impl FnOnce(&str) -> Result<String, SecurityError>,
 ) -> Result<(), SecurityError> {
     // A link leads to the file that is meant.
@@ -107,12 +104,13 @@ pub(super) fn rewrite(
         let text = match fs::read(&place) {
             Ok(bytes) => text_of(&bytes),
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
-            Err(_) => first.ok_or_else(|| {
-                SecurityError::new(
+            Err(_) if must_exist => {
+                return Err(SecurityError::new(
                     "the file is missing, and a new one would lack all its entries. Restore it, \
                      or run `quorate security copy`. To begin again, write an empty one",
-                )
-            })?,
+                ));
+            }
+            Err(_) => String::new(),
         };
         replace(&place, &change(&text)?).map_err(failed)
     });

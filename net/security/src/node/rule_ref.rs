@@ -79,11 +79,9 @@ impl<'a> RuleRef<'a> {
         let is_known = [CLUSTER, TOPIC, GROUP].contains(&wire.resource_type)
             && [LITERAL, PREFIXED].contains(&wire.resource_pattern_type)
             && [ALLOW, DENY].contains(&wire.permission_type);
-        let (name, pattern) = match wire.resource_type {
-            CLUSTER => (CLUSTER_NAME, LITERAL),
-            _ => (&*wire.resource_name, wire.resource_pattern_type),
-        };
-        is_known.then_some(Self {
+        let (name, pattern) = (&*wire.resource_name, wire.resource_pattern_type);
+        let is_named = wire.resource_type != CLUSTER || (name, pattern) == (CLUSTER_NAME, LITERAL);
+        (is_known && is_named).then_some(Self {
             principal: &wire.principal,
             resource: wire.resource_type,
             pattern,

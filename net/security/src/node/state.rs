@@ -2,13 +2,12 @@
 //!
 //! The three are loaded apart. A fault in one keeps none of the others out.
 
-use super::logged::local::Local;
+use super::logged::local::{Local, hosts_of};
 use super::names::NameRules;
 use super::unswitched::missing::FileSet;
 use crate::client::ClientSecurity;
 use crate::files::{Contents, Files};
 use crate::login::Mechanism;
-use crate::login::scram::{Credential, Hash};
 use crate::login::users::{UserChange, Users};
 use crate::node::principal::{ANONYMOUS, Principal, parse_principal};
 use crate::node::rules::{Rule, Rules, parse_rules};
@@ -18,12 +17,17 @@ use crate::tls::trust::ListenerSide;
 use crate::{SecurityError, tls};
 use aws_lc_rs::digest;
 use quorate_raft::NodeId;
+use quorate_storage::AccessTables;
 use quorate_wire::ListenerKind;
 use quorate_wire::right::{Operation, Resource};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::Arc;
+
+pub(super) const OPEN_CLUSTER: &str = "no rule names the cluster, so \
+    allow.everyone.if.no.acl.found lets each client change rules, users and voters. Add a rule \
+    such as: allow DESCRIBE cluster * User:*. The nodes then need CLUSTER_ACTION";
 
 /// A voter, its principal, and from where it connects.
 pub(super) type KnownVoter = (NodeId, Principal, IpAddr);
@@ -32,8 +36,8 @@ pub(super) type KnownVoter = (NodeId, Principal, IpAddr);
 #[derive(Clone, Copy, Default)]
 pub(super) struct Voters<'a> {
     pub known: &'a [KnownVoter],
-    /// The log has the other rules, so only a rule that names CLUSTER_ACTION gives it.
-    pub is_switched: bool,
+    /// The tables of the log, if they count. Only a rule that names CLUSTER_ACTION gives it then.
+    pub logged: Option<&'a AccessTables>,
 }
 
 /// What one listener asks for.
@@ -179,9 +183,14 @@ impl State {
             rules: settings.rules_file.as_deref().is_some_and(is_absent),
         };
         let login = listeners.peers.account().map(|account| &*account.user);
-        let all_rules = rules_now.map_or(&[][..], |rules| &rules.rules);
+        // The entries of a file that is gone stay loaded, but not for the log.
+        let (none, rules_now) = (Users::default(), rules_now.filter(|_| !absent.rules));
+        let entries = (
+            if absent.users { &none } else { &*users.value },
+            rules_now.map_or(&[][..], |rules| &rules.rules),
+        );
         Self {
-            local: Local::of(&settings.super_users, all_rules, login),
+            local: Local::of(&settings.super_users, entries, login),
             listeners,
             users,
             rules,
@@ -197,26 +206,13 @@ impl State {
         Arc::clone(&self.users.value)
     }
 
-    /// The passwords that the file has for a node or a super user.
-    pub(super) fn local_user(&self, name: &str) -> Option<&BTreeMap<Hash, Credential>> {
-        let counts = !self.absent.users && self.local.users.contains(name);
-        self.users.value.of_user(name).filter(|_| counts)
-    }
-
-    /// Refuses if this node or a voter would lack its right once the log has the other rules.
+    /// Refuses if this node or a voter would lack its right.
     pub(super) fn check_node_rights(
         &self,
         settings: &NodeSettings,
-        known: &[KnownVoter],
+        voters: Voters<'_>,
     ) -> Result<(), SecurityError> {
-        // The log has no copy yet, so a missing file is an empty one.
-        let rules = self.rules.clone().map(|rules| Loaded {
-            text: Some("".into()),
-            ..rules
-        });
-        let is_switched = true;
-        let voters = Voters { known, is_switched };
-        check_voters(settings, rules.as_ref(), &self.listeners, voters)
+        check_voters(settings, self.rules.as_ref(), &self.listeners, voters)
     }
 
     /// The texts of users and rules, as they were loaded.
@@ -248,11 +244,7 @@ impl State {
     /// Warns if the rules guard the topic, and each client may change them.
     pub(super) fn warn_of_open_cluster(&self) {
         if self.rules().is_some_and(Rules::leaves_cluster_open) {
-            tracing::warn!(
-                "no rule names the cluster, so allow.everyone.if.no.acl.found lets each client \
-                 change rules, users and voters. Add a rule such as: allow DESCRIBE cluster * \
-                 User:*. The nodes then need CLUSTER_ACTION"
-            );
+            tracing::warn!("{OPEN_CLUSTER}");
         }
     }
 
@@ -533,19 +525,16 @@ fn check_voters(
     let Some(Loaded { value: rules, text }) = rules else {
         return Ok(());
     };
-    if voters.is_switched && text.is_none() {
-        // The log's copy counts.
-        return Ok(());
-    }
-    let local = Local::of(&[], &rules.rules, None);
-    let may_act = |principal: &Principal, host: IpAddr| match voters.is_switched {
-        true => rules.is_super_user(principal) || local.is_node(principal, host),
-        false => {
-            (rules.rights_of(principal, host)).has(Resource::Cluster, Operation::ClusterAction)
-        }
+    let local = Local::of(&[], (&Users::default(), &rules.rules), None);
+    let may_act = |principal: &Principal, host: IpAddr| match voters.logged {
+        Some(tables) => rules.is_super_user(principal) || local.is_node(tables, principal, host),
+        None => (rules.rights_of(principal, host)).has(Resource::Cluster, Operation::ClusterAction),
     };
     let refuse = |node: NodeId, Principal { name, .. }: &Principal| {
-        let missing = settings.rules_file.as_ref().filter(|_| text.is_none());
+        let missing = settings
+            .rules_file
+            .as_ref()
+            .filter(|_| text.is_none() && voters.logged.is_none());
         let missing = missing.map(|path| {
             let path = path.display();
             format!("{path} is missing (`quorate security copy` copies it from another node), so ")
@@ -557,7 +546,7 @@ fn check_voters(
             }
             false => "",
         };
-        let fault = match voters.is_switched {
+        let fault = match voters.logged.is_some() {
             true => {
                 "with users and rules in the log, only super.users or a rule that names the \
                      operation gives CLUSTER_ACTION. Neither gives it to"
@@ -573,6 +562,7 @@ fn check_voters(
     // Others see this node from an address that it does not know.
     let own = &listeners.own_principal;
     let hosts = rules.rules.iter().filter_map(|rule| rule.host);
+    let hosts = hosts.chain(voters.logged.into_iter().flat_map(|it| hosts_of(it, own)));
     let mut hosts = hosts.chain([IpAddr::V4(Ipv4Addr::LOCALHOST)]);
     if !hosts.any(|host| may_act(own, host)) {
         return refuse(settings.node_id, own);

@@ -4,8 +4,9 @@ use super::stores::NOT_VERSION_3;
 use super::verifier::Refusal;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
-pub(super) const WRONG_USAGE: &str = "is not meant for this use. A node needs keyUsage=digitalSignature and \
-    extendedKeyUsage=serverAuth,clientAuth, or neither extension. A client needs clientAuth";
+pub(super) const WRONG_USAGE: &str = "is not meant for this use. A node needs \
+    keyUsage=digitalSignature and extendedKeyUsage=serverAuth,clientAuth, or neither extension. A \
+    client needs clientAuth";
 
 /// A failure of a handshake or a connection as an operator knows it.
 pub(crate) fn explain(error: &Error) -> String {

@@ -15,9 +15,9 @@ message! {
         /// Whether the sender writes the users of every node by itself. Not part of Kafka's
         /// protocol.
         for_this_node: bool [0 +] [tag 10000] [ignorable];
-        /// Whether the sender has changed the files for the entries of nodes and super users. Not
-        /// part of Kafka's protocol.
-        knows_files: bool [0 +] [tag 10001] [ignorable];
+        /// Whether `quorate user` or `quorate acl` sends it, which may change the entries of nodes
+        /// and super users. Not part of Kafka's protocol.
+        from_command: bool [0 +] [tag 10001] [ignorable];
         /// The client, if a node passes its request on.
         sender: Vec<super::common::RequestSender> [0 +] [tag 10002] [ignorable];
     }

@@ -14,6 +14,8 @@ message! {
         wants_status: bool [0 +] [tag 10001] [ignorable];
         /// The status is to have all users and rules of the log, for a backup.
         wants_tables: bool [0 +] [tag 10002] [ignorable];
+        /// The status is to say why the node cannot switch to the log.
+        wants_obstacle: bool [0 +] [tag 10003] [ignorable];
     }
 
     /// A user.
@@ -49,10 +51,8 @@ message! {
         has_authorizer: bool [0 +];
         /// The checksum of its files and of the settings of its authorizer.
         checksum: i64 [0 +];
-        /// Why it cannot switch to the log.
+        /// Why it cannot switch to the log, if that was asked for.
         obstacle: Option<String> [0 +] [nullable 0];
-        /// The users in the request that are nodes or super users.
-        file_users: Vec<String> [0 +];
         /// The committed users and rules, if they were asked for.
         tables: Option<bytes::Bytes> [0 +] [nullable 0];
     }

@@ -102,8 +102,8 @@ pub(in super::super) struct Place {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The change is done when it is committed. For a node or a super user, and before `quorate security
-switch`, it changes the files of all nodes, and names those that it misses: repeat it when they run.
+The change is done when it is committed. Before `quorate security switch`, the command changes the
+files of all nodes instead, and names those that it misses: repeat it when they run.
 
 Examples:
   quorate user add alice --bootstrap-server 127.0.0.1:9092 --command-config admin.properties
@@ -134,8 +134,8 @@ fn rule(text: &str) -> Result<RuleText, String> {
 A rule is allow or deny, then operations, a resource, an address or *, and a user. The resource is
 cluster, topic, or topic:NAME. The operations are Kafka's: READ, WRITE, DESCRIBE, ALTER,
 DELETE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and ALL. The change is done when it is
-committed. For CLUSTER_ACTION, and before `quorate security switch`, it changes the files of all
-nodes, and names those that it misses: repeat it when they run.
+committed. Before `quorate security switch`, the command changes the files of all nodes instead,
+and names those that it misses: repeat it when they run.
 
 Examples:
   quorate acl add 'allow READ,WRITE topic * User:alice' --bootstrap-server 127.0.0.1:9092 \\

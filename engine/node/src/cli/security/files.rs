@@ -64,7 +64,7 @@ pub(super) fn change_all(
 }
 
 /// Has `change_one` change each node, and prints its lines.
-pub(super) fn on_each_node(
+fn on_each_node(
     nodes: Nodes,
     mut change_one: impl FnMut(NodeId, &(String, u16)) -> Result<String, SecurityError>,
 ) -> Result<(), CliError> {

@@ -1,17 +1,16 @@
 //! Changes the users and rules in the log, and switches a quorum to them.
 
-use super::files::on_each_node;
-use super::nodes::nodes;
+use super::nodes::{ask_any, nodes};
 use crate::cli::CliError;
 use crate::cli::args::{Addresses, Bootstrap};
 use crate::cli::connect::{connect, options, run as run_on_quorum, security};
 use crate::cli::output::print_lines;
-use quorate_client::access::{ask, ask_for_change};
+use quorate_client::access::{ask, list_users};
 use quorate_client::{Client, status_request};
 use quorate_raft::NodeId;
 use quorate_security::SecurityError;
+use quorate_wire::ApiResponse;
 use quorate_wire::describe_user_scram_credentials::AccessStatus;
-use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -32,47 +31,26 @@ fn at_leader<T>(
     })
 }
 
-/// Where the quorum keeps users and rules, and whether its files have `user`.
-pub(super) fn status(bootstrap: &Bootstrap, user: &str) -> Result<AccessStatus, CliError> {
+/// Where the quorum keeps users and rules.
+pub(super) fn status(bootstrap: &Bootstrap) -> Result<AccessStatus, CliError> {
     at_leader(bootstrap, Duration::ZERO, async |client| {
-        Ok(client.access_status(status_request(user)).await?)
+        Ok(client.access_status(status_request()).await?)
     })
 }
 
-/// Makes a change in the log, with `commit`. `in_files` is the part of it that belongs to nodes or
-/// super users, and goes to the files of all nodes first.
+/// Makes a change in the log.
 pub(super) fn change(
     bootstrap: &Bootstrap,
-    in_files: Option<ApiRequest>,
     commit: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    // The change may take the password with which this command logs in. So it connects first.
-    let (Addresses(ref addresses), kind) = bootstrap.addresses()?;
-    let nodes = in_files
-        .as_ref()
-        .map(|_| nodes(bootstrap, true))
-        .transpose()?;
-    run_on_quorum(async |search| {
-        let options = options(&bootstrap.quorum.topic);
-        let mut client = connect(addresses, kind, options, search).await?;
-        let mut changed = 0;
-        let written = nodes.zip(in_files).map(|(nodes, request)| {
-            on_each_node(nodes, |id, address| {
-                ask_for_change(address, &security(), &request)?;
-                changed += 1;
-                Ok(format!("changed node {id}"))
-            })
-        });
-        if written.is_none() || changed > 0 {
-            commit(&mut client).await?;
-            print_lines(&["committed the change".to_owned()])?;
-        }
-        written.unwrap_or(Ok(()))
-    })
+    at_leader(bootstrap, Duration::ZERO, commit)?;
+    print_lines(&["committed the change".to_owned()])
 }
 
 fn status_at(address: &(String, u16)) -> Result<AccessStatus, SecurityError> {
-    let status = match ask(address, &status_request("").into(), &security())? {
+    let mut request = status_request();
+    request.wants_obstacle = true;
+    let status = match ask(address, &request.into(), &security())? {
         ApiResponse::DescribeUserScramCredentials(mut response) => response.status.pop(),
         _ => None,
     };
@@ -113,7 +91,7 @@ fn common_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
 
 /// `quorate security switch`
 pub(in crate::cli) fn switch(bootstrap: &Bootstrap) -> Result<(), CliError> {
-    let before = status(bootstrap, "")?;
+    let before = status(bootstrap)?;
     let is_done = before.is_in_log && !before.is_withheld;
     // A repeated command waits for the commit, as the first one did.
     let checksum = if is_done {
@@ -124,6 +102,10 @@ pub(in crate::cli) fn switch(bootstrap: &Bootstrap) -> Result<(), CliError> {
     at_leader(bootstrap, IMPORT_DEADLINE, async |client| {
         Ok(client.switch_access(checksum).await?)
     })?;
+    if before.is_withheld {
+        print_lines(&["check these users. The files may have some that were removed:".to_owned()])?;
+        print_lines(&ask_any(bootstrap, &list_users())?.lines)?;
+    }
     print_lines(&[match is_done {
         true => "the log has the users and rules already (nothing changed)".to_owned(),
         false => "the log now has the users and rules. The files count only for the passwords of \

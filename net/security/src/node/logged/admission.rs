@@ -1,7 +1,7 @@
 //! Decides who gets in and with which rights, by the files or by the log. Nothing here takes a lock
 //! once the quorum has switched.
 
-use super::tables::{Tables, gives_node_right};
+use super::tables::Tables;
 use super::view::{LoggedAccess, View};
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
@@ -10,7 +10,7 @@ use crate::node::guard::Guard;
 use crate::node::principal::Principal;
 use crate::node::rule_ref::RuleRef;
 use crate::node::rules::Rights;
-use crate::node::state::State;
+use crate::node::state::{OPEN_CLUSTER, State};
 use crate::settings::ListenerSettings;
 use quorate_wire::ListenerKind;
 use quorate_wire::right::{Operation, Resource};
@@ -35,6 +35,9 @@ impl Guard {
             tracing::info!("the log's users and rules count: {}", tables.summary());
         } else if view.is_switched() && view.is_unsure && !before.is_unsure {
             tracing::warn!("{UNSURE}");
+        }
+        if view.leaves_cluster_open() && !before.leaves_cluster_open() {
+            tracing::warn!("{OPEN_CLUSTER}");
         }
         self.raise_generation()
     }
@@ -99,10 +102,7 @@ impl Guard {
         let Some(tables) = view.newest().filter(|_| since.is_some()) else {
             return false;
         };
-        match state.local.users.contains(name) {
-            true => tables.since(name).is_none() && state.local_user(name).is_none(),
-            false => tables.since(name) != since,
-        }
+        tables.since(name) != since && state.local.passwords(tables, name).is_none()
     }
 
     /// The rights of a client that was admitted earlier, or by another node.
@@ -134,11 +134,7 @@ impl Guard {
         };
         let of_nodes = Rights::of(Resource::Cluster, Operation::ClusterAction);
         let rights = committed.and(newest.rights(principal, host, topic));
-        let is_node = match state.absent.rules {
-            true => gives_node_right(newest.read().rules_for(principal, host)),
-            false => state.local.is_node(principal, host),
-        };
-        match is_node {
+        match state.local.is_node(newest.read().0, principal, host) {
             true => rights.or(of_nodes),
             false => rights.without(of_nodes),
         }
@@ -153,11 +149,11 @@ impl Guard {
         }
     }
 
-    /// Whether the files of the nodes have the login of this user.
+    /// Whether this is a node or a super user.
     pub(super) fn is_file_user(&self, tables: Tables<'_>, name: &str) -> bool {
         let principal = Principal::user(name);
         let gives_right = |rule: RuleRef<'_>| rule.is_for_nodes() && !rule.is_deny;
-        self.state.load().local.users.contains(name)
+        self.state.load().local.has_user(name)
             || name != "*" && tables.rules_of(&principal.name).any(gives_right)
     }
 }
@@ -174,11 +170,11 @@ impl Passwords for Logins {
         // On a controller listener, only its rights tell whether a user is a node.
         let may_try = !self.view.is_unsure
             || self.kind == ListenerKind::Controller
-            || self.state.local.users.contains(name);
+            || self.state.local.has_user(name);
         let Some(newest) = self.view.newest().filter(|_| may_try) else {
             return self.state.users().find(name, hash).filter(|_| may_try);
         };
-        if let Some(own) = self.state.local_user(name) {
+        if let Some(own) = self.state.local.passwords(newest, name) {
             return own.get(&hash).cloned();
         }
         let is_committed = (self.view.shown()).is_some_and(|shown| shown.has_password(name, hash));

@@ -1,11 +1,13 @@
 //! Turns a request for a change of users or rules into the edits of one record, on the leader.
 
 use super::editor::Editor;
-use super::tables::{ALL_USERS, Tables};
+use super::tables::Tables;
 use crate::SecurityError;
+use crate::login::scram::{Credential, Hash};
 use crate::login::users::UserChange;
 use crate::node::change::{CLUSTER, TOPIC, password_removal, password_update};
 use crate::node::guard::Guard;
+use crate::node::principal::written_principal;
 use crate::node::rule_ref::{Filter, GROUP, RuleRef};
 use crate::node::rules::Rule;
 use crate::node::state::check_effect;
@@ -32,11 +34,11 @@ const EDIT_BYTES_MAX: usize = 2 << 20;
 /// Rules that the filters of one request may look at.
 const LOOKS_MAX: usize = 1_000_000;
 
-const NODE_RULE: &str = "the files of the nodes have the rules for CLUSTER_ACTION, so that no \
-    record can stop replication. Use `quorate acl`, which also changes the files";
+const NODE_RULE: &str = "CLUSTER_ACTION is the right of nodes, and their files name it too. Only \
+    `quorate acl` changes such rules";
 
-const FILE_USER: &str = "the files of the nodes have the passwords of nodes and super users, so \
-    that no record can lock them out. Use `quorate user`, which also changes the files";
+const FILE_USER: &str = "this is a node or a super user, whose password the files of the nodes \
+    have too. Only `quorate user` changes it";
 
 /// The error for one entry, or for a whole request.
 type Refusal = (ErrorCode, String);
@@ -86,6 +88,10 @@ impl Guard {
             ApiRequest::AlterUserScramCredentials(one) => self.alter_users(&mut editor, one, end),
             other => panic!("{} changes no user and no rule", other.api()),
         };
+        let planned = planned.and_then(|response| {
+            self.check_nodes_go_on(tables, &editor)?;
+            Ok(response)
+        });
         let fits = editor.edits.len() <= EDIT_BYTES_MAX;
         match planned.and_then(|response| fits.then_some(response).ok_or_else(too_much)) {
             Ok(response) => Planned {
@@ -96,6 +102,24 @@ impl Guard {
                 edits: Vec::new(),
                 response: with_error(request, 0, code, &text).expect("it is no Produce"),
             },
+        }
+    }
+
+    /// Refuses edits that take the right of a voter.
+    fn check_nodes_go_on(&self, before: &AccessTables, editor: &Editor) -> Result<(), Refusal> {
+        if !editor.concerns_nodes {
+            return Ok(());
+        }
+        // A change may repair one voter while another one still lacks its right.
+        let checked = self.check_node_rights(&editor.tables);
+        match checked
+            .err()
+            .filter(|_| self.check_node_rights(before).is_ok())
+        {
+            Some(error) => Err(invalid(&format!(
+                "nothing was changed, because a node would stop: {error}"
+            ))),
+            None => Ok(()),
         }
     }
 
@@ -111,9 +135,10 @@ impl Guard {
             && (editor.read().unnamed(&self.settings.topic)).has(Resource::Topic, Operation::Read)
             && !(request.creations.iter().filter_map(RuleRef::of_wire))
                 .any(|rule| rule.covers(TOPIC, &self.settings.topic));
+        let is_command = request.from_command || request.for_this_node;
         let results = request.creations.iter().map(|wire| {
-            let rule = self.check_rule(editor.read(), wire, is_log_open);
-            let added = rule.and_then(|rule| match rule.is_for_nodes() && !request.knows_files {
+            let rule = self.check_rule(wire, is_log_open, is_command);
+            let added = rule.and_then(|rule| match rule.is_for_nodes() && !is_command {
                 true => Err(invalid(NODE_RULE)),
                 false => (editor.add_rule(&rule)).map_err(because(ErrorCode::POLICY_VIOLATION)),
             });
@@ -130,22 +155,30 @@ impl Guard {
         Ok(response.into())
     }
 
-    /// Refuses a rule that is malformed, would not do what it says, or would stop a node.
+    /// Refuses a rule that is malformed, or would not do what it says.
     fn check_rule<'a>(
         &self,
-        tables: Tables<'_>,
         wire: &'a AclCreation,
         is_log_open: bool,
+        is_command: bool,
     ) -> Result<RuleRef<'a>, Refusal> {
         let rule = RuleRef::of_wire(wire).filter(|rule| !rule.name.is_empty());
         let rule = rule.ok_or_else(|| {
             invalid(
-                "a rule needs the cluster, a topic or a group with a literal or prefixed name, one \
-                 of their operations, allow or deny, and * or an IP address as its host",
+                "a rule needs the cluster kafka-cluster, or a topic or a group with a literal or \
+                 prefixed name. It also needs one of their operations, allow or deny, and * or an \
+                 IP address as its host",
             )
         })?;
         if rule.name.contains(char::is_control) {
             return Err(invalid("the name of the resource has a control character"));
+        }
+        let needs_quotes = written_principal(rule.principal, true) != rule.principal;
+        if rule.is_deny && needs_quotes && !is_command {
+            return Err(invalid(
+                "the name of this user looks like a mistake, so the rule might deny nothing. If it \
+                 is right, add the rule with `quorate acl add`, and put the name in quotes",
+            ));
         }
         // The checks of a file's rule, with a resource and an operation that they accept.
         let mut stand_in = wire.clone();
@@ -158,18 +191,7 @@ impl Guard {
         })?;
         check_effect(&self.settings, vec![line], is_log_open)
             .map_err(because(ErrorCode::INVALID_REQUEST))?;
-        let name = rule.principal.strip_prefix("User:").unwrap_or_default();
-        let is_node = || {
-            rule.principal == ALL_USERS
-                || self.is_file_user(tables, name)
-                || (self.known_voters().iter()).any(|(_, voter, _)| voter.is(rule.principal))
-        };
-        match rule.concerns_nodes() && !rule.is_for_nodes() && is_node() {
-            true => Err(invalid(
-                "this rule would deny CLUSTER_ACTION to a node. Deny the other operations",
-            )),
-            false => Ok(rule),
-        }
+        Ok(rule)
     }
 
     fn alter_users(
@@ -195,7 +217,9 @@ impl Guard {
             let changes = changes.map_err(|(code, error)| because(code)(error));
             let altered = changes.and_then(|changes| {
                 self.check_user(editor.read(), name, &changes, request)?;
-                alter_user(editor, &changes, end).map_err(because(ErrorCode::POLICY_VIOLATION))
+                let in_files = self.passwords_in_files(editor.read(), name);
+                alter_user(editor, &changes, &in_files, end)
+                    .map_err(because(ErrorCode::POLICY_VIOLATION))
             });
             let (error_code, error_message) = code_and_text(altered);
             AlteredUser {
@@ -211,6 +235,21 @@ impl Guard {
         Ok(response.into())
     }
 
+    /// The passwords of a user that the files of some node may have.
+    fn passwords_in_files(&self, tables: Tables<'_>, name: &str) -> Vec<Credential> {
+        // An imported user may become a super user later.
+        let is_in_files = tables.since(name) == Some(0) || self.is_file_user(tables, name);
+        let users = self.state().users();
+        let both = |hash| {
+            [
+                tables.credential(name, hash),
+                users.get(name, hash).cloned(),
+            ]
+        };
+        let all = Hash::ALL.into_iter().flat_map(both).flatten();
+        all.filter(|_| is_in_files).collect()
+    }
+
     fn check_user(
         &self,
         tables: Tables<'_>,
@@ -223,14 +262,17 @@ impl Guard {
             let text = "the request changes one password of this user twice";
             return Err((ErrorCode::DUPLICATE_RESOURCE, text.to_owned()));
         }
-        if !request.knows_files && self.is_file_user(tables, name) {
+        let is_command = request.from_command || request.for_this_node;
+        if !is_command && self.is_file_user(tables, name) {
             return Err(invalid(FILE_USER));
         }
         let is_missing = |change: &UserChange| {
-            matches!(change, UserChange::Remove(..)) && !tables.has_password(name, change.hash())
+            matches!(change, UserChange::Remove(..))
+                && !tables.has_password(name, change.hash())
+                && self.state().local.passwords(tables, name).is_none()
         };
         // `quorate user remove` names all mechanisms.
-        let is_unknown = match request.knows_files || request.for_this_node {
+        let is_unknown = match is_command {
             true => changes.iter().all(is_missing),
             false => changes.iter().any(is_missing),
         };
@@ -243,13 +285,15 @@ impl Guard {
     }
 }
 
-/// Makes all changes of one user, or none.
+/// Makes all changes of one user, or none. The passwords `in_files` stop counting there.
 fn alter_user(
     editor: &mut Editor,
     changes: &[UserChange],
+    in_files: &[Credential],
     end: Offset,
 ) -> Result<(), SecurityError> {
     let (tables, length) = (editor.tables.clone(), editor.edits.len());
+    in_files.iter().for_each(|old| editor.retire_password(old));
     // Removals go last, so that a user that changes its mechanism stays the same one.
     let altered = changes.iter().rev().try_for_each(|change| match change {
         UserChange::Set(name, hash, new) => editor.set_password((name, *hash), new, end.0),
@@ -275,6 +319,7 @@ fn remove_rules<'a>(
     if filters.iter().map(|one| before.cost_of(one)).sum::<usize>() > LOOKS_MAX {
         return Err(too_much());
     }
+    let is_command = request.from_command || request.for_this_node;
     let (mut response, mut count) = (DeleteAclsResponse::default(), 0);
     for filter in &filters {
         let rules = before.matching(filter);
@@ -284,7 +329,7 @@ fn remove_rules<'a>(
         }
         let deleted = rules.iter().map(|rule| {
             let mut deleted = rule.deleted();
-            if rule.is_for_nodes() && !request.knows_files {
+            if rule.is_for_nodes() && !is_command {
                 (deleted.error_code, deleted.error_message) =
                     code_and_text(Err(invalid(NODE_RULE)));
             } else {

@@ -1,11 +1,15 @@
 //! Makes the edits of a record, and keeps the tables within their limits.
 
-use super::tables::{DECOY, Tables, hash_key, resource_row, rule_key};
+use super::tables::{
+    ALL_USERS, DECOY, LIMITED, RETIRED_PASSWORDS, RETIRED_RULES, Tables, hash_key, resource_row,
+    retired_key, rule_key,
+};
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
 use crate::node::rule_ref::{GROUP, RuleRef};
 use quorate_format::{AccessEdit, AccessTable};
 use quorate_storage::AccessTables;
+use quorate_wire::right::Operation;
 
 pub(super) const USERS_MAX: usize = 20_000;
 pub(super) const RULES_MAX: usize = 200_000;
@@ -20,6 +24,8 @@ const ENTRY_BYTES_MAX: usize = 8 * FIELD_BYTES_MAX;
 pub(super) struct Editor {
     pub tables: AccessTables,
     pub edits: Vec<u8>,
+    /// One of them gives or takes the right of nodes.
+    pub concerns_nodes: bool,
 }
 
 fn check_length(what: &str, text: &str) -> Result<(), SecurityError> {
@@ -37,6 +43,7 @@ impl Editor {
         Self {
             tables: tables.clone(),
             edits: Vec::new(),
+            concerns_nodes: false,
         }
     }
 
@@ -60,6 +67,17 @@ impl Editor {
 
     pub(super) fn set_fact(&mut self, fact: &[u8], holds: bool) {
         self.set(AccessTable::Facts, fact, &[], holds.then_some(&[]));
+    }
+
+    /// Changes a fact that is a list.
+    fn set_listed(&mut self, list: &[u8], key: &[u8], is_listed: bool) {
+        if key.len() <= ENTRY_BYTES_MAX && self.read().lists(list, key) != is_listed {
+            self.set(AccessTable::Facts, list, key, is_listed.then_some(&[]));
+        }
+    }
+
+    pub(super) fn retire_password(&mut self, credential: &Credential) {
+        self.set_listed(RETIRED_PASSWORDS, credential.salt(), true);
     }
 
     fn check_room(&self, what: &str, count: usize, max: usize) -> Result<(), SecurityError> {
@@ -91,6 +109,7 @@ impl Editor {
             let decoy = credential.decoy(hash).to_string();
             self.set(AccessTable::Facts, DECOY, &key, Some(decoy.as_bytes()));
         }
+        self.set_listed(RETIRED_PASSWORDS, credential.salt(), false);
         let value = [&since.unwrap_or(offset).to_be_bytes(), text.as_bytes()].concat();
         self.set(AccessTable::Users, name.as_bytes(), &key, Some(&value));
         Ok(())
@@ -117,9 +136,27 @@ impl Editor {
         }
     }
 
+    /// The first rule that lets a principal read a group limits it to the groups of its rules. That
+    /// lasts while any rule can give it rights, so that no removal gives it more groups.
+    fn note_limit(&mut self, rule: &RuleRef<'_>, is_added: bool) {
+        let reads = [Operation::Read, Operation::All].contains(&rule.operation);
+        let has_rules = |name| self.read().rules_of(name).next().is_some();
+        if is_added && rule.resource == GROUP && !rule.is_deny && reads {
+            self.set_listed(LIMITED, rule.principal.as_bytes(), true);
+        } else if rule.principal != ALL_USERS && !has_rules(rule.principal) && !has_rules(ALL_USERS)
+        {
+            self.set_listed(LIMITED, rule.principal.as_bytes(), false);
+        }
+    }
+
     fn set_rule(&mut self, rule: &RuleRef<'_>, is_added: bool) {
         let (row, key) = (rule.principal.as_bytes(), rule_key(rule));
         self.set(AccessTable::Rules, row, &key, is_added.then_some(&[]));
+        if rule.concerns_nodes() {
+            self.concerns_nodes = true;
+            self.set_listed(RETIRED_RULES, &retired_key(rule), !is_added);
+        }
+        self.note_limit(rule, is_added);
         if rule.resource == GROUP {
             return;
         }

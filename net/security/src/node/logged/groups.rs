@@ -38,7 +38,12 @@ impl Guard {
         }
     }
 
-    fn allows_group(&self, user: (&Principal, IpAddr), group: &str, operation: Operation) -> bool {
+    pub(in crate::node) fn allows_group(
+        &self,
+        user: (&Principal, IpAddr),
+        group: &str,
+        operation: Operation,
+    ) -> bool {
         let view = self.view.load();
         let allows = |version: &Version| version.read().allows_group(user, group, operation);
         self.settings.rules_file.is_none()

@@ -55,12 +55,12 @@ pub(in crate::node) fn check_file_counts(dir: &Path, change: &Change) -> Result<
     let Some(marker) = Marker::read(dir) else {
         return Ok(());
     };
+    // After a removal, the entry of the log would still count.
     let counts = match change {
-        // After a removal, the log's copy would count.
         Change::Users(changes) => (changes.iter())
             .all(|one| matches!(one, UserChange::Set(name, ..) if marker.local.contains(name))),
         Change::Rules(added, removed) => {
-            (added.iter().chain(removed)).all(|rule| RuleRef::from(rule).is_for_nodes())
+            removed.is_empty() && added.iter().all(|rule| RuleRef::from(rule).is_for_nodes())
         }
     };
     counts.then_some(()).ok_or_else(|| {

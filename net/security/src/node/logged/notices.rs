@@ -4,12 +4,12 @@
 //! changed in a file since then is reported until the log agrees, or the change is undone.
 
 use super::marker::{MARKER_NAME, Marker};
-use super::tables::Tables;
+use super::tables::{RETIRED_PASSWORDS, Tables};
 use crate::login::scram::{Credential, Hash};
 use crate::node::guard::Guard;
 use crate::node::rewrite::replace;
 use crate::node::rule_ref::RuleRef;
-use crate::node::rules::{Rule, parse_rules};
+use crate::node::rules::Rule;
 use crate::node::state::{State, checksum_of};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,6 +22,8 @@ const NAMED_MAX: usize = 5;
 pub(in crate::node) struct Notices {
     /// The entries at the switch.
     marker: Option<Marker>,
+    /// The files at the last look before it. A later change may have missed the import.
+    imported: Option<Arc<State>>,
     /// The files that were compared last, their entries, and those to look up in the log.
     state: Option<Arc<State>>,
     files: Marker,
@@ -44,7 +46,7 @@ fn entries_of(state: &State) -> Marker {
         .filter_map(|(name, own)| Some((name.to_owned(), sum_of(|hash| own.get(&hash).cloned())?)));
     let rules = state.rules().filter(|_| !state.absent.rules);
     Marker {
-        local: state.local.users.clone(),
+        local: state.local.names().cloned().collect(),
         users: sums.filter(|_| !state.absent.users).collect(),
         rules: rules.iter().flat_map(|it| it.rules.clone()).collect(),
     }
@@ -55,34 +57,31 @@ impl Notices {
     pub(in crate::node) fn look(&mut self, guard: &Guard) -> Option<String> {
         let (view, state) = (guard.view.load_full(), guard.state());
         let Some(committed) = view.committed.as_ref().filter(|_| !view.is_unsure) else {
+            if !view.is_switched() && !view.is_unsure {
+                self.imported = Some(state);
+            }
             return self.found.clone().filter(|_| view.is_switched());
         };
         let tables = committed.read();
         if (self.state.as_ref()).is_none_or(|last| !Arc::ptr_eq(last, &state)) {
-            self.take_files(guard, &state, tables);
             self.state = Some(Arc::clone(&state));
+            self.take_files(guard, &state, tables);
         }
-        let mut rules = self.rules.clone();
-        if state.rules().is_some() && !state.absent.rules {
-            rules.extend(self.node_rules(tables));
-        }
-        let found = self.differences(tables, &self.users, &rules).map(|entries| {
+        // An entry that counts only in this file is reported whenever it has come there.
+        let (local, mut users, mut rules) = (&state.local, self.users.clone(), self.rules.clone());
+        let own = local
+            .names()
+            .filter(|it| local.passwords(tables, it).is_some());
+        users.extend(own.cloned());
+        rules.extend(local.rules(tables).cloned());
+        let found = self.differences(tables, &users, &rules).map(|entries| {
             format!(
-                "the files of this node and the log differ in {entries}. The log counts, except \
-                 for the passwords of nodes and super users, and the rules for CLUSTER_ACTION. \
-                 Make the change with `quorate user` or `quorate acl`, or undo it in the file"
+                "the files of this node and the log differ in {entries}. Only new passwords of \
+                     nodes and super users, and new rules for CLUSTER_ACTION, count in a file. \
+                     Make the change with `quorate user` or `quorate acl`, or undo it there"
             )
         });
         std::mem::replace(&mut self.found, found).filter(|last| self.found.as_ref() == Some(last))
-    }
-
-    /// The rules for CLUSTER_ACTION, in the file or in the log.
-    fn node_rules(&self, tables: Tables<'_>) -> Vec<Rule> {
-        let is_for_nodes = |rule: &&Rule| RuleRef::from(*rule).is_for_nodes();
-        let own = self.files.rules.iter().filter(is_for_nodes).cloned();
-        let logged = tables.all_rules().filter(RuleRef::is_for_nodes);
-        let logged = logged.flat_map(|rule| parse_rules(&rule.to_string()).unwrap_or_default());
-        own.chain(logged).collect()
     }
 
     /// Names those of these entries in which the files and the log differ.
@@ -92,8 +91,15 @@ impl Notices {
         users: &BTreeSet<String>,
         rules: &BTreeSet<Rule>,
     ) -> Option<String> {
+        let users_now = self.state.as_ref().map(|state| state.users());
+        let is_retired = |name: &str| {
+            let own = users_now.as_ref().and_then(|users| users.of_user(name));
+            let mut own = own.into_iter().flat_map(|own| own.values());
+            own.any(|one| tables.lists(RETIRED_PASSWORDS, one.salt()))
+        };
         let logged = |name: &str| sum_of(|hash| tables.credential(name, hash));
-        let users = (users.iter()).filter(|it| self.files.users.get(*it) != logged(it).as_ref());
+        let users = (users.iter())
+            .filter(|it| self.files.users.get(*it) != logged(it).as_ref() && !is_retired(it));
         let rules = (rules.iter())
             .filter(|rule| self.files.rules.contains(rule) != tables.has_rule(&(*rule).into()));
         let users = users.map(|name| format!("user {name:?}"));
@@ -116,15 +122,14 @@ impl Notices {
             if let Some(entries) = self.differences(tables, &names, &self.files.rules) {
                 tracing::warn!("the log has not taken this from the files of this node: {entries}");
             }
-            self.files.clone()
+            entries_of(self.imported.as_deref().unwrap_or(state))
         });
+        self.imported = None;
         marker.local.clone_from(&self.files.local);
         forget_emptied(&mut marker, &self.files);
         let names = marker.users.keys().chain(self.files.users.keys());
         let changed = names.filter(|name| marker.users.get(*name) != self.files.users.get(*name));
-        let has_file = guard.settings.has_login() && !state.absent.users;
-        let local = self.files.local.iter().filter(|_| has_file);
-        self.users = changed.chain(local).filter(|_| has_file).cloned().collect();
+        self.users = changed.cloned().collect();
         let changed = marker.rules.symmetric_difference(&self.files.rules);
         self.rules = changed.cloned().collect();
         if let Some(dir) = dir.filter(|_| stored.as_ref() != Some(&marker))

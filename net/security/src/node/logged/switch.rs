@@ -5,7 +5,7 @@ use super::tables::{IN_USE, Tables, WITHHELD};
 use crate::SecurityError;
 use crate::node::guard::Guard;
 use crate::node::rule_ref::RuleRef;
-use crate::node::state::State;
+use crate::node::state::{State, Voters};
 use quorate_format::AccessEdit;
 use quorate_storage::AccessTables;
 use std::mem;
@@ -32,6 +32,11 @@ impl Guard {
         }
         self.check_complete()?;
         let state = self.state();
+        if state.files.again() != state.files {
+            return Err(SecurityError::new(
+                "it has not loaded a changed file yet. Wait 10 s, and try again",
+            ));
+        }
         let rules = state.rules().map_or(0, |all| all.rules.len());
         if state.users().iter().count() > USERS_MAX || rules > RULES_MAX {
             return Err(SecurityError::new(format!(
@@ -41,8 +46,14 @@ impl Guard {
         }
         match self.file_fault() {
             Some(fault) => Err(SecurityError::new(fault)),
-            None => state.check_node_rights(&self.settings, &self.known_voters()),
+            None => self.check_node_rights(&AccessTables::default()),
         }
+    }
+
+    /// Refuses tables with which this node or a voter would lack its right.
+    pub(super) fn check_node_rights(&self, tables: &AccessTables) -> Result<(), SecurityError> {
+        let (known, logged) = (&self.known_voters(), Some(tables));
+        (self.state()).check_node_rights(&self.settings, Voters { known, logged })
     }
 
     /// Whether a log with these tables has its users and rules, so that it takes no import.

@@ -26,6 +26,14 @@ pub(super) const GUARDED: &[u8] = b"guarded";
 /// For each mechanism, a credential that no password fits. Unknown users look like it.
 pub(super) const DECOY: &[u8] = b"decoy";
 
+/// The salts of passwords that a record has replaced or removed, and that files may still have.
+pub(super) const RETIRED_PASSWORDS: &[u8] = b"retired passwords";
+/// The same for the rules that concern nodes, each as its [`retired_key`].
+pub(super) const RETIRED_RULES: &[u8] = b"retired rules";
+
+/// The principals that may use only the groups that their rules allow.
+pub(super) const LIMITED: &[u8] = b"limited to groups";
+
 /// A rule for it counts for all users.
 pub(super) const ALL_USERS: &str = "User:*";
 
@@ -57,6 +65,10 @@ pub(super) fn rule_key(rule: &RuleRef<'_>) -> Vec<u8> {
     [&numbers[..], &host, rule.name.as_bytes()].concat()
 }
 
+pub(super) fn retired_key(rule: &RuleRef<'_>) -> Vec<u8> {
+    [rule_key(rule), rule.principal.into()].concat()
+}
+
 fn rule_of<'a>(principal: &'a str, key: &'a [u8]) -> Option<RuleRef<'a>> {
     let (&[resource, pattern, is_deny, operation, length], rest) = key.split_first_chunk()?;
     let (host, name) = rest.split_at_checked(length.into())?;
@@ -75,6 +87,12 @@ fn rule_of<'a>(principal: &'a str, key: &'a [u8]) -> Option<RuleRef<'a>> {
     })
 }
 
+/// The names under which rules count for a principal.
+pub(super) fn names_of(principal: &Principal) -> impl Iterator<Item = &str> {
+    let names = [ALL_USERS, &principal.name].into_iter();
+    names.chain(principal.former.as_deref())
+}
+
 fn rules_in<'a>(principal: &'a str, row: &'a AccessRow) -> impl Iterator<Item = RuleRef<'a>> {
     row.keys().filter_map(move |key| rule_of(principal, key))
 }
@@ -91,6 +109,11 @@ pub(super) fn gives_node_right<'a>(rules: impl Iterator<Item = RuleRef<'a>>) -> 
 impl<'a> Tables<'a> {
     pub(super) fn has(self, fact: &[u8]) -> bool {
         self.0.row(AccessTable::Facts, fact).is_some()
+    }
+
+    /// Whether a fact that is a list has this key.
+    pub(super) fn lists(self, list: &[u8], key: &[u8]) -> bool {
+        self.0.get(AccessTable::Facts, list, key).is_some()
     }
 
     fn user_entry(self, name: &str, hash: Hash) -> Option<&'a [u8]> {
@@ -164,9 +187,7 @@ impl<'a> Tables<'a> {
         principal: &'a Principal,
         host: IpAddr,
     ) -> impl Iterator<Item = RuleRef<'a>> {
-        let names = [ALL_USERS, &principal.name].into_iter();
-        let names = names.chain(principal.former.as_deref());
-        let rules = names.flat_map(move |name| self.rules_of(name));
+        let rules = names_of(principal).flat_map(move |name| self.rules_of(name));
         rules.filter(move |rule| rule.is_for_host(host))
     }
 
@@ -204,14 +225,15 @@ impl<'a> Tables<'a> {
         allowed.without(denied)
     }
 
-    /// A user that no rule allows any group may use all groups that no rule denies it.
+    /// A user that is not [`LIMITED`] may use all groups that no rule denies it.
     pub(super) fn allows_group(
         self,
         (principal, host): (&'a Principal, IpAddr),
         group: &str,
         operation: Operation,
     ) -> bool {
-        let (mut is_limited, mut is_allowed) = (false, false);
+        let is_limited = names_of(principal).any(|name| self.lists(LIMITED, name.as_bytes()));
+        let mut is_allowed = false;
         let rules = self.rules_for(principal, host);
         for rule in rules.filter(|rule| rule.resource == GROUP) {
             let is_it = [Operation::All, operation].contains(&rule.operation);
@@ -220,7 +242,6 @@ impl<'a> Tables<'a> {
             if rule.is_deny && is_covered && is_it {
                 return false;
             }
-            is_limited |= !rule.is_deny;
             is_allowed |= !rule.is_deny && is_covered && (is_it || is_implied);
         }
         is_allowed || !is_limited

@@ -8,7 +8,9 @@ use super::tables::{IN_USE, Tables};
 use crate::node::principal::Principal;
 use crate::node::rules::Rights;
 use crate::settings::NodeSettings;
+use quorate_format::AccessTable;
 use quorate_storage::AccessTables;
+use quorate_wire::right::{Operation, Resource};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -84,6 +86,18 @@ impl View {
 
     pub(in crate::node) fn is_switched(&self) -> bool {
         self.newest.is_some()
+    }
+
+    pub(in crate::node) fn tables(&self) -> Option<&AccessTables> {
+        self.newest().map(|tables| tables.0)
+    }
+
+    /// Whether there are rules, and each client has all rights on the cluster all the same.
+    pub(super) fn leaves_cluster_open(&self) -> bool {
+        self.committed.as_ref().is_some_and(|version| {
+            version.of_all.has(Resource::Cluster, Operation::Alter)
+                && version.tables.entry_count(AccessTable::Rules) > 0
+        })
     }
 
     pub(super) fn newest(&self) -> Option<Tables<'_>> {

@@ -1,10 +1,10 @@
 //! Responds to requests about users and rules by the files of this node.
 
 use crate::node::change::is_for_this_node;
-use crate::node::file_requests::{NO_LOGIN, answer_without_security};
 use crate::node::guard::Guard;
 use crate::node::reloader::Written;
 use crate::node::rule_ref::{Filter, RuleRef, describe};
+use crate::node::unsecured::{NO_LOGIN, answer_without_security};
 use crate::node::user_list::describe_users;
 use quorate_raft::ErrorCode;
 use quorate_wire::apis::refusals::with_error;

@@ -2,12 +2,13 @@
 //!
 //! The response to a change waits in its connection until the change is written.
 
-use super::change::{Change, user_changes};
-use super::guard::Guard;
-use super::reloader::Written;
-use super::rule_ref::{Filter, RuleRef};
-use super::state::State;
+use crate::node::change::{Change, user_changes};
+use crate::node::guard::Guard;
+use crate::node::reloader::Written;
+use crate::node::rule_ref::{Filter, RuleRef};
 use crate::node::rules::Rule;
+use crate::node::state::State;
+use crate::node::unsecured::{NO_LOGIN, answer_without_security};
 use quorate_raft::ErrorCode;
 use quorate_wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlteredUser,
@@ -23,26 +24,8 @@ use std::collections::BTreeSet;
 use std::sync::PoisonError;
 use std::sync::mpsc::sync_channel;
 
-const OFF: &str = "access rules are off on this node. Set authorizer.class.name";
-
-pub(super) const NO_LOGIN: &str = "this node has no listener with a login, so it does not read its \
-                        users.txt. Change that file with `quorate user --file`";
-
 const NOT_PRIVATE: &str = "a node gives its files only over TLS, and only to a user with a \
                            certificate or a login";
-
-/// The response of a node that has neither users nor rules.
-#[must_use]
-pub fn answer_without_security(request: &ApiRequest) -> ApiResponse {
-    let text = match request {
-        ApiRequest::AlterUserScramCredentials(_) | ApiRequest::DescribeUserScramCredentials(_) => {
-            NO_LOGIN
-        }
-        _ => OFF,
-    };
-    refusals::with_error(request, 0, ErrorCode::SECURITY_DISABLED, text)
-        .expect("each of these requests is answered")
-}
 
 impl Guard {
     /// The response to a request for the files, or for a change of them. That to a change holds

@@ -1,0 +1,23 @@
+//! Refuses requests about users and rules on a node that has none.
+
+use quorate_raft::ErrorCode;
+use quorate_wire::apis::refusals;
+use quorate_wire::{ApiRequest, ApiResponse};
+
+const OFF: &str = "access rules are off on this node. Set authorizer.class.name";
+
+pub(super) const NO_LOGIN: &str = "this node has no listener with a login, so it does not read its \
+                        users.txt. Change that file with `quorate user --file`";
+
+/// The response of a node that has neither users nor rules.
+#[must_use]
+pub fn answer_without_security(request: &ApiRequest) -> ApiResponse {
+    let text = match request {
+        ApiRequest::AlterUserScramCredentials(_) | ApiRequest::DescribeUserScramCredentials(_) => {
+            NO_LOGIN
+        }
+        _ => OFF,
+    };
+    refusals::with_error(request, 0, ErrorCode::SECURITY_DISABLED, text)
+        .expect("each of these requests is answered")
+}
