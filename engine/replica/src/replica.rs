@@ -134,6 +134,8 @@ pub struct Replica {
     pub(crate) is_routine: bool,
     /// Many parts wait for the commit of a control batch.
     control_end: Offset,
+    /// The users and rules after each new record of them, until the client service takes them.
+    pub(crate) access_versions: Vec<access_records::AccessVersion>,
 }
 
 impl Replica {
@@ -184,6 +186,7 @@ impl Replica {
             unreadable: None,
             is_routine: false,
             control_end: Offset(0),
+            access_versions: Vec::new(),
         };
         replica.raft.know_wall_clock(now.instant, now.wall_ms);
         replica.carry_out(now);
@@ -547,6 +550,9 @@ impl Replica {
             self.raft.know_first_batch(header.epoch, header.crc);
         }
         self.derived.on_append(now, &header, &batch.bytes);
+        if header.is_control() {
+            self.note_access(&batch);
+        }
         self.tail.push(batch.clone());
         self.emit(Work::Log(LogCommand::Append(batch)));
     }

@@ -170,7 +170,6 @@ impl Login {
         let chosen = Mechanism::find(name).filter(|one| self.mechanisms.contains(one));
         let chosen = chosen.ok_or(ErrorCode::UNSUPPORTED_SASL_MECHANISM)?;
         self.state = State::Chosen(chosen);
-        self.users = (self.users_of_now)();
         self.is_bare = version == 0;
         Ok(())
     }
@@ -184,6 +183,7 @@ impl Login {
             message,
             lifetime_ms: 0,
         };
+        self.look_up_users();
         match std::mem::replace(&mut self.state, State::Idle) {
             State::Idle | State::Checking(_) => Err(SecurityError::new("no mechanism was chosen")),
             State::Chosen(Mechanism::Plain) => {
@@ -209,6 +209,7 @@ impl Login {
     pub fn check_later(&mut self, message: &[u8]) -> bool {
         let is_plain = matches!(self.state, State::Chosen(Mechanism::Plain));
         if is_plain {
+            self.look_up_users();
             let (users, message) = (Arc::clone(&self.users), message.to_vec());
             self.state =
                 State::Checking(hashing::later(move || check_plain(&*users, &message)).into());
@@ -234,6 +235,13 @@ impl Login {
         };
         self.state = State::Idle;
         Some(user.and_then(|user| self.finish(user, Vec::new())))
+    }
+
+    /// A login goes by the users at its first message, however long ago its mechanism was chosen.
+    fn look_up_users(&mut self) {
+        if matches!(self.state, State::Chosen(_)) {
+            self.users = (self.users_of_now)();
+        }
     }
 
     fn finish(&mut self, user: String, message: Vec<u8>) -> Result<LoginAnswer, SecurityError> {
@@ -277,4 +285,28 @@ fn wrong_password(user: &str) -> SecurityError {
     SecurityError::new(format!(
         "user {user:?} does not exist or has another password"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::scram::Credential;
+    use super::*;
+
+    #[test]
+    fn login_goes_by_the_users_at_its_first_message() {
+        let of = |password| {
+            let credential = Credential::of_password(Hash::Sha256, password);
+            Arc::new(Users::parse(&format!("SCRAM-SHA-256 {credential} ann")).unwrap())
+        };
+        for (password, is_admitted) in [("old", false), ("new", true)] {
+            let users = Arc::new(Mutex::new(of("old")));
+            let shared = Arc::clone(&users);
+            let of_now = Box::new(move || Arc::clone(&shared.lock().unwrap()));
+            let mut login = Login::new(Mechanism::ALL.into(), of_now, 0);
+            login.choose("PLAIN", 1).unwrap();
+            *users.lock().unwrap() = of("new");
+            let result = login.on_message(format!("\0ann\0{password}").as_bytes());
+            assert_eq!(result.is_ok(), is_admitted, "{password}");
+        }
+    }
 }

@@ -37,3 +37,5 @@ pub use state::security_of_node;
 pub use unsecured::answer_without_security;
 #[doc(hidden)]
 pub use unswitched::missing::FileSet;
+#[doc(hidden)]
+pub use {connection::Pending, logged::lists::Listed};

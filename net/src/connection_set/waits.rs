@@ -1,12 +1,12 @@
 //! Responses and refusals of the guard. Some must wait: for the hash of a password, for a change of
-//! users or rules to be written, or for the pause after a failed login.
+//! users or rules to be written, for a list of them, or for the pause after a failed login.
 
 use super::{ConnectionId, ConnectionSet};
 use crate::Inbound;
 use quorate_raft::{ErrorCode, Instant};
-use quorate_security::{Login, SecurityError, Written};
-use quorate_wire::ApiResponse;
+use quorate_security::{Listed, Login, Pending, SecurityError, Written};
 use quorate_wire::apis::refusals::with_error;
+use quorate_wire::{ApiResponse, EncodeError};
 use std::sync::mpsc::TryRecvError;
 
 /// The response to a failed login waits this long. It is Kafka's default.
@@ -19,6 +19,7 @@ enum Wait {
     Password,
     Refusal(Instant, SecurityError),
     Change(Box<(Inbound, ApiResponse)>, Written),
+    List(Box<(Inbound, ApiResponse)>, Listed),
 }
 
 #[derive(Default)]
@@ -58,7 +59,7 @@ impl ConnectionSet {
         self.wait(index, Wait::Refusal(until, error));
     }
 
-    /// Sends the response of the guard: at once, or when its change is written.
+    /// Sends the response of the guard: at once, or when another thread has done its part.
     pub(super) fn respond_for_guard(
         &mut self,
         index: u32,
@@ -68,14 +69,45 @@ impl ConnectionSet {
         let Some(open) = self.slots[index as usize].open.as_mut() else {
             return;
         };
-        if let Some(written) = open.security.take_written() {
-            return self.wait(index, Wait::Change(Box::new((inbound, response)), written));
+        if let Some(pending) = open.security.take_pending() {
+            let exchange = Box::new((inbound, response));
+            let wait = match pending {
+                Pending::Change(written) => Wait::Change(exchange, written),
+                Pending::List(listed) => Wait::List(exchange, listed),
+            };
+            return self.wait(index, wait);
         }
         let said = open.protocol.respond_with(inbound.slot, &response);
+        self.after_response(index, said);
+    }
+
+    /// Sends a list if it is made and there is room for it.
+    fn poll_list(
+        &mut self,
+        id: ConnectionId,
+        exchange: Box<(Inbound, ApiResponse)>,
+        listed: Listed,
+    ) {
+        let body = match self.limits.answers.is_exhausted() {
+            true => Err(TryRecvError::Empty),
+            false => listed.try_recv(),
+        };
+        match (body, self.slots[id.index as usize].open.as_mut()) {
+            (Err(TryRecvError::Empty), _) => self.keep_waiting(id, Wait::List(exchange, listed)),
+            (Ok(body), Some(open)) => {
+                let said =
+                    (open.protocol).respond(exchange.0.slot, |out| body.map(|body| out.put(&body)));
+                self.after_response(id.index, said);
+            }
+            _ => self.respond_for_guard(id.index, exchange.0, exchange.1),
+        }
+    }
+
+    fn after_response(&mut self, index: u32, said: Result<(), EncodeError>) {
         self.mark_ready(index);
         self.settle(index);
         if let Err(error) = said {
-            tracing::error!(%error, "cannot encode a refusal");
+            tracing::error!(%error, "cannot encode a response of the guard");
             self.close(index);
         }
     }
@@ -106,6 +138,7 @@ impl ConnectionSet {
                 Wait::Password => self.mark_ready(id.index),
                 Wait::Refusal(until, error) if until <= self.now => self.refuse(id.index, &error),
                 Wait::Refusal(..) => self.keep_waiting(id, wait),
+                Wait::List(exchange, listed) => self.poll_list(id, exchange, listed),
                 Wait::Change(exchange, written) => match written.try_recv() {
                     Err(TryRecvError::Empty) => {
                         self.keep_waiting(id, Wait::Change(exchange, written));

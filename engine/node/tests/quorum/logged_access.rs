@@ -1,5 +1,7 @@
 //! Users and rules in the log, with real processes.
 
+#![allow(clippy::disallowed_methods)] // times of the harness
+
 use crate::common::{
     Finished, PASSWORD, QUORATE, Secured, Started, TOPIC, TestResult, USER, Way, assert_refused,
     call, get, pause, quorate, read_all, run, s, scratch_dir, voters, wait_for, wait_for_log,
@@ -7,20 +9,22 @@ use crate::common::{
 use crate::histories::format_anew;
 use crate::older_releases::{THIRD, release, switch};
 use crate::restoring::{SMALL, ask, compact_past, restore, save, upgrade};
-use quorate_client::access::{exactly, list_users};
+use quorate_client::access::{exactly, list_rules, list_users};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_security::{ClientSecurity, Credential, Hash, Rule, parse_rules};
 use quorate_wire::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use quorate_wire::delete_acls::{DeleteAclsRequest, DeleteAclsResponse};
+use quorate_wire::describe_acls::DescribeAclsResponse;
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use quorate_wire::heartbeat::HeartbeatRequest;
 use quorate_wire::metadata::MetadataRequest;
 use quorate_wire::{ApiResponse, Uuid};
 use rustix::process::Signal;
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Instant;
 use std::{fs, io, thread};
 
 const SCRAM: Way = Way::Login("SCRAM-SHA-256");
@@ -101,6 +105,39 @@ fn removal_ends_connections_and_holds_on_a_voter_that_missed_it() -> TestResult 
         assert!(log_in(&secured, 3).is_err());
         is_told_off(&secured, 3).then_some(())
     });
+    Ok(())
+}
+
+#[test]
+fn followers_show_a_change_when_it_is_acknowledged_among_many_others() -> TestResult {
+    let secured = switched(3, "")?;
+    let epoch = secured.voters.leader()?.leader_epoch;
+    let port = secured.voters.port(secured.voters.leader()?.leader_id);
+    let ports = Vec::from_iter(secured.voters.ids().map(|id| secured.voters.port(id)));
+    let stale = AtomicUsize::new(0);
+    let change = |name: String| {
+        let request = CreateAclsRequest {
+            creations: rules(&format!("allow READ topic * {name}")),
+            ..Default::default()
+        };
+        let began = Instant::now();
+        let response: CreateAclsResponse = call(port, request);
+        // The leader waits only so long for a slow voter.
+        let has_waited = response.results[0].error_code.is_none() && began.elapsed() < s(1) / 2;
+        for port in ports.iter().filter(|_| has_waited) {
+            let listed: DescribeAclsResponse = call(*port, list_rules());
+            let mut all = listed.resources.iter().flat_map(|it| &it.acls);
+            let is_listed = all.any(|it| it.principal == format!("User:{name}"));
+            stale.fetch_add(usize::from(!is_listed), Ordering::Relaxed);
+        }
+    };
+    thread::scope(|scope| {
+        for admin in 0..6 {
+            scope.spawn(move || (0..40).for_each(|at| change(format!("{admin}-{at}"))));
+        }
+    });
+    let has_elected = secured.voters.leader()?.leader_epoch != epoch;
+    assert!(stale.into_inner() == 0 || has_elected);
     Ok(())
 }
 
@@ -215,6 +252,12 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
         wait_for_log(&secured.voters, 2, &[words]);
         Ok(())
     };
+    let long = format!(
+        "allow READ topic * a{0}\nallow READ topic * b{0}\n",
+        "x".repeat(2000)
+    );
+    set_rules(&long, "4 rules")?;
+    assert_refused(&try_switch(), &["the limit is 1024"]);
     set_rules("allow READ topic * eve\n", "3 rules")?;
     assert_refused(&try_switch(), &["the voters differ", "[1]", "[2]"]);
     command(&secured, &["acl", "add", "allow READ topic * eve"], "").expect_success();
@@ -294,6 +337,16 @@ fn rules_for_groups_limit_the_users_that_they_name() -> TestResult {
     Ok(())
 }
 
+/// The CPU time of the thread that lists users and rules.
+fn ticks_of_lists(process: impl Display) -> u64 {
+    let threads = fs::read_dir(format!("/proc/{process}/task")).expect("a process");
+    let mut stats = threads.filter_map(|it| fs::read_to_string(it.ok()?.path().join("stat")).ok());
+    let stat = stats.find(|stat| stat.contains("(access-lists)"));
+    let stat = stat.expect("the thread runs");
+    let times = stat.split(' ').skip(13).take(2);
+    times.map(|time| time.parse::<u64>().expect("ticks")).sum()
+}
+
 #[test]
 fn full_tables_take_no_more_and_reach_a_new_disk_in_a_snapshot() -> TestResult {
     let mut secured = Secured::format(voters(3).setting(SMALL))?;
@@ -337,6 +390,8 @@ fn full_tables_take_no_more_and_reach_a_new_disk_in_a_snapshot() -> TestResult {
         ask(&secured.voters, &["acl", "list"]).lines().count(),
         200_000
     );
+    let nodes = (1..=3).map(|id| secured.voters.process(id).expect("it runs"));
+    assert!(nodes.map(ticks_of_lists).sum::<u64>() > 0, "a loop lists");
     let saved = ask(
         &secured.voters,
         &["snapshot", "save", &secured.file("all").to_string_lossy()],

@@ -11,6 +11,9 @@ use quorate_storage::AccessTables;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+/// After a pause, the time in which a node reads all that waits in its sockets.
+const DOUBT_MS: u64 = 100;
+
 type Tables = Option<Arc<AccessTables>>;
 
 #[derive(Default)]
@@ -30,6 +33,9 @@ pub(crate) struct AccessFeed {
     caught_up_at: Option<Instant>,
     /// A high watermark of the leader that the log lacks, and when it was heard.
     awaited: Option<(Offset, Instant)>,
+    followed_at: Instant,
+    /// The process was paused, so messages up to this time may have waited for long.
+    doubts_until: Instant,
     /// Checks of an earlier generation of the guard lack changes that other leaders have made.
     valid_from: u64,
 }
@@ -40,11 +46,13 @@ impl AccessFeed {
         !self.uncommitted.is_empty()
     }
 
-    /// When the tables stop being current, unless a leader is heard.
+    /// When the tables stop being current, unless a leader is heard. It comes soon enough to tell
+    /// an idle node from a paused one.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let is_serving = self.told.newest.is_some() && !self.told.is_unsure;
         let at = self.caught_up_at.filter(|_| is_serving)?;
-        Some(at.plus_ms(CAUGHT_UP_WITHIN_MS + 1))
+        let look = self.followed_at.plus_ms(CAUGHT_UP_WITHIN_MS / 2);
+        Some(at.plus_ms(CAUGHT_UP_WITHIN_MS + 1).min(look))
     }
 
     /// Whether the rights of a request were checked before this node had the changes of an earlier
@@ -68,13 +76,17 @@ impl AccessFeed {
     }
 
     /// Call it before a change gets its response, and in each full turn.
-    pub(super) fn follow(&mut self, now: Now, replica: &Replica, guard: Option<&Guard>) {
+    pub(super) fn follow(&mut self, now: Now, replica: &mut Replica, guard: Option<&Guard>) {
+        let versions = std::mem::take(&mut replica.access_versions).into_iter();
+        let replica = &*replica;
         let raft = replica.raft();
         let mut news = self.told.clone();
         if self.generation != Some(raft.generation()) {
             self.uncommitted.clear();
             self.generation = None;
         }
+        let versions = versions.filter(|(generation, ..)| *generation == raft.generation());
+        (self.uncommitted).extend(versions.map(|(_, end, tables)| (end, tables)));
         if let Some(log) = replica.derived_state()
             && (self.generation.is_none() || !is_same(&log.access, &self.seen))
         {
@@ -105,6 +117,12 @@ impl AccessFeed {
 
     fn is_current(&mut self, now: Instant, replica: &Replica) -> bool {
         let (raft, end) = (replica.raft(), replica.raft().log_end_offset());
+        let idle_ms = now.ms_since(std::mem::replace(&mut self.followed_at, now));
+        let is_serving = self.told.newest.is_some() && !self.told.is_unsure;
+        let is_alone = raft.role() == Role::Leader && raft.voters().len() == 1;
+        if is_serving && !is_alone && idle_ms > CAUGHT_UP_WITHIN_MS {
+            self.doubts_until = now.plus_ms(DOUBT_MS);
+        }
         // After a truncation, the tables lack the newest records until they are made again.
         if replica.derived_state().is_some() {
             let leads = raft.leads_for_sure(now) && raft.high_watermark().is_some();
@@ -112,7 +130,10 @@ impl AccessFeed {
             // Under full load, a follower can keep a short distance for good.
             let reached = self.awaited.take_if(|(awaited, _)| *awaited <= end);
             let times = [leads.then_some(now), had_all, reached.map(|(_, at)| at)];
-            self.caught_up_at = times.into_iter().fold(self.caught_up_at, Option::max);
+            let times = times
+                .into_iter()
+                .filter(|at| *at >= Some(self.doubts_until));
+            self.caught_up_at = times.fold(self.caught_up_at, Option::max);
         } else if raft.role() != Role::Follower {
             return false;
         }

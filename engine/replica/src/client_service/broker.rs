@@ -93,7 +93,7 @@ impl Broker {
         });
     }
 
-    pub(super) fn follow_access(&mut self, now: Now, replica: &Replica) {
+    pub(super) fn follow_access(&mut self, now: Now, replica: &mut Replica) {
         let guard = self.options.guard.as_deref();
         self.access.follow(now, replica, guard);
     }

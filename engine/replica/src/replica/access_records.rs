@@ -3,12 +3,26 @@
 
 use super::Replica;
 use crate::now::Now;
-use quorate_format::{access_batch, filler_batch};
-use quorate_raft::{Offset, Role};
+use quorate_format::{access_batch, access_edits_in, filler_batch};
+use quorate_raft::{Generation, Offset, Role};
 use quorate_security::is_in_use;
-use quorate_storage::DerivedState;
+use quorate_storage::{AccessTables, DerivedState, StampedBatch};
+use std::sync::Arc;
+
+/// The tables at an end of the log, in one of its generations.
+pub(crate) type AccessVersion = (Generation, Offset, Option<Arc<AccessTables>>);
 
 impl Replica {
+    /// A control batch was appended.
+    pub(super) fn note_access(&mut self, batch: &StampedBatch) {
+        if access_edits_in(&batch.bytes).is_some()
+            && let Some(log) = self.derived_state()
+        {
+            let tables = log.access.clone().filter(|tables| is_in_use(tables));
+            (self.access_versions).push((self.raft.generation(), batch.end_offset, tables));
+        }
+    }
+
     /// Appends a record with these encoded edits, or a filler if there are none. Returns the end of
     /// the log, or `None` if this replica takes no appends.
     pub(crate) fn append_access(&mut self, now: Now, edits: &[u8]) -> Option<Offset> {

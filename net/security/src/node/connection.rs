@@ -3,6 +3,7 @@
 
 use super::authorizer::missing_right;
 use super::guard::Gate;
+use super::logged::lists::Listed;
 use super::reloader::Written;
 use crate::login::Login;
 use crate::node::principal::Principal;
@@ -25,6 +26,15 @@ pub enum Verdict {
     Answer(Box<ApiResponse>),
     /// The connection is closed. The reason is for the log.
     HangUp(Option<SecurityError>),
+}
+
+/// Work of another thread, for which a [`Verdict::Answer`] must wait.
+#[doc(hidden)]
+pub enum Pending {
+    /// The response holds only if the change of a file is written.
+    Change(Written),
+    /// The response holds only if the list is never made.
+    List(Listed),
 }
 
 /// The security of one connection. By default nothing is encrypted, and everybody may do
@@ -51,8 +61,8 @@ struct Known {
     logins: u32,
     /// Tells the user of its login from an earlier one with the same name.
     since: Option<i64>,
-    /// Of the change that was authorized last.
-    written: Option<Written>,
+    /// Of the request that was authorized last.
+    pending: Option<Pending>,
 }
 
 impl ConnectionSecurity {
@@ -72,7 +82,7 @@ impl ConnectionSecurity {
             until: None,
             logins: 0,
             since: None,
-            written: None,
+            pending: None,
         };
         let known = Some(Box::new(known));
         Ok((Self { channel, known }, login))
@@ -186,10 +196,10 @@ impl ConnectionSecurity {
         Some(&self.known.as_ref()?.gate)
     }
 
-    /// The last [`Verdict::Answer`] must wait for this, if it is about a change.
+    /// The last [`Verdict::Answer`] must wait for this.
     #[doc(hidden)]
-    pub fn take_written(&mut self) -> Option<Written> {
-        self.known.as_mut()?.written.take()
+    pub fn take_pending(&mut self) -> Option<Pending> {
+        self.known.as_mut()?.pending.take()
     }
 
     #[doc(hidden)]
@@ -279,13 +289,15 @@ impl Known {
                 }
             }
             request => {
+                guard.check_may_list(request)?;
                 // A node that passes a request on speaks for its client.
                 let passed = request.sender().last().filter(|_| !self.is_client());
                 let passed = passed.map(principal_of_sender);
                 if let Some(sender) = passed.as_ref().or(self.principal.as_ref())
-                    && let Some((response, written)) = guard.respond(request, sender, channel)
+                    && let Some((response, pending)) =
+                        guard.respond((request, version), sender, channel)
                 {
-                    self.written = written;
+                    self.pending = pending;
                     return Ok(Verdict::Answer(Box::new(response)));
                 }
             }

@@ -7,6 +7,7 @@ mod addresses;
 mod denials;
 
 use super::change::Change;
+use super::logged::lists;
 use super::logged::view::View;
 use super::restored::finish_restore;
 use super::state::{KnownVoter, State, Voters, authorizer_checksum};
@@ -122,6 +123,9 @@ impl Guard {
         guard.state().warn_of_open_cluster();
         if guard.settings.has_login() {
             hashing::start();
+        }
+        if guard.settings.has_login() || guard.settings.rules_file.is_some() {
+            lists::start();
         }
         Ok(Arc::new(guard))
     }
@@ -281,6 +285,13 @@ impl Guard {
                 ),
             }
         }
+    }
+
+    /// Another voter that has never connected, so that its principal is not known.
+    pub(super) fn unknown_voter(&self) -> Option<NodeId> {
+        let seen = self.seen();
+        let is_unknown = |id: &NodeId| *id != self.settings.node_id && !seen.nodes.contains_key(id);
+        seen.voters.iter().copied().find(is_unknown)
     }
 
     /// Voters that have connected. Rules must not stop them.

@@ -10,6 +10,7 @@ pub(super) mod backups;
 pub(super) mod changes;
 mod editor;
 pub(super) mod groups;
+pub(super) mod lists;
 pub(super) mod local;
 pub(super) mod marker;
 pub(super) mod notices;

@@ -34,8 +34,10 @@ impl RaftLoop {
         if leader != told.1 || now.instant.ms_since(told.0) >= INTERVAL_MS {
             *told = (now.instant, leader);
             guard.on_tick(now.instant, leader);
+            // After a pause, this comes before the requests that have waited.
+            (self.member.service).follow_access(now, &mut self.member.replica);
         }
-        if guard.is_locked() == raft.may_lead() {
+        if guard.is_locked() == self.member.replica.raft().may_lead() {
             self.member.replica.set_may_lead(now, !guard.is_locked());
         }
     }

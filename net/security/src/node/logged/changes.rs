@@ -107,8 +107,21 @@ impl Guard {
 
     /// Refuses edits that take the right of a voter.
     fn check_nodes_go_on(&self, before: &AccessTables, editor: &Editor) -> Result<(), Refusal> {
-        if !editor.concerns_nodes {
+        if editor.demoted.is_empty() {
             return Ok(());
+        }
+        let is_node = |principal: &String| {
+            let name = principal.strip_prefix("User:").unwrap_or_default();
+            name == "*" || self.is_file_user(Tables(before), name)
+        };
+        if let Some(voter) = self
+            .unknown_voter()
+            .filter(|_| editor.demoted.iter().any(is_node))
+        {
+            return Err(invalid(&format!(
+                "nothing was changed, because this may take the right of voter {voter}, which the \
+                 leader has not heard. Start it, or remove it from the voters first"
+            )));
         }
         // A change may repair one voter while another one still lacks its right.
         let checked = self.check_node_rights(&editor.tables);

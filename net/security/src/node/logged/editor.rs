@@ -6,13 +6,15 @@ use super::tables::{
 };
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
+use crate::login::users::Users;
 use crate::node::rule_ref::{GROUP, RuleRef};
+use crate::node::rules::Rule;
 use quorate_format::{AccessEdit, AccessTable};
 use quorate_storage::AccessTables;
 use quorate_wire::right::Operation;
 
-pub(super) const USERS_MAX: usize = 20_000;
-pub(super) const RULES_MAX: usize = 200_000;
+const USERS_MAX: usize = 20_000;
+const RULES_MAX: usize = 200_000;
 
 /// The longest name of a user or a resource, and the longest text of a credential.
 const FIELD_BYTES_MAX: usize = 1024;
@@ -24,8 +26,8 @@ const ENTRY_BYTES_MAX: usize = 8 * FIELD_BYTES_MAX;
 pub(super) struct Editor {
     pub tables: AccessTables,
     pub edits: Vec<u8>,
-    /// One of them gives or takes the right of nodes.
-    pub concerns_nodes: bool,
+    /// The principals from which they take the right of nodes.
+    pub demoted: Vec<String>,
 }
 
 fn check_length(what: &str, text: &str) -> Result<(), SecurityError> {
@@ -38,12 +40,40 @@ fn check_length(what: &str, text: &str) -> Result<(), SecurityError> {
     }
 }
 
+/// Refuses files that empty tables have no room for. It takes far less time than their import.
+pub(super) fn check_files_fit(users: &Users, rules: &[Rule]) -> Result<(), SecurityError> {
+    /// More than the numbers and lengths of an entry take, with the count of its resource.
+    const FIXED_BYTES: usize = 48;
+    let (mut count, mut bytes) = (0, 2 * ENTRY_BYTES_MAX);
+    for (name, credentials) in users.iter() {
+        check_length("the name of a user", name)?;
+        count += 1;
+        for text in credentials.values().map(ToString::to_string) {
+            check_length("the salt with the hashes", &text)?;
+            bytes += FIXED_BYTES + name.len() + text.len();
+        }
+    }
+    for rule in rules.iter().map(RuleRef::from) {
+        check_length("the name of a user", rule.principal)?;
+        check_length("the name of a resource", rule.name)?;
+        bytes += FIXED_BYTES + rule.principal.len() + 2 * rule.name.len();
+    }
+    match count <= USERS_MAX && rules.len() <= RULES_MAX && bytes <= AccessTables::BYTES_MAX {
+        true => Ok(()),
+        false => Err(SecurityError::new(format!(
+            "its files have more than the log takes: {USERS_MAX} users and {RULES_MAX} rules, with \
+             {} MiB in all. Remove some first",
+            AccessTables::BYTES_MAX >> 20
+        ))),
+    }
+}
+
 impl Editor {
     pub(super) fn of(tables: &AccessTables) -> Self {
         Self {
             tables: tables.clone(),
             edits: Vec::new(),
-            concerns_nodes: false,
+            demoted: Vec::new(),
         }
     }
 
@@ -153,7 +183,9 @@ impl Editor {
         let (row, key) = (rule.principal.as_bytes(), rule_key(rule));
         self.set(AccessTable::Rules, row, &key, is_added.then_some(&[]));
         if rule.concerns_nodes() {
-            self.concerns_nodes = true;
+            let takes = rule.is_deny == is_added;
+            self.demoted
+                .extend(takes.then(|| rule.principal.to_owned()));
             self.set_listed(RETIRED_RULES, &retired_key(rule), !is_added);
         }
         self.note_limit(rule, is_added);

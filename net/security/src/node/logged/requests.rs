@@ -1,11 +1,14 @@
 //! Responds to questions about the log's users and rules, and lets changes pass to the leader.
 
 use super::admission::UNSURE;
+use super::lists::Listed;
 use super::tables::{Tables, WITHHELD};
+use super::view::View;
+use crate::SecurityError;
 use crate::node::change::is_from_command;
+use crate::node::connection::Pending;
 use crate::node::guard::Guard;
 use crate::node::principal::{ANONYMOUS, Principal};
-use crate::node::reloader::Written;
 use crate::node::rule_ref::describe;
 use crate::node::unsecured::answer_without_security;
 use crate::node::user_list::describe_users;
@@ -17,58 +20,94 @@ use quorate_wire::describe_user_scram_credentials::{
     AccessStatus, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 use quorate_wire::{ApiRequest, ApiResponse};
+use std::sync::Arc;
 
 const NO_NAME: &str = "without an authorizer, a node gives its users only to a client with a \
                        certificate or a login";
 
+const BUSY: &str = "too many lists of users or rules wait at this node. Try again later";
+
+/// The response to a request that lists users or rules.
+fn list(tables: Tables<'_>, request: &ApiRequest) -> ApiResponse {
+    match request {
+        ApiRequest::DescribeAcls(one) => describe(tables.matching(&one.into()).into_iter()),
+        ApiRequest::DescribeUserScramCredentials(one) => describe_users(
+            one,
+            || tables.user_names().collect(),
+            |name, hash| Some(tables.credential(name, hash)?.iterations()),
+        ),
+        _ => unreachable!("the request lists nothing"),
+    }
+}
+
+/// Has another thread make the response from the tables of `view`.
+fn later(
+    (request, version): (&ApiRequest, i16),
+    view: Arc<View>,
+    make: impl FnOnce(Tables<'_>) -> ApiResponse + Send + 'static,
+) -> Option<(ApiResponse, Option<Pending>)> {
+    let busy = with_error(request, version, ErrorCode::REQUEST_TIMED_OUT, BUSY)?;
+    let work = move || make(view.shown().expect("the quorum has switched"));
+    Some((busy, Some(Pending::List(Listed::by(version, work)))))
+}
+
 impl Guard {
     /// The response to a request about users or rules; `None` for all requests that the service
-    /// takes. That to a change of a file holds only if the change is written.
+    /// takes.
     #[inline]
     pub(in crate::node) fn respond(
         &self,
-        request: &ApiRequest,
+        (request, version): (&ApiRequest, i16),
         sender: &Principal,
         channel: &Channel,
-    ) -> Option<(ApiResponse, Option<Written>)> {
+    ) -> Option<(ApiResponse, Option<Pending>)> {
         if !request.api().is_about_access() {
             return None;
         }
-        let (view, has_name) = (self.view.load(), sender.name != ANONYMOUS);
-        let response = match (request, view.shown()) {
-            (ApiRequest::DescribeUserScramCredentials(one), _) if one.wants_status => {
-                self.status(request, one, has_name || self.settings.rules_file.is_some())
-            }
-            (ApiRequest::DescribeUserScramCredentials(one), Some(_)) if one.wants_files => {
-                return self.respond_by_files(request, has_name && channel.is_encrypted());
-            }
-            (_, Some(tables)) => self.respond_by_log(tables, request, sender)?,
-            (_, None) => return self.respond_by_files(request, has_name && channel.is_encrypted()),
+        let (view, has_name) = (self.view.load_full(), sender.name != ANONYMOUS);
+        let by_files = || {
+            let may_copy = has_name && channel.is_encrypted();
+            let (response, written) = self.respond_by_files(request, may_copy)?;
+            Some((response, written.map(Pending::Change)))
         };
-        Some((response, None))
+        match request {
+            ApiRequest::DescribeUserScramCredentials(one) if one.wants_status => {
+                let may_copy = has_name || self.settings.rules_file.is_some();
+                self.status((request, version), one, may_copy)
+            }
+            ApiRequest::DescribeUserScramCredentials(one) if one.wants_files => by_files(),
+            _ if view.shown().is_none() => by_files(),
+            ApiRequest::DescribeUserScramCredentials(_) | ApiRequest::DescribeAcls(_) => {
+                let asked = request.clone();
+                later((request, version), view, move |tables| list(tables, &asked))
+            }
+            _ => Some((self.refuse_change(request, sender)?, None)),
+        }
     }
 
-    fn respond_by_log(
+    /// Refuses to list outdated users or rules. After a closed connection, admin clients ask
+    /// another node.
+    #[inline]
+    pub(in crate::node) fn check_may_list(
         &self,
-        tables: Tables<'_>,
         request: &ApiRequest,
-        sender: &Principal,
-    ) -> Option<ApiResponse> {
+    ) -> Result<(), SecurityError> {
+        let lists = match request {
+            ApiRequest::DescribeUserScramCredentials(one) => !one.wants_status && !one.wants_files,
+            other => matches!(other, ApiRequest::DescribeAcls(_)),
+        };
+        match lists && self.closed_reason().is_some() {
+            true => Err(SecurityError::new(
+                "this node has not caught up with a leader, so it lists no users and no rules",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// `None` for a change that may go to the leader.
+    fn refuse_change(&self, request: &ApiRequest, sender: &Principal) -> Option<ApiResponse> {
         let refuse = |code, text: &str| with_error(request, 0, code, text);
         match request {
-            ApiRequest::DescribeAcls(_) | ApiRequest::DescribeUserScramCredentials(_)
-                if self.view.load().is_unsure =>
-            {
-                refuse(ErrorCode::REQUEST_TIMED_OUT, UNSURE)
-            }
-            ApiRequest::DescribeAcls(one) => {
-                Some(describe(tables.matching(&one.into()).into_iter()))
-            }
-            ApiRequest::DescribeUserScramCredentials(one) => Some(describe_users(
-                one,
-                || tables.user_names().collect(),
-                |name, hash| Some(tables.credential(name, hash)?.iterations()),
-            )),
             // `quorate acl` writes rules before the authorizer is on, and says that they wait.
             ApiRequest::CreateAcls(_) | ApiRequest::DeleteAcls(_)
                 if self.settings.rules_file.is_none() && !is_from_command(request) =>
@@ -81,7 +120,7 @@ impl Guard {
             ),
             ApiRequest::AlterUserScramCredentials(one) if self.locks_out(one, sender) => refuse(
                 ErrorCode::INVALID_REQUEST,
-                "a super user cannot remove its own login. Log in as another super user",
+                "an administrator cannot remove its own login. Log in as another one",
             ),
             _ => refuse(
                 ErrorCode::INVALID_REQUEST,
@@ -95,7 +134,8 @@ impl Guard {
             .deletions
             .iter()
             .map(|one| Principal::user(&one.name));
-        self.is_super_user(sender) && removed.any(|user| sender.is(&user.name))
+        let is_administrator = self.is_super_user(sender) || self.settings.rules_file.is_none();
+        is_administrator && removed.any(|user| sender.is(&user.name))
     }
 
     /// Whether a command of an ordinary user changes a super user.
@@ -110,19 +150,20 @@ impl Guard {
 
     fn status(
         &self,
-        request: &ApiRequest,
+        (request, version): (&ApiRequest, i16),
         asked: &DescribeUserScramCredentialsRequest,
         may_copy: bool,
-    ) -> ApiResponse {
-        let view = self.view.load();
-        let (shown, is_for_backup) = (view.shown(), asked.wants_tables);
+    ) -> Option<(ApiResponse, Option<Pending>)> {
+        let view = self.view.load_full();
+        let shown = view.shown();
+        let gives_tables = asked.wants_tables && shown.is_some();
         let refusal = match (view.is_unsure, may_copy) {
             (true, _) => Some((ErrorCode::NOT_CONTROLLER, UNSURE)),
             (_, false) => Some((ErrorCode::CLUSTER_AUTHORIZATION_FAILED, NO_NAME)),
             _ => None,
         };
-        if let Some((code, text)) = refusal.filter(|_| is_for_backup && shown.is_some()) {
-            return with_error(request, 0, code, text).expect("it is no Produce");
+        if let Some((code, text)) = refusal.filter(|_| gives_tables) {
+            return Some((with_error(request, 0, code, text)?, None));
         }
         let may_import = asked.wants_obstacle && shown.is_none_or(|tables| tables.has(WITHHELD));
         let obstacle = may_import.then(|| self.check_switch().err()).flatten();
@@ -132,12 +173,20 @@ impl Guard {
             has_authorizer: self.settings.rules_file.is_some(),
             checksum: self.switch_checksum(),
             obstacle: obstacle.map(|error| error.to_string()),
-            tables: (shown.filter(|_| is_for_backup)).map(|tables| tables.0.encode().into()),
+            tables: None,
         };
-        DescribeUserScramCredentialsResponse {
-            status: vec![status],
-            ..Default::default()
+        let with_status = |status| {
+            ApiResponse::from(DescribeUserScramCredentialsResponse {
+                status: vec![status],
+                ..Default::default()
+            })
+        };
+        if !gives_tables {
+            return Some((with_status(status), None));
         }
-        .into()
+        later((request, version), view, move |tables| {
+            let tables = Some(tables.0.encode().into());
+            with_status(AccessStatus { tables, ..status })
+        })
     }
 }

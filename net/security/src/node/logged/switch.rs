@@ -1,6 +1,6 @@
 //! The switch from files to the log: the reasons against it, and the records that import the files.
 
-use super::editor::{Editor, RULES_MAX, USERS_MAX};
+use super::editor::{Editor, check_files_fit};
 use super::tables::{IN_USE, Tables, WITHHELD};
 use crate::SecurityError;
 use crate::node::guard::Guard;
@@ -37,13 +37,7 @@ impl Guard {
                 "it has not loaded a changed file yet. Wait 10 s, and try again",
             ));
         }
-        let rules = state.rules().map_or(0, |all| all.rules.len());
-        if state.users().iter().count() > USERS_MAX || rules > RULES_MAX {
-            return Err(SecurityError::new(format!(
-                "its files have more than the {USERS_MAX} users and {RULES_MAX} rules that the log \
-                 takes. Remove some first"
-            )));
-        }
+        check_files_fit(&state.users(), state.rules().map_or(&[], |all| &all.rules))?;
         match self.file_fault() {
             Some(fault) => Err(SecurityError::new(fault)),
             None => self.check_node_rights(&AccessTables::default()),
