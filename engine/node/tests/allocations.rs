@@ -279,7 +279,7 @@ fn a_check_of_rights_asks_for_no_memory() {
         takes_plain_peers: false,
     };
     let guard = Guard::load(settings, Default::default(), None).unwrap();
-    let (mut import, mut tables) = (guard.begin_import().unwrap(), AccessTables::default());
+    let (mut import, mut tables) = (guard.begin_import(None).unwrap(), AccessTables::default());
     while !Guard::is_imported(&tables) {
         let edits = import.next_record(&guard, Some(&tables)).unwrap();
         tables.apply_all(&edits).unwrap();
@@ -289,6 +289,7 @@ fn a_check_of_rights_asks_for_no_memory() {
         newest: tables.clone(),
         committed: tables,
         is_unsure: false,
+        has_heard_of_switch: true,
     };
     let gate = &guard.gates(ListenerKind::Client)[0];
     let (mut connection, _) = ConnectionSecurity::enter(gate, [127, 0, 0, 1].into()).unwrap();

@@ -28,7 +28,7 @@ const DELETE: u8 = 2;
 pub enum AccessTable {
     Users,
     Rules,
-    /// The number of rules for each resource.
+    /// The number of rules for each kind of resource.
     Resources,
     /// Facts about all tables.
     Facts,

@@ -100,6 +100,11 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
                  empty file gives each user all rights",
                 rules.display()
             ))?;
+        } else if config.security.has_login() || config.security.rules_file.is_some() {
+            out.line(
+                "this backup has no users and no rules, so those of users.txt and acls.txt count. \
+                 Check that the files have none that were removed",
+            )?;
         }
     }
     choose_flush_method(&config, args.flush_method.as_deref(), &mut out)?;

@@ -103,7 +103,11 @@ impl AccessChanges {
         let step = self.check_may_take(cx).and_then(|()| {
             let log = cx.replica.derived_state().ok_or_else(not_leader)?;
             let tables = log.access.as_deref().ok_or_else(not_leader)?;
-            let planned = guard.plan(tables, cx.replica.raft().log_end_offset(), &request);
+            let planned = guard.plan(
+                (tables, cx.replica.raft().log_end_offset()),
+                cx.now.wall_ms,
+                &request,
+            );
             let end = append(cx, &planned.edits)?;
             Ok(Step::Commit(end, planned.response.into()))
         });

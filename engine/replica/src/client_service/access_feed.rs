@@ -33,6 +33,8 @@ pub(crate) struct AccessFeed {
     caught_up_at: Option<Instant>,
     /// A high watermark of the leader that the log lacks, and when it was heard.
     awaited: Option<(Offset, Instant)>,
+    /// The end of the log when a closed node caught up.
+    caught_up_end: Option<Offset>,
     followed_at: Instant,
     /// The process was paused, so messages up to this time may have waited for long.
     doubts_until: Instant,
@@ -102,10 +104,13 @@ impl AccessFeed {
             (news.committed, self.knows_committed) = (tables, true);
         }
         let is_switched = news.newest.is_some();
+        news.has_heard_of_switch = raft.may_have_switched_to(ACCESS_IN_LOG);
         let may_be_switched = is_switched
-            || raft.may_have_switched_to(ACCESS_IN_LOG)
+            || news.has_heard_of_switch
+            || guard.is_some_and(|guard| guard.knew_of_switch)
             || raft.log_end_offset() == Offset(0);
-        news.is_unsure = !self.is_current(now.instant, replica) && may_be_switched;
+        let is_current = self.is_current(now.instant, replica);
+        news.is_unsure = !self.may_serve(is_current, raft.log_end_offset()) && may_be_switched;
         if news != self.told {
             let generation = guard.map_or(0, |guard| guard.follow_log(&news));
             if is_switched && raft.role() != Role::Leader {
@@ -113,6 +118,16 @@ impl AccessFeed {
             }
             self.told = news;
         }
+    }
+
+    /// A closed node opens only when the changes that it has fetched count as committed.
+    fn may_serve(&mut self, is_current: bool, log_end: Offset) -> bool {
+        if !is_current || !self.told.is_unsure {
+            self.caught_up_end = None;
+            return is_current;
+        }
+        let fetched = *self.caught_up_end.get_or_insert(log_end);
+        (self.uncommitted.front()).is_none_or(|(end, _)| *end > fetched)
     }
 
     fn is_current(&mut self, now: Instant, replica: &Replica) -> bool {

@@ -95,7 +95,8 @@ impl AccessImport {
         }
         match cx.replica.prepare_log_version(cx.now, ACCESS_IN_LOG) {
             Ok(()) => {
-                self.running = Some((guard.begin_import().map_err(failed)?, Offset(0)));
+                let import = guard.begin_import(Some(cx.now.wall_ms));
+                self.running = Some((import.map_err(failed)?, Offset(0)));
                 self.step(cx);
                 Ok(None)
             }
@@ -123,7 +124,7 @@ impl AccessImport {
         self.has_tried_founding |= founds;
         let begun = founds.then(|| {
             check_followers(cx)?;
-            self.running = Some((guard.begin_import().map_err(failed)?, Offset(0)));
+            self.running = Some((guard.begin_import(None).map_err(failed)?, Offset(0)));
             Ok(())
         });
         if let Err(refusal) = begun

@@ -5,14 +5,18 @@
 
 use super::scram::{Credential, Hash};
 use crate::SecurityError;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A user who is not there looks like one of the first so many.
 const MODELS_MAX: usize = 64;
 
 /// Who can log in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Users(BTreeMap<String, BTreeMap<Hash, Credential>>);
+pub struct Users {
+    credentials: BTreeMap<String, BTreeMap<Hash, Credential>>,
+    /// When a command has set a user's password in this file, in ms since 1970.
+    set_at: BTreeMap<String, i64>,
+}
 
 /// One change of the file.
 #[derive(Clone, Debug)]
@@ -62,6 +66,23 @@ fn is_comment(text: &str) -> bool {
     text.is_empty() || text.starts_with('#')
 }
 
+/// Begins the comment `# set at MS: NAME`.
+const SET_AT: &str = "# set at ";
+
+fn time_line(text: &str) -> Option<(&str, i64)> {
+    let (time, name) = text.strip_prefix(SET_AT)?.split_once(": ")?;
+    Some((name, time.parse().ok()?))
+}
+
+/// The comments that say that these changes have set passwords at this time.
+pub(crate) fn time_lines(changes: &[UserChange], now_ms: i64) -> String {
+    let line = |change: &UserChange| match change {
+        UserChange::Set(name, ..) => Some(format!("{SET_AT}{now_ms}: {name}\n")),
+        UserChange::Remove(..) => None,
+    };
+    String::from_iter(BTreeSet::from_iter(changes.iter().filter_map(line)))
+}
+
 impl Users {
     /// Reads the text of a file.
     ///
@@ -72,6 +93,8 @@ impl Users {
         for (number, text) in (1..).zip(text.lines()) {
             let text = text.trim();
             if is_comment(text) {
+                let time = time_line(text).map(|(name, time)| (name.to_owned(), time));
+                users.set_at.extend(time);
                 continue;
             }
             let Some((hash, credential, name)) = line(text) else {
@@ -80,7 +103,7 @@ impl Users {
                      such lines"
                 )));
             };
-            let of_user = users.0.entry(name.to_owned()).or_default();
+            let of_user = users.credentials.entry(name.to_owned()).or_default();
             if of_user.insert(hash, credential).is_some() {
                 let mechanism = hash.mechanism();
                 let text = format!("line {number} names {mechanism} of {name} a second time");
@@ -93,12 +116,17 @@ impl Users {
     /// What is known of a user's password.
     #[must_use]
     pub fn get(&self, name: &str, hash: Hash) -> Option<&Credential> {
-        self.0.get(name)?.get(&hash)
+        self.credentials.get(name)?.get(&hash)
     }
 
     /// The passwords of one user.
     pub(crate) fn of_user(&self, name: &str) -> Option<&BTreeMap<Hash, Credential>> {
-        self.0.get(name)
+        self.credentials.get(name)
+    }
+
+    /// 0 if the file does not say it.
+    pub(crate) fn set_at(&self, name: &str) -> i64 {
+        self.set_at.get(name).copied().unwrap_or(0)
     }
 
     /// Whether this is a user with this password. It takes as long if there is no such user.
@@ -109,7 +137,7 @@ impl Users {
 
     /// All users with their mechanisms.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &BTreeMap<Hash, Credential>)> {
-        self.0
+        self.credentials
             .iter()
             .map(|(name, of_user)| (name.as_str(), of_user))
     }
@@ -151,10 +179,10 @@ impl Passwords for Users {
     }
 
     fn decoy(&self, name: &str, hash: Hash) -> Credential {
-        let any = self.0.values().flat_map(BTreeMap::values).next();
+        let any = self.credentials.values().flat_map(BTreeMap::values).next();
         let (secret, number) = any.map(|any| any.secret_for(name)).unwrap_or_default();
-        let mut models = self.0.values().take(MODELS_MAX);
-        let model = models.nth(number % self.0.len().clamp(1, MODELS_MAX));
+        let mut models = self.credentials.values().take(MODELS_MAX);
+        let model = models.nth(number % self.credentials.len().clamp(1, MODELS_MAX));
         let model = model.and_then(|of_user| of_user.get(&hash));
         Credential::of_nobody(&secret, name, model)
     }
@@ -165,7 +193,8 @@ impl Passwords for Users {
 pub fn changed_users(text: &str, changes: &[UserChange]) -> String {
     let is_kept = |text: &&str| match line(text.trim()) {
         Some((hash, _, name)) => !changes.iter().any(|change| change.is_about(name, hash)),
-        None => true,
+        None => time_line(text.trim())
+            .is_none_or(|(name, _)| !changes.iter().any(|it| it.is_about(name, it.hash()))),
     };
     let mut lines: Vec<String> = text.lines().filter(is_kept).map(str::to_owned).collect();
     for change in changes {

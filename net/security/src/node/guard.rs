@@ -8,8 +8,10 @@ mod denials;
 
 use super::change::Change;
 use super::logged::lists;
+use super::logged::marker::{has_marker, rules_at_switch};
 use super::logged::view::View;
 use super::restored::finish_restore;
+use super::rules::Rule;
 use super::state::{KnownVoter, State, Voters, authorizer_checksum};
 use super::unswitched::missing::{FileSet, LOADED_NAME, Missing, Standing};
 use crate::SecurityError;
@@ -25,7 +27,7 @@ use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{Instant, NodeId, Peer};
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::{LeaderEndpoint, ListenerKind};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -61,8 +63,12 @@ pub struct Guard {
     pub(super) settings: NodeSettings,
     #[doc(hidden)]
     pub authorizer_checksum: i64,
+    /// An earlier run of this node has heard that users and rules are in the log.
+    #[doc(hidden)]
+    pub knew_of_switch: bool,
     pub(super) state: ArcSwap<State>,
     pub(super) view: ArcSwap<View>,
+    pub(super) rules_at_switch: ArcSwap<BTreeSet<Rule>>,
     /// Rises with each new state or view, and when the node is locked or opened.
     generation: AtomicU64,
     seen: Mutex<Seen>,
@@ -88,7 +94,11 @@ impl Guard {
     ) -> Result<Arc<Self>, SecurityError> {
         let guard = Self {
             state: ArcSwap::from_pointee(State::load(&settings)?),
+            knew_of_switch: data_dir.as_deref().is_some_and(has_marker),
             view: ArcSwap::default(),
+            rules_at_switch: ArcSwap::from_pointee(
+                data_dir.as_deref().map(rules_at_switch).unwrap_or_default(),
+            ),
             authorizer_checksum: authorizer_checksum(&settings),
             settings,
             generation: AtomicU64::new(1),

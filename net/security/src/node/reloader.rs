@@ -98,7 +98,7 @@ impl Reloader {
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {
                 let must_load = must_load();
                 self.idle_turns += 1;
-                if must_load || self.idle_turns == CHECK_TURNS {
+                if must_load || self.idle_turns == CHECK_TURNS || self.notices.is_due(&self.guard) {
                     self.idle_turns = 0;
                     self.look(must_load);
                 }

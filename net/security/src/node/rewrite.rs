@@ -4,8 +4,9 @@ use super::change::Change;
 use super::logged::marker::check_file_counts;
 use super::unswitched::missing::FileSet;
 use crate::SecurityError;
-use crate::login::users::{UserChange, Users, changed_users};
+use crate::login::users::{UserChange, Users, changed_users, time_lines};
 use crate::node::rules::{changed_rules, parse_rules};
+use crate::tls::stores::now_ms;
 use quorate_properties::text_of;
 use quorate_storage::{FileDisk, replace_file};
 use std::fs::{self, File, TryLockError};
@@ -62,12 +63,17 @@ fn unknown_entry(text: &str, change: &Change) -> Result<Option<String>, Security
 pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
     check_file_counts(folder_of(path), change).map_err(|error| error.at(path.display()))?;
     let loaded = FileSet::loaded_in(folder_of(path));
+    // A node compares this time with that of the user's last change in the log.
+    let times = match change {
+        Change::Users(changes) => time_lines(changes, now_ms()),
+        Change::Rules(..) => String::new(),
+    };
     rewrite(path, change.is_in(loaded), |text| {
         match unknown_entry(text, change)? {
             Some(entry) => Err(SecurityError::new(format!(
                 "it has no {entry}, so nothing was changed"
             ))),
-            None => changed(text, change),
+            None => Ok(changed(text, change)? + &times),
         }
     })
 }

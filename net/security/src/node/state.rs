@@ -20,7 +20,7 @@ use quorate_raft::NodeId;
 use quorate_storage::AccessTables;
 use quorate_wire::ListenerKind;
 use quorate_wire::right::{Operation, Resource};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::Arc;
@@ -527,7 +527,10 @@ fn check_voters(
     };
     let local = Local::of(&[], (&Users::default(), &rules.rules), None);
     let may_act = |principal: &Principal, host: IpAddr| match voters.logged {
-        Some(tables) => rules.is_super_user(principal) || local.is_node(tables, principal, host),
+        Some(tables) => {
+            rules.is_super_user(principal)
+                || local.is_node(tables, (principal, host), &BTreeSet::new())
+        }
         None => (rules.rights_of(principal, host)).has(Resource::Cluster, Operation::ClusterAction),
     };
     let refuse = |node: NodeId, Principal { name, .. }: &Principal| {
@@ -555,7 +558,7 @@ fn check_voters(
         };
         Err(SecurityError::new(format!(
             "{}{fault} {name}, which is node {node}. Add: allow CLUSTER_ACTION cluster * \
-             {name}{hint}",
+             {name}{hint}. To start, a node needs its own rule in its acls.txt",
             missing.unwrap_or_default()
         )))
     };

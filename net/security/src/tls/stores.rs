@@ -287,11 +287,16 @@ fn check_chain(chain: &[CertificateDer<'_>]) -> Result<Details, SecurityError> {
 }
 
 /// The time in seconds since 1970.
-#[allow(clippy::disallowed_methods)] // certificates count by the clock on the wall
 pub(crate) fn now_s() -> i64 {
+    now_ms() / 1000
+}
+
+/// The time in milliseconds since 1970.
+#[allow(clippy::disallowed_methods)] // certificates and files count by the clock on the wall
+pub(crate) fn now_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| {
-        i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
+        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
     })
 }
 

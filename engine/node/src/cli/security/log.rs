@@ -89,12 +89,28 @@ fn common_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
     }
 }
 
+/// Refuses to call a switch done while the file of a running voter has entries that do not count.
+fn check_files_agree(bootstrap: &Bootstrap) -> Result<(), CliError> {
+    let nodes = nodes(bootstrap, true)?;
+    for &id in &nodes.voters {
+        let status = nodes.locate(id).and_then(status_at).ok();
+        if let Some(why) = status.filter(|it| it.is_in_log).and_then(|it| it.obstacle) {
+            let text = format!(
+                "the quorum has switched before, so nothing was imported. Node {id}: {why}"
+            );
+            return Err(SecurityError::new(text).into());
+        }
+    }
+    Ok(())
+}
+
 /// `quorate security switch`
 pub(in crate::cli) fn switch(bootstrap: &Bootstrap) -> Result<(), CliError> {
     let before = status(bootstrap)?;
     let is_done = before.is_in_log && !before.is_withheld;
     // A repeated command waits for the commit, as the first one did.
     let checksum = if is_done {
+        check_files_agree(bootstrap)?;
         0
     } else {
         common_checksum(bootstrap)?

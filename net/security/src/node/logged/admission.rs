@@ -134,7 +134,11 @@ impl Guard {
         };
         let of_nodes = Rights::of(Resource::Cluster, Operation::ClusterAction);
         let rights = committed.and(newest.rights(principal, host, topic));
-        match state.local.is_node(newest.read().0, principal, host) {
+        match state.local.is_node(
+            newest.read().0,
+            (principal, host),
+            &self.rules_at_switch.load(),
+        ) {
             true => rights.or(of_nodes),
             false => rights.without(of_nodes),
         }

@@ -30,6 +30,7 @@ pub fn tables_for_backup(status: &AccessStatus) -> Result<Option<AccessTables>, 
     let tables = AccessTables::decode(status.tables.as_deref().unwrap_or_default());
     let tables = tables.ok_or_else(|| SecurityError::new("the leader has sent malformed users"))?;
     let mut editor = Editor::of(&tables);
+    editor.forget_changes();
     editor.set_fact(IN_USE, true);
     editor.set_fact(GUARDED, status.has_authorizer);
     editor.set_fact(WITHHELD, status.is_withheld || status.tables.is_none());

@@ -74,18 +74,27 @@ pub struct Planned {
 }
 
 impl Guard {
-    /// Plans the change of a request for a log that has these `tables` at its `end`.
+    /// Plans the change of a request for a log that has these `tables` at its `end`. `now_ms`
+    /// is the time since 1970.
     ///
     /// # Panics
     /// If the request is no change of users or rules.
     #[doc(hidden)]
     #[must_use]
-    pub fn plan(&self, tables: &AccessTables, end: Offset, request: &ApiRequest) -> Planned {
+    pub fn plan(
+        &self,
+        (tables, end): (&AccessTables, Offset),
+        now_ms: i64,
+        request: &ApiRequest,
+    ) -> Planned {
         let mut editor = Editor::of(tables);
+        editor.allows_without_rule = self.settings.allows_without_rule;
         let planned = match request {
             ApiRequest::CreateAcls(one) => self.add_rules(&mut editor, one),
             ApiRequest::DeleteAcls(one) => remove_rules(&mut editor, Tables(tables), one),
-            ApiRequest::AlterUserScramCredentials(one) => self.alter_users(&mut editor, one, end),
+            ApiRequest::AlterUserScramCredentials(one) => {
+                self.alter_users(&mut editor, one, (end, now_ms))
+            }
             other => panic!("{} changes no user and no rule", other.api()),
         };
         let planned = planned.and_then(|response| {
@@ -145,7 +154,10 @@ impl Guard {
             return Err(too_much());
         }
         let is_log_open = self.settings.allows_without_rule
-            && (editor.read().unnamed(&self.settings.topic)).has(Resource::Topic, Operation::Read)
+            && editor
+                .read()
+                .unnamed()
+                .has(Resource::Topic, Operation::Read)
             && !(request.creations.iter().filter_map(RuleRef::of_wire))
                 .any(|rule| rule.covers(TOPIC, &self.settings.topic));
         let is_command = request.from_command || request.for_this_node;
@@ -211,7 +223,7 @@ impl Guard {
         &self,
         editor: &mut Editor,
         request: &AlterUserScramCredentialsRequest,
-        end: Offset,
+        (end, now_ms): (Offset, i64),
     ) -> Result<ApiResponse, Refusal> {
         let mut by_user: BTreeMap<&str, Vec<_>> = BTreeMap::new();
         for one in &request.deletions {
@@ -231,8 +243,13 @@ impl Guard {
             let altered = changes.and_then(|changes| {
                 self.check_user(editor.read(), name, &changes, request)?;
                 let in_files = self.passwords_in_files(editor.read(), name);
+                let is_in_files = !in_files.is_empty() || self.is_file_user(editor.read(), name);
                 alter_user(editor, &changes, &in_files, end)
-                    .map_err(because(ErrorCode::POLICY_VIOLATION))
+                    .map_err(because(ErrorCode::POLICY_VIOLATION))?;
+                if is_in_files {
+                    editor.note_change(name, now_ms.max(self.state().users().set_at(name)));
+                }
+                Ok(())
             });
             let (error_code, error_message) = code_and_text(altered);
             AlteredUser {
@@ -307,11 +324,10 @@ fn alter_user(
 ) -> Result<(), SecurityError> {
     let (tables, length) = (editor.tables.clone(), editor.edits.len());
     in_files.iter().for_each(|old| editor.retire_password(old));
-    // Removals go last, so that a user that changes its mechanism stays the same one.
-    let altered = changes.iter().rev().try_for_each(|change| match change {
+    let altered = changes.iter().try_for_each(|change| match change {
         UserChange::Set(name, hash, new) => editor.set_password((name, *hash), new, end.0),
         UserChange::Remove(name, hash) => {
-            editor.remove_password(name, *hash);
+            editor.remove_password((name, *hash), end.0);
             Ok(())
         }
     });
@@ -340,20 +356,16 @@ fn remove_rules<'a>(
         if count > ENTRIES_MAX {
             return Err(too_much());
         }
-        let deleted = rules.iter().map(|rule| {
-            let mut deleted = rule.deleted();
-            if rule.is_for_nodes() && !is_command {
-                (deleted.error_code, deleted.error_message) =
-                    code_and_text(Err(invalid(NODE_RULE)));
-            } else {
-                editor.remove_rule(rule);
-            }
-            deleted
-        });
-        response.filter_results.push(DeleteAclsFilterResult {
-            matching_acls: deleted.collect(),
-            ..Default::default()
-        });
+        // Some clients show no error of a single rule, so the whole filter is refused.
+        let mut result = DeleteAclsFilterResult::default();
+        if !is_command && rules.iter().any(RuleRef::is_for_nodes) {
+            let text = format!("this filter has removed nothing. {NODE_RULE}");
+            (result.error_code, result.error_message) = code_and_text(Err(invalid(&text)));
+        } else {
+            rules.iter().for_each(|rule| editor.remove_rule(rule));
+            result.matching_acls = rules.iter().map(RuleRef::deleted).collect();
+        }
+        response.filter_results.push(result);
     }
     Ok(response.into())
 }

@@ -1,12 +1,13 @@
 //! Makes the edits of a record, and keeps the tables within their limits.
 
 use super::tables::{
-    ALL_USERS, DECOY, LIMITED, RETIRED_PASSWORDS, RETIRED_RULES, Tables, hash_key, resource_row,
-    retired_key, rule_key,
+    ALL_USERS, CHANGED_AT, DECOY, LIMITED, RETIRED_PASSWORDS, RETIRED_RULES, Tables, hash_key,
+    resource_row, retired_key, rule_key,
 };
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
 use crate::login::users::Users;
+use crate::node::principal::Principal;
 use crate::node::rule_ref::{GROUP, RuleRef};
 use crate::node::rules::Rule;
 use quorate_format::{AccessEdit, AccessTable};
@@ -19,7 +20,7 @@ const RULES_MAX: usize = 200_000;
 /// The longest name of a user or a resource, and the longest text of a credential.
 const FIELD_BYTES_MAX: usize = 1024;
 
-/// An entry with its count takes less.
+/// An entry takes less.
 const ENTRY_BYTES_MAX: usize = 8 * FIELD_BYTES_MAX;
 
 /// The tables, and the edits that have led to them.
@@ -28,6 +29,8 @@ pub(super) struct Editor {
     pub edits: Vec<u8>,
     /// The principals from which they take the right of nodes.
     pub demoted: Vec<String>,
+    /// A user can have rights without any rule.
+    pub allows_without_rule: bool,
 }
 
 fn check_length(what: &str, text: &str) -> Result<(), SecurityError> {
@@ -40,9 +43,13 @@ fn check_length(what: &str, text: &str) -> Result<(), SecurityError> {
     }
 }
 
+fn user_name(principal: &str) -> &str {
+    principal.strip_prefix("User:").unwrap_or(principal)
+}
+
 /// Refuses files that empty tables have no room for. It takes far less time than their import.
 pub(super) fn check_files_fit(users: &Users, rules: &[Rule]) -> Result<(), SecurityError> {
-    /// More than the numbers and lengths of an entry take, with the count of its resource.
+    /// More than the numbers and lengths of an entry take.
     const FIXED_BYTES: usize = 48;
     let (mut count, mut bytes) = (0, 2 * ENTRY_BYTES_MAX);
     for (name, credentials) in users.iter() {
@@ -54,9 +61,9 @@ pub(super) fn check_files_fit(users: &Users, rules: &[Rule]) -> Result<(), Secur
         }
     }
     for rule in rules.iter().map(RuleRef::from) {
-        check_length("the name of a user", rule.principal)?;
+        check_length("the name of a user", user_name(rule.principal))?;
         check_length("the name of a resource", rule.name)?;
-        bytes += FIXED_BYTES + rule.principal.len() + 2 * rule.name.len();
+        bytes += FIXED_BYTES + rule.principal.len() + rule.name.len();
     }
     match count <= USERS_MAX && rules.len() <= RULES_MAX && bytes <= AccessTables::BYTES_MAX {
         true => Ok(()),
@@ -74,6 +81,7 @@ impl Editor {
             tables: tables.clone(),
             edits: Vec::new(),
             demoted: Vec::new(),
+            allows_without_rule: false,
         }
     }
 
@@ -110,6 +118,22 @@ impl Editor {
         self.set_listed(RETIRED_PASSWORDS, credential.salt(), true);
     }
 
+    /// Outdates the passwords that files got up to this time; those of all users for no name.
+    pub(super) fn note_change(&mut self, name: &str, at_ms: i64) {
+        if name.len() <= FIELD_BYTES_MAX && self.read().changed_at(name) < Some(at_ms) {
+            let time = at_ms.to_be_bytes();
+            self.set(AccessTable::Facts, CHANGED_AT, name.as_bytes(), Some(&time));
+        }
+    }
+
+    /// A backup may be restored on nodes with other files, whatever their age.
+    pub(super) fn forget_changes(&mut self) {
+        let row = self.tables.row(AccessTable::Facts, CHANGED_AT).cloned();
+        for name in row.iter().flat_map(|row| row.keys()) {
+            self.set(AccessTable::Facts, CHANGED_AT, name, None);
+        }
+    }
+
     fn check_room(&self, what: &str, count: usize, max: usize) -> Result<(), SecurityError> {
         let limit = match self.tables.bytes() + ENTRY_BYTES_MAX > AccessTables::BYTES_MAX {
             true => format!("{} MiB of users and rules", AccessTables::BYTES_MAX >> 20),
@@ -140,17 +164,37 @@ impl Editor {
             self.set(AccessTable::Facts, DECOY, &key, Some(decoy.as_bytes()));
         }
         self.set_listed(RETIRED_PASSWORDS, credential.salt(), false);
-        let value = [&since.unwrap_or(offset).to_be_bytes(), text.as_bytes()].concat();
-        self.set(AccessTable::Users, name.as_bytes(), &key, Some(&value));
+        self.set_credential((name, hash), &text, since.unwrap_or(offset));
         Ok(())
     }
 
-    pub(super) fn remove_password(&mut self, name: &str, hash: Hash) {
+    /// A user that keeps its other password counts as added at `offset`, so that the connections
+    /// of the removed one end.
+    pub(super) fn remove_password(&mut self, (name, hash): (&str, Hash), offset: i64) {
+        if !self.read().has_password(name, hash) {
+            return;
+        }
         self.set(AccessTable::Users, name.as_bytes(), &hash_key(hash), None);
+        for other in Hash::ALL {
+            if let Some(kept) = self.read().credential(name, other) {
+                self.set_credential((name, other), &kept.to_string(), offset);
+            }
+        }
+        self.forget_limit(&Principal::user(name).name);
+    }
+
+    fn set_credential(&mut self, (name, hash): (&str, Hash), text: &str, since: i64) {
+        let value = [&since.to_be_bytes(), text.as_bytes()].concat();
+        self.set(
+            AccessTable::Users,
+            name.as_bytes(),
+            &hash_key(hash),
+            Some(&value),
+        );
     }
 
     pub(super) fn add_rule(&mut self, rule: &RuleRef<'_>) -> Result<(), SecurityError> {
-        check_length("the name of the user", rule.principal)?;
+        check_length("the name of the user", user_name(rule.principal))?;
         check_length("the name of the resource", rule.name)?;
         if !self.read().has_rule(rule) {
             let count = self.tables.entry_count(AccessTable::Rules);
@@ -166,16 +210,27 @@ impl Editor {
         }
     }
 
-    /// The first rule that lets a principal read a group limits it to the groups of its rules. That
-    /// lasts while any rule can give it rights, so that no removal gives it more groups.
+    /// The first rule that lets a principal read a group limits it to the groups of its rules.
     fn note_limit(&mut self, rule: &RuleRef<'_>, is_added: bool) {
         let reads = [Operation::Read, Operation::All].contains(&rule.operation);
-        let has_rules = |name| self.read().rules_of(name).next().is_some();
         if is_added && rule.resource == GROUP && !rule.is_deny && reads {
             self.set_listed(LIMITED, rule.principal.as_bytes(), true);
-        } else if rule.principal != ALL_USERS && !has_rules(rule.principal) && !has_rules(ALL_USERS)
-        {
-            self.set_listed(LIMITED, rule.principal.as_bytes(), false);
+        } else if !is_added {
+            self.forget_limit(rule.principal);
+        }
+    }
+
+    /// The limit lasts while the principal has a password or can have any right, so that no removal
+    /// gives it more groups.
+    fn forget_limit(&mut self, principal: &str) {
+        let has_rules = |name| self.read().rules_of(name).next().is_some();
+        let is_in_use = self.allows_without_rule
+            || principal == ALL_USERS
+            || self.read().since(user_name(principal)).is_some()
+            || has_rules(principal)
+            || has_rules(ALL_USERS);
+        if !is_in_use {
+            self.set_listed(LIMITED, principal.as_bytes(), false);
         }
     }
 
@@ -192,7 +247,7 @@ impl Editor {
         if rule.resource == GROUP {
             return;
         }
-        let row = resource_row(rule.resource, rule.pattern, rule.name.as_bytes());
+        let row = resource_row(rule.resource);
         let stored = self.tables.get(AccessTable::Resources, &row, &[]);
         let before = stored.and_then(<[u8]>::first_chunk).copied();
         let before = u32::from_be_bytes(before.unwrap_or_default());

@@ -3,6 +3,9 @@
 //!
 //! - `local NAME`: a node or a super user, whose login is still in the file
 //! - `user CHECKSUM NAME`, and each rule as in its file
+//!
+//! It is empty from when the node hears of the switch until it has caught up. So a restart in
+//! between does not make the node go by its files.
 
 use crate::SecurityError;
 use crate::login::users::UserChange;
@@ -23,10 +26,20 @@ pub(super) struct Marker {
     pub rules: BTreeSet<Rule>,
 }
 
+pub(in crate::node) fn has_marker(dir: &Path) -> bool {
+    dir.join(MARKER_NAME).exists()
+}
+
+/// The rules for nodes that the file had at the switch.
+pub(in crate::node) fn rules_at_switch(dir: &Path) -> BTreeSet<Rule> {
+    Marker::read(dir).unwrap_or_default().node_rules()
+}
+
 impl Marker {
     /// Damaged lines are left out, so their entries count as changed.
     pub(super) fn read(dir: &Path) -> Option<Self> {
-        let bytes = fs::read(dir.join(MARKER_NAME)).ok()?;
+        let bytes = fs::read(dir.join(MARKER_NAME)).ok();
+        let bytes = bytes.filter(|bytes| !bytes.is_empty())?;
         let mut marker = Self::default();
         for line in String::from_utf8_lossy(&bytes).lines() {
             match line.split_once(' ') {
@@ -40,6 +53,12 @@ impl Marker {
             }
         }
         Some(marker)
+    }
+
+    /// The rules that allow the right of nodes.
+    pub(super) fn node_rules(&self) -> BTreeSet<Rule> {
+        let allows = |rule: &&Rule| !rule.is_deny && RuleRef::from(*rule).is_for_nodes();
+        self.rules.iter().filter(allows).cloned().collect()
     }
 
     pub(super) fn text(&self) -> String {

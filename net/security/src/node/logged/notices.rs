@@ -3,7 +3,7 @@
 //! The files may keep the entries that were imported, however the log changes. An entry that has
 //! changed in a file since then is reported until the log agrees, or the change is undone.
 
-use super::marker::{MARKER_NAME, Marker};
+use super::marker::{MARKER_NAME, Marker, has_marker};
 use super::tables::{RETIRED_PASSWORDS, Tables};
 use crate::login::scram::{Credential, Hash};
 use crate::node::guard::Guard;
@@ -12,6 +12,7 @@ use crate::node::rule_ref::RuleRef;
 use crate::node::rules::Rule;
 use crate::node::state::{State, checksum_of};
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 
 /// A report names so many entries.
@@ -22,6 +23,7 @@ const NAMED_MAX: usize = 5;
 pub(in crate::node) struct Notices {
     /// The entries at the switch.
     marker: Option<Marker>,
+    has_heard_of_switch: bool,
     /// The files at the last look before it. A later change may have missed the import.
     imported: Option<Arc<State>>,
     /// The files that were compared last, their entries, and those to look up in the log.
@@ -31,6 +33,12 @@ pub(in crate::node) struct Notices {
     rules: BTreeSet<Rule>,
     /// The result of the last look. A command changes the files first and then the log.
     found: Option<String>,
+}
+
+fn write_marker(dir: &Path, text: &str) {
+    if let Err(error) = replace(&dir.join(MARKER_NAME), text) {
+        tracing::warn!(%error, "cannot write {MARKER_NAME}. Check the data directory");
+    }
 }
 
 fn sum_of(find: impl Fn(Hash) -> Option<Credential>) -> Option<i64> {
@@ -53,9 +61,23 @@ fn entries_of(state: &State) -> Marker {
 }
 
 impl Notices {
+    /// Whether the marker lacks news of the switch.
+    pub(in crate::node) fn is_due(&self, guard: &Guard) -> bool {
+        let view = guard.view.load();
+        let lacks_entries = self.marker.is_none() && view.committed.is_some() && !view.is_unsure;
+        lacks_entries || view.has_heard_of_switch && !self.has_heard_of_switch
+    }
+
     /// Call it every few seconds. Returns a difference that the look before has found too.
     pub(in crate::node) fn look(&mut self, guard: &Guard) -> Option<String> {
         let (view, state) = (guard.view.load_full(), guard.state());
+        if view.has_heard_of_switch
+            && !std::mem::replace(&mut self.has_heard_of_switch, true)
+            && guard.has_users_or_rules()
+            && let Some(dir) = guard.data_dir.as_deref().filter(|dir| !has_marker(dir))
+        {
+            write_marker(dir, "");
+        }
         let Some(committed) = view.committed.as_ref().filter(|_| !view.is_unsure) else {
             if !view.is_switched() && !view.is_unsure {
                 self.imported = Some(state);
@@ -76,9 +98,10 @@ impl Notices {
         rules.extend(local.rules(tables).cloned());
         let found = self.differences(tables, &users, &rules).map(|entries| {
             format!(
-                "the files of this node and the log differ in {entries}. Only new passwords of \
-                     nodes and super users, and new rules for CLUSTER_ACTION, count in a file. \
-                     Make the change with `quorate user` or `quorate acl`, or undo it there"
+                "the files of this node and the log differ in {entries}. Only new rules for \
+                 CLUSTER_ACTION count in a file, and the passwords that `quorate user add --file` \
+                 has set for nodes and super users since their last change. Make the change with \
+                 `quorate user` or `quorate acl`, or undo it there"
             )
         });
         std::mem::replace(&mut self.found, found).filter(|last| self.found.as_ref() == Some(last))
@@ -132,11 +155,11 @@ impl Notices {
         self.users = changed.cloned().collect();
         let changed = marker.rules.symmetric_difference(&self.files.rules);
         self.rules = changed.cloned().collect();
-        if let Some(dir) = dir.filter(|_| stored.as_ref() != Some(&marker))
-            && let Err(error) = replace(&dir.join(MARKER_NAME), &marker.text())
-        {
-            tracing::warn!(%error, "cannot write {MARKER_NAME}. Check the data directory");
+        if let Some(dir) = dir.filter(|_| stored.as_ref() != Some(&marker)) {
+            write_marker(dir, &marker.text());
         }
+        guard.rules_at_switch.store(Arc::new(marker.node_rules()));
+        guard.raise_generation();
         self.marker = Some(marker);
     }
 }

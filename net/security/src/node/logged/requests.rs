@@ -165,14 +165,17 @@ impl Guard {
         if let Some((code, text)) = refusal.filter(|_| gives_tables) {
             return Some((with_error(request, 0, code, text)?, None));
         }
-        let may_import = asked.wants_obstacle && shown.is_none_or(|tables| tables.has(WITHHELD));
-        let obstacle = may_import.then(|| self.check_switch().err()).flatten();
+        let obstacle = match shown.is_none_or(|tables| tables.has(WITHHELD)) {
+            _ if !asked.wants_obstacle => None,
+            true => self.check_switch().err().map(|error| error.to_string()),
+            false => self.load_fault(),
+        };
         let status = AccessStatus {
             is_in_log: shown.is_some(),
             is_withheld: shown.is_some_and(|tables| tables.has(WITHHELD)),
             has_authorizer: self.settings.rules_file.is_some(),
             checksum: self.switch_checksum(),
-            obstacle: obstacle.map(|error| error.to_string()),
+            obstacle,
             tables: None,
         };
         let with_status = |status| {

@@ -57,15 +57,16 @@ impl Guard {
         Tables(tables).has(IN_USE) && !Tables(tables).has(WITHHELD)
     }
 
-    /// Begins to import the files.
+    /// Begins to import the files. `switch_ms` is the time since 1970, unless the quorum is new.
     ///
     /// # Errors
     /// A file is missing, wrong or too long, or a node would lose its right.
     #[doc(hidden)]
-    pub fn begin_import(&self) -> Result<Import, SecurityError> {
+    pub fn begin_import(&self, switch_ms: Option<i64>) -> Result<Import, SecurityError> {
         self.check_switch()?;
         Ok(Import {
             files: self.state(),
+            switch_ms,
             users: 0,
             rules: 0,
             has_begun: false,
@@ -77,6 +78,7 @@ impl Guard {
 #[doc(hidden)]
 pub struct Import {
     files: Arc<State>,
+    switch_ms: Option<i64>,
     /// The entries that are done.
     users: usize,
     rules: usize,
@@ -121,6 +123,9 @@ impl Import {
             }
             editor.add_rule(&RuleRef::from(rule))?;
             self.rules += 1;
+        }
+        if let Some(switch_ms) = self.switch_ms {
+            editor.note_change("", switch_ms);
         }
         editor.set_fact(WITHHELD, false);
         editor.set_fact(IN_USE, true);

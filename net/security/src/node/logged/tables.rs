@@ -4,11 +4,11 @@
 //! |---|---|---|---|
 //! | users | name | number of the mechanism | 8 bytes [`Tables::since`], the credential as text |
 //! | rules | principal | resource, pattern, deny, operation, length of the host, host, name | |
-//! | resources | resource, pattern, name | | 4 bytes: the number of its rules |
+//! | resources | the cluster's or a topic's code | | 4 bytes: the number of such rules |
 //! | facts | a name below | | |
 
 use crate::login::scram::{Credential, Hash};
-use crate::node::change::{CLUSTER, CLUSTER_NAME, LITERAL, PREFIXED, TOPIC};
+use crate::node::change::{CLUSTER, TOPIC};
 use crate::node::principal::Principal;
 use crate::node::rule_ref::{Filter, GROUP, RuleRef};
 use crate::node::rules::Rights;
@@ -31,6 +31,10 @@ pub(super) const RETIRED_PASSWORDS: &[u8] = b"retired passwords";
 /// The same for the rules that concern nodes, each as its [`retired_key`].
 pub(super) const RETIRED_RULES: &[u8] = b"retired rules";
 
+/// When a user that files may have was changed last: 8 bytes, in ms since 1970. The empty name
+/// stands for the switch, which holds for all users.
+pub(super) const CHANGED_AT: &[u8] = b"changed at";
+
 /// The principals that may use only the groups that their rules allow.
 pub(super) const LIMITED: &[u8] = b"limited to groups";
 
@@ -45,8 +49,8 @@ pub(super) fn hash_key(hash: Hash) -> [u8; 1] {
     [hash.code().cast_unsigned()]
 }
 
-pub(super) fn resource_row(resource: i8, pattern: i8, name: &[u8]) -> Vec<u8> {
-    [&[resource.cast_unsigned(), pattern.cast_unsigned()], name].concat()
+pub(super) fn resource_row(resource: i8) -> [u8; 1] {
+    [resource.cast_unsigned()]
 }
 
 pub(super) fn rule_key(rule: &RuleRef<'_>) -> Vec<u8> {
@@ -114,6 +118,13 @@ impl<'a> Tables<'a> {
     /// Whether a fact that is a list has this key.
     pub(super) fn lists(self, list: &[u8], key: &[u8]) -> bool {
         self.0.get(AccessTable::Facts, list, key).is_some()
+    }
+
+    /// A password that was set in a file up to this time is outdated.
+    pub(super) fn changed_at(self, name: &str) -> Option<i64> {
+        let of = |name: &str| self.0.get(AccessTable::Facts, CHANGED_AT, name.as_bytes());
+        let times = [name, ""].map(|name| Some(i64::from_be_bytes(*of(name)?.first_chunk()?)));
+        times.into_iter().max().flatten()
     }
 
     fn user_entry(self, name: &str, hash: Hash) -> Option<&'a [u8]> {
@@ -191,21 +202,20 @@ impl<'a> Tables<'a> {
         rules.filter(move |rule| rule.is_for_host(host))
     }
 
-    /// The rights on the resources that no rule names.
-    pub(super) fn unnamed(self, topic: &str) -> Rights {
-        let is_named = |resource, pattern, name: &[u8]| {
-            let row = resource_row(resource, pattern, name);
-            self.0.row(AccessTable::Resources, &row).is_some()
+    /// The rights on the resources that no rule names. Any rule for a topic counts as one that
+    /// names the log, so a node with another name for it does not open it.
+    pub(super) fn unnamed(self) -> Rights {
+        let of = |code, resource| {
+            let is_named = self
+                .0
+                .row(AccessTable::Resources, &resource_row(code))
+                .is_some();
+            match is_named || self.has(WITHHELD) {
+                true => Rights::default(),
+                false => Rights::of(resource, Operation::All),
+            }
         };
-        let topic = topic.as_bytes();
-        let is_topic_named = [b"*", topic].iter().any(|it| is_named(TOPIC, LITERAL, it))
-            || (1..=topic.len()).any(|end| is_named(TOPIC, PREFIXED, &topic[..end]));
-        let is_cluster_named = is_named(CLUSTER, LITERAL, CLUSTER_NAME.as_bytes());
-        let of = |is_named: bool, resource| match is_named || self.has(WITHHELD) {
-            true => Rights::default(),
-            false => Rights::of(resource, Operation::All),
-        };
-        of(is_topic_named, Resource::Topic).or(of(is_cluster_named, Resource::Cluster))
+        of(TOPIC, Resource::Topic).or(of(CLUSTER, Resource::Cluster))
     }
 
     /// The rights that the rules give, as in Kafka: a rule that denies wins.
@@ -214,7 +224,8 @@ impl<'a> Tables<'a> {
         for rule in self.rules_for(principal, host) {
             let resource = match rule.resource {
                 CLUSTER => Resource::Cluster,
-                _ if rule.covers(TOPIC, topic) => Resource::Topic,
+                // A leader takes such a deny rule only for the log, which may have a new name now.
+                TOPIC if rule.is_deny || rule.covers(TOPIC, topic) => Resource::Topic,
                 _ => continue,
             };
             match rule.is_deny {

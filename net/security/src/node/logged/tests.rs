@@ -1,11 +1,15 @@
-//! The log's tables give the rights that a file with the same rules gives.
+//! The log's tables beside files: they give the same rights, and the newer password counts.
 
 use super::editor::Editor;
+use super::local::Local;
+use crate::login::scram::{Credential, Hash};
+use crate::login::users::Users;
+use crate::node::change::TOPIC;
 use crate::node::principal::Principal;
-use crate::node::rule_ref::RuleRef;
+use crate::node::rule_ref::{GROUP, RuleRef};
 use crate::node::rules::{Rights, Rules, parse_rules};
 use quorate_storage::AccessTables;
-use quorate_wire::right::Operation;
+use quorate_wire::right::{Operation, Resource};
 use std::collections::BTreeSet;
 
 #[test]
@@ -30,6 +34,9 @@ fn rights_are_those_of_a_file_while_rules_come_and_go() {
                 ["*", "10.0.0.1", "::1"][below(3)],
                 ["User:*", "User:a", "User:b"][below(3)],
             ];
+            if line[0] == "deny" && line[2] == "topic:other" {
+                continue; // a node refuses it
+            }
             let rule = parse_rules(&line.join(" ")).unwrap().remove(0);
             editor.add_rule(&RuleRef::from(&rule)).unwrap();
             in_file.insert(rule);
@@ -40,13 +47,108 @@ fn rights_are_those_of_a_file_while_rules_come_and_go() {
             allows_without_rule: below(2) == 0,
             topic: "log".to_owned(),
         };
-        let of_all = Some(editor.read().unnamed("log")).filter(|_| file.allows_without_rule);
+        let of_all = Some(editor.read().unnamed()).filter(|_| file.allows_without_rule);
+        let topics = || {
+            in_file
+                .iter()
+                .map(RuleRef::from)
+                .filter(|it| it.resource == TOPIC)
+        };
+        // A node refuses a file that names only other topics, since it would leave the log open.
+        let is_refused = topics().count() > 0 && !topics().any(|it| it.covers(TOPIC, "log"));
         for host in ["10.0.0.1", "::1"].map(|host| host.parse().unwrap()) {
             let user = Principal::user("a");
             let logged = editor.read().rights(&user, host, "log");
             let logged = logged.or(of_all.unwrap_or(Rights::default()));
-            assert_eq!(logged, file.rights_of(&user, host), "{in_file:?}");
+            let mut expected = file.rights_of(&user, host);
+            if is_refused {
+                expected = expected.without(Rights::of(Resource::Topic, Operation::All));
+            }
+            assert_eq!(logged, expected, "{in_file:?}");
         }
     }
     assert_eq!(AccessTables::decode(&editor.edits), Some(editor.tables));
+}
+
+#[test]
+fn password_of_a_file_counts_only_if_it_is_newer_than_the_log() {
+    let credential = Credential::of_password(Hash::Sha256, "secret");
+    let counts = |comment: &str, editor: &Editor| {
+        let users = Users::parse(&format!("SCRAM-SHA-256 {credential} root\n{comment}")).unwrap();
+        let local = Local::of(&["User:root".to_owned()], (&users, &[]), None);
+        local.passwords(editor.read(), "root").is_some()
+    };
+    let mut editor = Editor::of(&AccessTables::default());
+    assert!(counts("", &editor));
+    editor.note_change("", 100);
+    assert!(!counts("", &editor) && !counts("# set at 100: root", &editor));
+    assert!(counts("# set at 101: root", &editor) && !counts("# set at 101: other", &editor));
+    editor.note_change("root", 200);
+    editor.note_change("other", 300);
+    assert!(!counts("# set at 101: root", &editor) && counts("# set at 201: root", &editor));
+    editor.forget_changes();
+    assert!(counts("", &editor));
+}
+
+#[test]
+fn removal_of_one_password_ends_the_logins_of_its_user() {
+    let mut editor = Editor::of(&AccessTables::default());
+    for hash in Hash::ALL {
+        let credential = Credential::of_password(hash, "secret");
+        editor.set_password(("ann", hash), &credential, 5).unwrap();
+    }
+    editor.remove_password(("ann", Hash::Sha256), 9);
+    assert_eq!(editor.read().since("ann"), Some(9));
+    assert!(editor.read().credential("ann", Hash::Sha512).is_some());
+}
+
+#[test]
+fn limit_to_groups_outlasts_the_last_rule_while_the_user_can_have_rights() {
+    let line = parse_rules("allow READ topic:mine * ann")
+        .unwrap()
+        .remove(0);
+    let rule = RuleRef {
+        resource: GROUP,
+        ..RuleRef::from(&line)
+    };
+    let (ann, host) = (Principal::user("ann"), "::1".parse().unwrap());
+    for (allows_without_rule, has_password) in [(true, false), (false, true), (false, false)] {
+        let mut editor = Editor::of(&AccessTables::default());
+        editor.allows_without_rule = allows_without_rule;
+        if has_password {
+            let credential = Credential::of_password(Hash::Sha256, "secret");
+            editor
+                .set_password(("ann", Hash::Sha256), &credential, 1)
+                .unwrap();
+        }
+        editor.add_rule(&rule).unwrap();
+        editor.remove_rule(&rule);
+        let is_free = editor
+            .read()
+            .allows_group((&ann, host), "other", Operation::Read);
+        assert_eq!(is_free, !allows_without_rule && !has_password);
+    }
+}
+
+#[test]
+fn deny_rule_holds_when_the_log_gets_another_name() {
+    let mut editor = Editor::of(&AccessTables::default());
+    for rule in parse_rules("allow READ topic * User:*\ndeny ALL topic:old * bob").unwrap() {
+        editor.add_rule(&RuleRef::from(&rule)).unwrap();
+    }
+    let (bob, host) = (Principal::user("bob"), "::1".parse().unwrap());
+    assert_eq!(editor.read().rights(&bob, host, "new"), Rights::default());
+}
+
+#[test]
+fn rule_for_a_node_that_the_switch_did_not_import_gives_nothing() {
+    let rules = parse_rules("allow CLUSTER_ACTION cluster * gone").unwrap();
+    let local = Local::of(&[], (&Users::default(), &rules), None);
+    let (gone, host) = (Principal::user("gone"), "::1".parse().unwrap());
+    let mut editor = Editor::of(&AccessTables::default());
+    let at_switch = BTreeSet::from_iter(rules.clone());
+    assert!(local.is_node(&editor.tables, (&gone, host), &at_switch));
+    editor.note_change("", 100);
+    assert!(!local.is_node(&editor.tables, (&gone, host), &at_switch));
+    assert!(local.is_node(&editor.tables, (&gone, host), &BTreeSet::new()));
 }

@@ -24,6 +24,8 @@ pub struct LoggedAccess {
     pub committed: Option<Arc<AccessTables>>,
     /// The node has not caught up, and its quorum may keep users and rules in the log.
     pub is_unsure: bool,
+    /// Voters have passed the gate for the switch, even if this log does not show it yet.
+    pub has_heard_of_switch: bool,
 }
 
 impl PartialEq for LoggedAccess {
@@ -31,7 +33,8 @@ impl PartialEq for LoggedAccess {
         let places = |one: &Self| {
             [&one.newest, &one.committed].map(|tables| tables.as_ref().map(Arc::as_ptr))
         };
-        places(self) == places(other) && self.is_unsure == other.is_unsure
+        let flags = |one: &Self| (one.is_unsure, one.has_heard_of_switch);
+        places(self) == places(other) && flags(self) == flags(other)
     }
 }
 
@@ -65,6 +68,7 @@ pub(in crate::node) struct View {
     pub(super) newest: Option<Version>,
     pub(super) committed: Option<Version>,
     pub(super) is_unsure: bool,
+    pub(super) has_heard_of_switch: bool,
 }
 
 impl View {
@@ -72,7 +76,7 @@ impl View {
         let version = |tables: &Option<Arc<AccessTables>>| {
             let tables = tables.clone()?;
             let of_all = match settings.allows_without_rule {
-                true => Tables(&tables).unnamed(&settings.topic),
+                true => Tables(&tables).unnamed(),
                 false => Rights::default(),
             };
             Some(Version { tables, of_all })
@@ -81,6 +85,7 @@ impl View {
             newest: version(&logged.newest),
             committed: version(&logged.committed),
             is_unsure: logged.is_unsure,
+            has_heard_of_switch: logged.has_heard_of_switch,
         }
     }
 
