@@ -129,11 +129,15 @@ fn what_fits_into_no_line_of_a_file_is_refused() {
             name: name.to_owned(),
             mechanism: 1,
             iterations,
-            ..Default::default()
+            salt: Some(vec![1; 16].into()),
+            salted_password: Some(vec![2; 32].into()),
         }],
         ..Default::default()
     };
     assert!(change::user_changes(&upsert("Bob the builder", 4096)).is_ok());
+    let mut unsalted = upsert("a", 4096);
+    unsalted.upsertions[0].salt = None;
+    assert!(change::user_changes(&unsalted).is_err());
     for (name, iterations) in [
         ("", 4096),
         ("a\nb", 4096),
