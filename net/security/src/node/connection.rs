@@ -61,7 +61,7 @@ struct Known {
     logins: u32,
     /// Tells the user of its login from an earlier one with the same name.
     since: Option<i64>,
-    /// Of the request that was authorized last.
+    /// The work that the response to the last request waits for.
     pending: Option<Pending>,
 }
 

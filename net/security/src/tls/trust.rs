@@ -42,7 +42,7 @@ type Verified = Result<(), Error>;
 
 /// The trust on which a connection rests.
 pub(super) struct Basis {
-    /// Of the trust that has accepted the other end last.
+    /// Identifies the trust store that last accepted the other end.
     fingerprint: Fingerprint,
     began: UnixTime,
 }

@@ -117,7 +117,7 @@ impl Guard {
         }
     }
 
-    /// What a user may do by the rules of now.
+    /// The rights that the current rules give a user.
     fn rights_of(&self, principal: &Principal, host: IpAddr) -> Rights {
         let (view, state) = (self.view.load(), self.state.load());
         let Some(newest) = &view.newest else {

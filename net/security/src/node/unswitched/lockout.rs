@@ -119,7 +119,7 @@ impl Guard {
         }
     }
 
-    /// What a user may do by the file of rules. Rules that were never loaded allow nothing.
+    /// The rights that the file of rules gives a user. Rules that were never loaded allow nothing.
     pub(crate) fn rights_by_files(&self, principal: &Principal, host: IpAddr) -> Rights {
         let state = self.state();
         let lacks_rules = self.is_locked() && !state.present().rules;
