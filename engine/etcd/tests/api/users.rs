@@ -309,7 +309,7 @@ fn rights_are_the_same_after_a_restart_and_after_a_loaded_snapshot() {
 
 #[test]
 fn no_password_or_token_reaches_a_record_or_the_log() {
-    let members = guarded(1, "--log-level=debug");
+    let mut members = guarded(1, "--log-level=debug");
     let mut root = root(&members, 0);
     root.run(
         "UserChangePassword {Name: ann, password: new-secret}
@@ -317,6 +317,8 @@ fn no_password_or_token_reaches_a_record_or_the_log() {
          => 3 authentication failed, invalid user ID or password",
     );
     let token = root.client.metadata["token"].to_str().unwrap();
+    // A running member renames files, and grep fails for one that is gone.
+    members.stop(0);
     let find = |text: &str| output(members.command("grep", "-rlaF").args([text, "."]));
     assert_has(&find("$2a$04$").unwrap(), "m0.etcd");
     for secret in [
