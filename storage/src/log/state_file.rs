@@ -20,6 +20,9 @@ use std::path::Path;
 pub(crate) const QUORUM_STATE_NAME: &str = "quorum-state";
 pub(crate) const PARTITION_METADATA_NAME: &str = "partition.metadata";
 pub(crate) const LOG_IDENTITY_NAME: &str = "quorate-log";
+/// The versions of that file, for an error.
+const LOG_VERSIONS: &str = "0 to 3";
+const _: () = assert!(quorate_raft::LOG_VERSION_MAX == 3, "correct LOG_VERSIONS");
 pub(crate) const PRODUCERS_NAME: &str = "quorate-producers";
 /// Name of the file that says where each epoch begins.
 pub(crate) const EPOCH_CHECKPOINT_NAME: &str = "leader-epoch-checkpoint";
@@ -242,12 +245,24 @@ pub(crate) fn read_log_identity<D: Disk>(
     disk: &D,
     dir: &Path,
 ) -> Result<Option<LogIdentity>, StateFileError> {
-    read(disk, dir, LOG_IDENTITY_NAME, "0 to 2", decode_log_identity)
+    read(
+        disk,
+        dir,
+        LOG_IDENTITY_NAME,
+        LOG_VERSIONS,
+        decode_log_identity,
+    )
 }
 
 /// Whether the log in `dir` names the voters, as its identity says.
 pub(crate) fn log_names_voters<D: Disk>(disk: &D, dir: &Path) -> Result<bool, StateFileError> {
-    let names = read(disk, dir, LOG_IDENTITY_NAME, "0 to 2", decode_names_voters)?;
+    let names = read(
+        disk,
+        dir,
+        LOG_IDENTITY_NAME,
+        LOG_VERSIONS,
+        decode_names_voters,
+    )?;
     Ok(names.unwrap_or_default())
 }
 
@@ -307,7 +322,13 @@ fn change_log_format<D: Disk>(
 /// If its identity file is not whole.
 #[doc(hidden)]
 pub fn read_log_version<D: Disk>(disk: &D, dir: &Path) -> Result<u8, StateFileError> {
-    let format = read(disk, dir, LOG_IDENTITY_NAME, "0 to 2", LogFormat::decode)?;
+    let format = read(
+        disk,
+        dir,
+        LOG_IDENTITY_NAME,
+        LOG_VERSIONS,
+        LogFormat::decode,
+    )?;
     Ok(format.map_or(0, |format| format.version))
 }
 
