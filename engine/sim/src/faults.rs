@@ -146,8 +146,13 @@ impl World {
         rng.between(10 * MS, longest.min(5 * S))
     }
 
+    fn end_of_partition(&mut self, rng: &mut Rng) -> Nanos {
+        let usual = self.now + self.some_time(rng);
+        self.begin_long_partition().unwrap_or(usual)
+    }
+
     fn cut_off(&mut self, node: usize, rng: &mut Rng) {
-        let until = self.now + self.some_time(rng);
+        let until = self.end_of_partition(rng);
         let direction = rng.below(3);
         self.stats.partitions += 1;
         for other in 0..self.nodes.len() {
@@ -161,7 +166,7 @@ impl World {
     }
 
     fn split(&mut self, rng: &mut Rng) {
-        let until = self.now + self.some_time(rng);
+        let until = self.end_of_partition(rng);
         let side: Vec<bool> = self.nodes.iter().map(|_| rng.chance(500)).collect();
         self.stats.partitions += 1;
         for from in 0..side.len() {

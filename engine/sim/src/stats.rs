@@ -101,6 +101,8 @@ counts! {
     denied_requests: "denied requests",
     /// Connections that it has closed, because its node had not caught up.
     closed_connections: "connections closed by a guard",
+    /// Reads under a removed right at a node that has run since then, and has not caught up.
+    stale_reads_refused: "reads refused in a long partition",
     /// Proposals whose outputs reached their callers.
     proposals: "proposals applied",
     /// Those with an unknown outcome.

@@ -59,10 +59,31 @@ fn unreached(totals: &Stats) -> Vec<&'static str> {
         "batches refused by full disks",
         "batches that came too early",
         "repaired segments",
+        "reads refused in a long partition",
     ];
     let counts = totals.counts().into_iter();
     let missing = counts.filter(|(name, count)| *count == 0 && !rare.contains(name));
     missing.map(|(name, _)| name).collect()
+}
+
+/// Only partitions, so that a node runs for long without the removal of a right.
+#[test]
+fn reads_end_in_time_on_a_node_that_is_cut_off() {
+    let is_checked = |seed: &u64| {
+        let mut scenario = Scenario {
+            voters: 3,
+            observers: 1,
+            ..Scenario::of(*seed)
+        };
+        for planned in &mut scenario.faults {
+            planned.fault = [Fault::CutOff, Fault::CutOffLeader, Fault::Split][planned.number % 3];
+        }
+        let outcome = run(scenario, false);
+        assert_eq!(outcome.violation, None, "seed {seed}");
+        outcome.stats.stale_reads_refused > 0
+    };
+    let with_rules = (3..40).step_by(4);
+    assert_eq!(with_rules.filter(is_checked).take(2).count(), 2);
 }
 
 #[test]

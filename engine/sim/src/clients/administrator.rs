@@ -22,5 +22,7 @@ pub(crate) struct Rights {
     pub(crate) removed_at: [Option<Nanos>; CLIENTS],
     /// The batches that a client has sent since then.
     pub(crate) forbidden: [Vec<u64>; CLIENTS],
+    /// The end of the long partition, if there was one. A right stays removed until then.
+    pub(crate) long_partition_ends: Option<Nanos>,
     pub(crate) asked: BTreeMap<u64, Asked>,
 }

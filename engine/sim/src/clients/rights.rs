@@ -23,6 +23,9 @@ use quorate_wire::{ApiRequest, ApiResponse};
 /// For each client, of 1000 steps at a leader, those that change its right.
 const CHANGES_PER_MILLE: [u64; CLIENTS] = [150, 50, 6];
 
+/// The client that loses its right in the long partition.
+const PARTED: usize = 0;
+
 impl World {
     /// Gives some nodes a step of these clients.
     pub(crate) fn sweep_rights(&mut self) {
@@ -31,6 +34,26 @@ impl World {
                 self.give(node, Input::Rights);
             }
         }
+    }
+
+    /// The end of a partition that begins now, if it is to outlast the time in which reads must
+    /// end. A run has at most one of these.
+    pub(crate) fn begin_long_partition(&mut self) -> Option<Nanos> {
+        let until = self.now + self.reads_end_within() + 4 * S;
+        let rights = &mut self.rights;
+        let has_right = rights.grants[PARTED] > 0 && rights.removed_at[PARTED].is_none();
+        let is_due = has_right && rights.long_partition_ends.is_none();
+        (is_due && until < self.scenario.faults_until)
+            .then(|| *rights.long_partition_ends.insert(until))
+    }
+
+    pub(crate) fn is_in_long_partition(&self) -> bool {
+        Some(self.now) < self.rights.long_partition_ends
+    }
+
+    /// A leader that is cut off with a node goes on until its check of the quorum.
+    fn reads_end_within(&self) -> Nanos {
+        (CAUGHT_UP_WITHIN_MS + 3 * self.scenario.fetch_timeout_ms()) * MS + 2 * S
     }
 
     pub(crate) fn step_rights(&mut self, node: usize, running: &mut Running) {
@@ -85,6 +108,7 @@ impl World {
 
     fn next_change_of_rights(&mut self, guard: &Guard) -> Option<ApiRequest> {
         self.questions += 1;
+        let is_parted = self.is_in_long_partition();
         let rights = &mut self.rights;
         if !rights.is_switched {
             rights.asked.insert(self.questions, Asked::Switch);
@@ -99,7 +123,10 @@ impl World {
             };
             return self.rng.chance(100).then(|| request.into());
         }
-        let client = (0..CLIENTS).find(|client| self.rng.chance(CHANGES_PER_MILLE[*client]))?;
+        let client = (0..CLIENTS).find(|&client| match is_parted && client == PARTED {
+            true => rights.removed_at[client].is_none(),
+            false => self.rng.chance(CHANGES_PER_MILLE[client]),
+        })?;
         let line = format!("allow READ,WRITE topic {} User:ANONYMOUS", host_of(client));
         let rules = parse_rules(&line).expect("it is a rule");
         if rights.removed_at[client].take().is_some() || rights.grants[client] == 0 {
@@ -187,8 +214,7 @@ impl World {
             door.resumed_at = self.now;
         }
         door.turned_at = self.now;
-        // A leader that is cut off with this node goes on until its check of the quorum.
-        let limit = CAUGHT_UP_WITHIN_MS * MS + 3 * self.scenario.fetch_timeout_ms() * MS + 2 * S;
+        let limit = self.reads_end_within();
         let now = self.nodes[node].clocks(self.now);
         for client in 0..CLIENTS {
             let committed = self.checkers.committed.log();
@@ -205,6 +231,8 @@ impl World {
                 if door.check(client, from, &request).is_ok() {
                     return Err(late_read(node, self.now - at));
                 }
+                let is_stale = door.resumed_at < at && door.guard.closed_reason().is_some();
+                self.stats.stale_reads_refused += u64::from(is_stale);
             }
         }
         Ok(())

@@ -24,6 +24,7 @@ impl World {
             _ if self.phase != Phase::Faults => {}
             Sequel::NewRelease(node) if !self.may_upgrade(node) => self.later(S, sequel),
             Sequel::NewRelease(node) => self.install_new_release(node),
+            Sequel::Lull if self.is_in_long_partition() => self.later(S, sequel),
             Sequel::Lull => self.begin_lull(),
             Sequel::Change(change) => self.ask(change),
             Sequel::Hang(node) => _ = self.begin_outage(node, Outage::Hung, rng),
