@@ -26,6 +26,8 @@ fn connect(host: &str, port: u16, patience: Duration) -> io::Result<TcpStream> {
 /// A connection to one node.
 pub struct BlockingClient {
     stream: TcpStream,
+    host: String,
+    security: ClientSecurity,
     channel: Channel,
     outbound: Outbound,
     asked: i32,
@@ -65,6 +67,8 @@ impl BlockingClient {
         stream.set_write_timeout(Some(patience))?;
         let mut client = Self {
             stream,
+            host: host.to_owned(),
+            security: security.clone(),
             channel,
             outbound: Outbound::new(name).with_login(security.login()),
             asked: 0,
@@ -107,10 +111,17 @@ impl BlockingClient {
 
     /// Sends what is to be sent and reads once.
     fn exchange(&mut self) -> io::Result<Option<ApiResponse>> {
+        self.check_trust()?;
         self.write()?;
         self.read()?;
+        self.check_trust()?;
         let response = self.outbound.next_response().map_err(io::Error::other)?;
         Ok(response.map(|(_, response)| response))
+    }
+
+    /// The clients of a node follow its trust store.
+    fn check_trust(&mut self) -> io::Result<()> {
+        (self.security.review(&mut self.channel, &self.host)).map_err(io::Error::other)
     }
 
     fn write(&mut self) -> io::Result<()> {

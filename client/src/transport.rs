@@ -28,6 +28,7 @@ pub(crate) struct Dialer {
 pub(crate) struct Transport {
     stream: Stream,
     address: Address,
+    security: ClientSecurity,
     channel: Channel,
     protocol: Outbound,
     /// When its login ends, if it does.
@@ -58,6 +59,7 @@ impl Transport {
             let mut transport = Self {
                 stream,
                 address: address.clone(),
+                security: security.clone(),
                 channel: channel.map_err(|error| refused(address, error))?,
                 protocol: Outbound::new(client_id).with_login(security.login()),
                 ends: None,
@@ -166,7 +168,15 @@ impl Transport {
         }
     }
 
+    /// The clients of a node follow its trust store. A request may be on its way, so the error is
+    /// that of a broken connection.
+    fn check_trust(&mut self) -> Result<(), ClientError> {
+        let trusted = self.security.review(&mut self.channel, &self.address.host);
+        trusted.map_err(|error| self.disconnected(io::Error::other(error)))
+    }
+
     async fn send(&mut self) -> Result<(), ClientError> {
+        self.check_trust()?;
         while let Some(output) = self.channel.take_output(&mut self.protocol) {
             let result = self.stream.write_all(&output).await;
             self.channel.recycle(output, &mut self.protocol);
@@ -186,6 +196,7 @@ impl Transport {
             }
             Ok(0) => Err(self.disconnected(io::ErrorKind::UnexpectedEof.into())),
             Ok(_) => {
+                self.check_trust()?;
                 let taken = self
                     .channel
                     .received(&self.receive_buffer, &mut self.protocol);

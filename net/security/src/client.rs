@@ -9,7 +9,7 @@ use crate::tls::trust::ClientSide;
 use crate::{SecurityError, tls};
 use quorate_properties as properties;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
 /// The keys that a client reads beside [`STORE_KEYS`].
 const LOGIN_KEYS: [&str; 3] = ["security.protocol", "sasl.mechanism", "sasl.jaas.config"];
@@ -38,10 +38,20 @@ fn meant_by(key: &str) -> Option<&'static str> {
     (letters <= TYPO_LETTERS_MAX).then_some(nearest)
 }
 
+/// The certificates of a client and all its clones. Those of a node change with its files.
+#[derive(Debug)]
+struct Certificates(RwLock<Arc<ClientSide>>);
+
+impl Certificates {
+    fn current(&self) -> Arc<ClientSide> {
+        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
 /// What a client shows and whom it trusts. By default nothing is encrypted, and nobody logs in.
 #[derive(Clone, Debug, Default)]
 pub struct ClientSecurity {
-    tls: Option<Arc<ClientSide>>,
+    tls: Option<Arc<Certificates>>,
     account: Option<Arc<Account>>,
     /// Servers may still have no encryption.
     takes_plain: bool,
@@ -104,11 +114,20 @@ impl ClientSecurity {
         account: Option<Account>,
     ) -> Result<Self, SecurityError> {
         let tls = || tls::for_client(Stores::read_for_client(get, files)?);
+        let tls = protocol.is_encrypted().then(tls).transpose()?;
         Ok(Self {
-            tls: protocol.is_encrypted().then(tls).transpose()?,
+            tls: tls.map(|side| Arc::new(Certificates(RwLock::new(side)))),
             account: account.map(Arc::new),
             takes_plain: false,
         })
+    }
+
+    /// Gives these settings and all their clones the certificates of `newer`.
+    pub(crate) fn renew(&self, newer: &Self) {
+        if let (Some(own), Some(newer)) = (&self.tls, &newer.tls) {
+            let side = newer.current();
+            *own.0.write().unwrap_or_else(PoisonError::into_inner) = side;
+        }
     }
 
     /// The same for servers of which some still have no encryption.
@@ -146,18 +165,18 @@ impl ClientSecurity {
     /// No certificate can have this name.
     pub fn channel(&self, host: &str) -> Result<Channel, SecurityError> {
         match &self.tls {
-            Some(side) => Channel::client(side, host),
+            Some(tls) => Channel::client(&tls.current(), host),
             None => Ok(Channel::default()),
         }
     }
 
-    /// Checks an open connection to `host` that earlier settings have made.
+    /// Checks an open connection to `host` against the certificates that are trusted now.
     ///
     /// # Errors
     /// These settings do not trust the server's certificate.
     #[doc(hidden)]
     pub fn review(&self, channel: &mut Channel, host: &str) -> Result<(), SecurityError> {
-        (self.tls.as_ref()).map_or(Ok(()), |side| channel.review_server(side, host))
+        (self.tls.as_ref()).map_or(Ok(()), |tls| channel.review_server(&tls.current(), host))
     }
 
     /// The login, if there is one.

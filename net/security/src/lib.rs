@@ -20,6 +20,7 @@ mod node;
 mod released;
 mod settings;
 mod tls;
+mod worker;
 
 pub use access::Access;
 pub use client::ClientSecurity;

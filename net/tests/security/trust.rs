@@ -284,3 +284,28 @@ fn a_link_ends_when_the_authority_of_its_peer_is_removed() {
     others[0].sweep_until_open(0);
     assert_eq!(others[1].0.open.load(SeqCst), 1);
 }
+
+#[test]
+fn the_clients_of_a_node_follow_its_trust_store_and_its_certificate() {
+    let all = Authorities::new();
+    let guard = all.guard(&all.old, "node", "trusted.pem");
+    fs::write(all.new.path("new.pem"), &all.new.ca).unwrap();
+    let [old, new, strict] = [
+        (&all.old, "both.pem"),
+        (&all.new, "both.pem"),
+        (&all.new, "new.pem"),
+    ]
+    .map(|(issuer, trusted)| all.guard(issuer, "peer", trusted))
+    .map(|guard| Running::start(&guard, ListenerKind::Controller));
+    let security = guard.peers();
+    let [mut left, mut kept] = [&old, &new].map(|peer| peer.connect(&security));
+    let open = |port| BlockingClient::connect("127.0.0.1", port, "test", PATIENCE, &security);
+    assert!(open(strict.0.port).is_err());
+
+    let renewed = all.new.issue("node", &["localhost", "127.0.0.1"], NOW);
+    fs::copy(renewed, all.old.path("node.pem")).unwrap();
+    all.remove_old(&guard);
+    assert!(!is_served(&mut left) && is_served(&mut kept));
+    assert!(open(old.0.port).is_err());
+    assert!(is_served(&mut strict.connect(&security)));
+}

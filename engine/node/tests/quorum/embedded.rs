@@ -7,6 +7,7 @@ mod quorum;
 use crate::common::{Finished, get, quorate, read_all, s, scrape};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_engine::{Config, Node};
+use quorate_security::ClientSecurity;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 use quorum::{Quorum, add, count, counter, until};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -186,6 +187,43 @@ fn nodes_propose_over_mutual_tls_and_a_node_without_it_cannot() {
     };
     assert!(quorum.start(2, None).propose(brief).wait().is_err());
     assert_eq!(nodes.each_ref().map(count), [2, 2]);
+}
+
+#[test]
+fn the_client_of_a_node_works_on_after_the_ca_is_replaced() {
+    let quorum = Quorum::of(1);
+    let [used, next] = [8, 9].map(|number| quorum.dir(number));
+    for certs in [&used, &next] {
+        let line = format!("certs|--dir={}|--node=127.0.0.1", certs.display());
+        run(&line, "").expect_success();
+    }
+    let file = |name: &str| used.join(name).display().to_string();
+    let config = (quorum.config(0).format_if_empty())
+        .set("listener.security.protocol.map", "CONTROLLER:SSL")
+        .set("ssl.client.auth", "required")
+        .set("ssl.keystore.location", file("127.0.0.1.pem"))
+        .set("ssl.truststore.location", file("ca.pem"));
+    let node = Node::start(config, counter(None)).unwrap();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let mut client = runtime.block_on(node.client()).unwrap();
+
+    for name in ["127.0.0.1.pem", "ca.pem"] {
+        std::fs::copy(next.join(name), file(name)).unwrap();
+    }
+    let settings = next.join("client.properties");
+    let lines = format!(
+        "security.protocol=SSL\nssl.keystore.location={}\nssl.truststore.location={}\n",
+        file("127.0.0.1.pem"),
+        file("ca.pem")
+    );
+    std::fs::write(&settings, lines).unwrap();
+    let security = ClientSecurity::from_file(&settings).unwrap();
+    let address = quorum.address(0);
+    let (host, port) = address.rsplit_once(':').unwrap();
+    until("the new certificates", || {
+        BlockingClient::connect(host, port.parse().unwrap(), "test", s(20), &security).ok()
+    });
+    runtime.block_on(client.quorum_info()).unwrap();
 }
 
 #[test]

@@ -28,6 +28,7 @@ use std::time::Instant;
 use std::{fs, io, thread};
 
 const SCRAM: Way = Way::Login("SCRAM-SHA-256");
+const ANY_OPERATION: i8 = 1;
 
 fn switched(count: u16, settings: &str) -> TestResult<Secured> {
     let secured = Secured::of(voters(count).setting(settings))?;
@@ -105,6 +106,40 @@ fn removal_ends_connections_and_holds_on_a_voter_that_missed_it() -> TestResult 
         assert!(log_in(&secured, 3).is_err());
         is_told_off(&secured, 3).then_some(())
     });
+    Ok(())
+}
+
+#[test]
+fn node_that_has_only_heard_of_the_switch_does_not_go_by_its_files() -> TestResult {
+    let mut secured = Secured::of(voters(2))?;
+    secured.voters.append("it has a log\n")?;
+    secured.voters.kill_all(&[1, 2])?;
+    // As after a kill between the first response of a leader and the records of the import.
+    fs::write(secured.voters.data_dir(1).join("quorate-switched"), "")?;
+    let admits_alone = |secured: &mut Secured, id: i32| -> TestResult<bool> {
+        secured.voters.start(id)?;
+        wait_for("the node's port", s(30), || {
+            let mut admin = connect_to(&secured.voters.address(id), &Default::default()).ok()?;
+            is_open(&mut admin).then_some(())
+        });
+        let is_admitted = log_in(secured, id).is_ok();
+        secured.voters.kill(id)?;
+        Ok(is_admitted)
+    };
+    assert!(!admits_alone(&mut secured, 1)?);
+    assert!(admits_alone(&mut secured, 2)?);
+    Ok(())
+}
+
+#[test]
+fn removal_of_the_last_rule_is_reported_if_it_opens_the_log() -> TestResult {
+    let mut secured = Secured::format(voters(1))?;
+    (secured.voters).set(1, "allow.everyone.if.no.acl.found=true")?;
+    secured.voters.start_all()?;
+    secured.switch();
+    let last = format!("allow ALL topic * {USER}");
+    command(&secured, &["acl", "remove", &last], "").expect_success();
+    wait_for_log(&secured.voters, 1, &["the last rule", "resource=Topic"]);
     Ok(())
 }
 
@@ -295,6 +330,22 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
     assert_refused(&by_file, &["keeps users and rules in its log"]);
     set_rules("", "differ in rule `allow READ topic * User:eve`")?;
     secured.voters.append("it replicates\n")?;
+    assert_refused(&try_switch(), &["nothing was imported", "Node 2"]);
+
+    // One of the rules that this filter matches is that of the nodes.
+    let listed = ask(&secured.voters, &["acl", "list"]);
+    let mut filter = exactly(&rules(right)[0]);
+    filter.operation = ANY_OPERATION;
+    let request = DeleteAclsRequest {
+        filters: vec![filter],
+        ..Default::default()
+    };
+    let response: DeleteAclsResponse = call(secured.voters.port(1), request);
+    let result = &response.filter_results[0];
+    assert_eq!(result.error_code, ErrorCode::INVALID_REQUEST);
+    let said = result.error_message.as_deref().unwrap_or_default();
+    assert!(said.contains("this filter has removed nothing"), "{said}");
+    assert_eq!(ask(&secured.voters, &["acl", "list"]), listed);
     Ok(())
 }
 

@@ -164,3 +164,24 @@ impl AccessFeed {
 fn is_same(one: &Tables, other: &Tables) -> bool {
     one.as_ref().map(Arc::as_ptr) == other.as_ref().map(Arc::as_ptr)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_closed_node_opens_when_the_changes_that_it_has_fetched_are_committed() {
+        let mut feed = AccessFeed::default();
+        feed.told.is_unsure = true;
+        feed.uncommitted.push_back((Offset(10), None));
+        assert!(!feed.may_serve(false, Offset(5)));
+        assert!(!feed.may_serve(true, Offset(10)));
+        // Later changes do not keep it closed.
+        feed.uncommitted.push_back((Offset(11), None));
+        assert!(!feed.may_serve(true, Offset(11)));
+        feed.uncommitted.pop_front();
+        assert!(feed.may_serve(true, Offset(11)));
+        feed.told.is_unsure = false;
+        assert!(feed.may_serve(true, Offset(11)) && !feed.may_serve(false, Offset(11)));
+    }
+}

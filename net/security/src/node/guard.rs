@@ -8,7 +8,7 @@ mod denials;
 
 use super::change::Change;
 use super::logged::lists;
-use super::logged::marker::{has_marker, rules_at_switch};
+use super::logged::marker::rules_at_switch;
 use super::logged::view::View;
 use super::restored::finish_restore;
 use super::rules::Rule;
@@ -50,7 +50,7 @@ pub(super) struct Seen {
     pub(super) missing: Missing,
     pub(super) standing: Standing,
     /// Why the last load has left a file out.
-    load_fault: Option<String>,
+    file_fault: Option<String>,
     /// How the files differ from the log.
     notice: Option<String>,
 }
@@ -67,6 +67,8 @@ pub struct Guard {
     #[doc(hidden)]
     pub knew_of_switch: bool,
     pub(super) state: ArcSwap<State>,
+    /// It has the certificates of the newest state, also in the clients that use it.
+    peers: ClientSecurity,
     pub(super) view: ArcSwap<View>,
     pub(super) rules_at_switch: ArcSwap<BTreeSet<Rule>>,
     /// Rises with each new state or view, and when the node is locked or opened.
@@ -92,13 +94,14 @@ impl Guard {
         problems: Problems,
         data_dir: Option<PathBuf>,
     ) -> Result<Arc<Self>, SecurityError> {
+        let state = State::load(&settings)?;
+        let rules_at_switch = data_dir.as_deref().and_then(rules_at_switch);
         let guard = Self {
-            state: ArcSwap::from_pointee(State::load(&settings)?),
-            knew_of_switch: data_dir.as_deref().is_some_and(has_marker),
+            peers: state.listeners.peers.clone(),
+            state: ArcSwap::from_pointee(state),
+            knew_of_switch: rules_at_switch.is_some(),
             view: ArcSwap::default(),
-            rules_at_switch: ArcSwap::from_pointee(
-                data_dir.as_deref().map(rules_at_switch).unwrap_or_default(),
-            ),
+            rules_at_switch: ArcSwap::from_pointee(rules_at_switch.unwrap_or_default()),
             authorizer_checksum: authorizer_checksum(&settings),
             settings,
             generation: AtomicU64::new(1),
@@ -132,10 +135,10 @@ impl Guard {
         }
         guard.state().warn_of_open_cluster();
         if guard.settings.has_login() {
-            hashing::start();
+            hashing::WORKER.start();
         }
         if guard.settings.has_login() || guard.settings.rules_file.is_some() {
-            lists::start();
+            lists::WORKER.start();
         }
         Ok(Arc::new(guard))
     }
@@ -170,8 +173,9 @@ impl Guard {
         let logged = view.tables();
         let voters = Voters { known, logged };
         let (state, faults) = self.state().again(&self.settings, voters);
+        self.peers.renew(&state.listeners.peers);
         self.state.store(Arc::new(state));
-        self.seen().load_fault = faults.first().map(ToString::to_string);
+        self.seen().file_fault = faults.first().map(ToString::to_string);
         self.note_files();
         self.raise_generation();
         faults
@@ -182,7 +186,7 @@ impl Guard {
         self.generation.fetch_add(1, Ordering::AcqRel) + 1
     }
 
-    /// Why a file of this node does not count as it is, if it does not.
+    /// Why a file of this node does not count as it is: it is faulty, or the log says otherwise.
     #[doc(hidden)]
     #[must_use]
     pub fn load_fault(&self) -> Option<String> {
@@ -198,7 +202,7 @@ impl Guard {
 
     /// Why the node still uses an earlier state of a file, if it does.
     pub(super) fn file_fault(&self) -> Option<String> {
-        let fault = self.seen().load_fault.clone()?;
+        let fault = self.seen().file_fault.clone()?;
         Some(format!(
             "a changed file is not in use, so the previous one still counts: {fault}"
         ))
@@ -231,10 +235,10 @@ impl Guard {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How this node reaches others.
+    /// How this node reaches others. The result follows later changes of its certificates.
     #[must_use]
     pub fn peers(&self) -> ClientSecurity {
-        self.state().listeners.peers.clone()
+        self.peers.clone()
     }
 
     /// Days until each certificate ends, by listener.

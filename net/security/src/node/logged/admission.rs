@@ -39,6 +39,13 @@ impl Guard {
         if view.leaves_cluster_open() && !before.leaves_cluster_open() {
             tracing::warn!("{OPEN_CLUSTER}");
         }
+        for resource in view.opened_since(&before) {
+            tracing::warn!(
+                ?resource,
+                "the last rule for a resource was removed, so allow.everyone.if.no.acl.found gives \
+                 each client all rights on it. Add a rule, unless that is meant"
+            );
+        }
         self.raise_generation()
     }
 

@@ -5,7 +5,7 @@ use super::tables::Tables;
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
 use crate::login::users::UserChange;
-use crate::node::change::{CLUSTER, TOPIC, password_removal, password_update};
+use crate::node::change::{CLUSTER, TOPIC, is_from_command, password_removal, password_update};
 use crate::node::guard::Guard;
 use crate::node::principal::written_principal;
 use crate::node::rule_ref::{Filter, GROUP, RuleRef};
@@ -89,11 +89,14 @@ impl Guard {
     ) -> Planned {
         let mut editor = Editor::of(tables);
         editor.allows_without_rule = self.settings.allows_without_rule;
+        let is_command = is_from_command(request);
         let planned = match request {
-            ApiRequest::CreateAcls(one) => self.add_rules(&mut editor, one),
-            ApiRequest::DeleteAcls(one) => remove_rules(&mut editor, Tables(tables), one),
+            ApiRequest::CreateAcls(one) => self.add_rules(&mut editor, one, is_command),
+            ApiRequest::DeleteAcls(one) => {
+                remove_rules(&mut editor, Tables(tables), one, is_command)
+            }
             ApiRequest::AlterUserScramCredentials(one) => {
-                self.alter_users(&mut editor, one, (end, now_ms))
+                self.alter_users(&mut editor, one, is_command, (end, now_ms))
             }
             other => panic!("{} changes no user and no rule", other.api()),
         };
@@ -149,6 +152,7 @@ impl Guard {
         &self,
         editor: &mut Editor,
         request: &CreateAclsRequest,
+        is_command: bool,
     ) -> Result<ApiResponse, Refusal> {
         if request.creations.len() > ENTRIES_MAX {
             return Err(too_much());
@@ -160,7 +164,6 @@ impl Guard {
                 .has(Resource::Topic, Operation::Read)
             && !(request.creations.iter().filter_map(RuleRef::of_wire))
                 .any(|rule| rule.covers(TOPIC, &self.settings.topic));
-        let is_command = request.from_command || request.for_this_node;
         let results = request.creations.iter().map(|wire| {
             let rule = self.check_rule(wire, is_log_open, is_command);
             let added = rule.and_then(|rule| match rule.is_for_nodes() && !is_command {
@@ -223,6 +226,7 @@ impl Guard {
         &self,
         editor: &mut Editor,
         request: &AlterUserScramCredentialsRequest,
+        is_command: bool,
         (end, now_ms): (Offset, i64),
     ) -> Result<ApiResponse, Refusal> {
         let mut by_user: BTreeMap<&str, Vec<_>> = BTreeMap::new();
@@ -241,7 +245,7 @@ impl Guard {
             let changes: Result<Vec<UserChange>, _> = changes.into_iter().collect();
             let changes = changes.map_err(|(code, error)| because(code)(error));
             let altered = changes.and_then(|changes| {
-                self.check_user(editor.read(), name, &changes, request)?;
+                self.check_user(editor.read(), name, &changes, is_command)?;
                 let in_files = self.passwords_in_files(editor.read(), name);
                 let is_in_files = !in_files.is_empty() || self.is_file_user(editor.read(), name);
                 alter_user(editor, &changes, &in_files, end)
@@ -285,14 +289,13 @@ impl Guard {
         tables: Tables<'_>,
         name: &str,
         changes: &[UserChange],
-        request: &AlterUserScramCredentialsRequest,
+        is_command: bool,
     ) -> Result<(), Refusal> {
         let hashes: BTreeSet<_> = changes.iter().map(UserChange::hash).collect();
         if hashes.len() < changes.len() {
             let text = "the request changes one password of this user twice";
             return Err((ErrorCode::DUPLICATE_RESOURCE, text.to_owned()));
         }
-        let is_command = request.from_command || request.for_this_node;
         if !is_command && self.is_file_user(tables, name) {
             return Err(invalid(FILE_USER));
         }
@@ -343,12 +346,12 @@ fn remove_rules<'a>(
     editor: &mut Editor,
     before: Tables<'a>,
     request: &'a DeleteAclsRequest,
+    is_command: bool,
 ) -> Result<ApiResponse, Refusal> {
     let filters: Vec<Filter<'_>> = request.filters.iter().map(Filter::from).collect();
     if filters.iter().map(|one| before.cost_of(one)).sum::<usize>() > LOOKS_MAX {
         return Err(too_much());
     }
-    let is_command = request.from_command || request.for_this_node;
     let (mut response, mut count) = (DeleteAclsResponse::default(), 0);
     for filter in &filters {
         let rules = before.matching(filter);

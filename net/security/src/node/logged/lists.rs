@@ -1,28 +1,14 @@
 //! The thread that lists users and rules. A full list takes a tenth of a second, and commits must
 //! not wait for it.
 
+use crate::worker::Worker;
 use quorate_wire::{ApiResponse, EncodeError, Writer};
-use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::thread;
+use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
+use std::sync::{Arc, Mutex, PoisonError};
 
-/// Lists that may wait for the thread.
-const WAITING_MAX: usize = 1024;
+pub(in crate::node) static WORKER: Worker = Worker::named("access-lists");
 
-type Work = Box<dyn FnOnce() + Send>;
 type Body = Result<Vec<u8>, EncodeError>;
-
-/// Starts the thread, unless it runs. `None` if it cannot be started.
-pub(in crate::node) fn start() -> Option<&'static SyncSender<Work>> {
-    static QUEUE: OnceLock<Option<SyncSender<Work>>> = OnceLock::new();
-    let spawn = || {
-        let (sender, queue) = sync_channel::<Work>(WAITING_MAX);
-        let thread = thread::Builder::new().name("access-lists".into());
-        let spawned = thread.spawn(move || queue.into_iter().for_each(|work| work()));
-        spawned.ok().map(|_| sender)
-    };
-    QUEUE.get_or_init(spawn).as_ref()
-}
 
 /// Gets the encoded body of a response that lists users or rules.
 #[doc(hidden)]
@@ -35,16 +21,13 @@ impl Listed {
         let (sender, body) = sync_channel(0);
         let body = Arc::new(Mutex::new(body));
         let waiter = Arc::downgrade(&body);
-        let work = move || {
+        WORKER.queue(move || {
             if waiter.strong_count() > 0 {
                 let mut out = Writer::appending_to(Vec::new());
                 let encoded = list().encode(version, &mut out);
                 let _ = sender.send(encoded.map(|()| out.into_bytes()));
             }
-        };
-        if let Some(queue) = start() {
-            let _ = queue.try_send(Box::new(work));
-        }
+        });
         Self(body)
     }
 

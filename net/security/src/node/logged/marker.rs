@@ -26,13 +26,13 @@ pub(super) struct Marker {
     pub rules: BTreeSet<Rule>,
 }
 
-pub(in crate::node) fn has_marker(dir: &Path) -> bool {
+pub(super) fn has_marker(dir: &Path) -> bool {
     dir.join(MARKER_NAME).exists()
 }
 
-/// The rules for nodes that the file had at the switch.
-pub(in crate::node) fn rules_at_switch(dir: &Path) -> BTreeSet<Rule> {
-    Marker::read(dir).unwrap_or_default().node_rules()
+/// The rules for nodes that the file had at the switch; `None` if this node has not heard of one.
+pub(in crate::node) fn rules_at_switch(dir: &Path) -> Option<BTreeSet<Rule>> {
+    has_marker(dir).then(|| Marker::read(dir).unwrap_or_default().node_rules())
 }
 
 impl Marker {

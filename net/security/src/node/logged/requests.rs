@@ -27,6 +27,14 @@ const NO_NAME: &str = "without an authorizer, a node gives its users only to a c
 
 const BUSY: &str = "too many lists of users or rules wait at this node. Try again later";
 
+/// Whether a request asks for the users or rules that count.
+fn is_list(request: &ApiRequest) -> bool {
+    match request {
+        ApiRequest::DescribeUserScramCredentials(one) => !one.wants_status && !one.wants_files,
+        other => matches!(other, ApiRequest::DescribeAcls(_)),
+    }
+}
+
 /// The response to a request that lists users or rules.
 fn list(tables: Tables<'_>, request: &ApiRequest) -> ApiResponse {
     match request {
@@ -77,7 +85,7 @@ impl Guard {
             }
             ApiRequest::DescribeUserScramCredentials(one) if one.wants_files => by_files(),
             _ if view.shown().is_none() => by_files(),
-            ApiRequest::DescribeUserScramCredentials(_) | ApiRequest::DescribeAcls(_) => {
+            _ if is_list(request) => {
                 let asked = request.clone();
                 later((request, version), view, move |tables| list(tables, &asked))
             }
@@ -92,11 +100,7 @@ impl Guard {
         &self,
         request: &ApiRequest,
     ) -> Result<(), SecurityError> {
-        let lists = match request {
-            ApiRequest::DescribeUserScramCredentials(one) => !one.wants_status && !one.wants_files,
-            other => matches!(other, ApiRequest::DescribeAcls(_)),
-        };
-        match lists && self.closed_reason().is_some() {
+        match is_list(request) && self.closed_reason().is_some() {
             true => Err(SecurityError::new(
                 "this node has not caught up with a leader, so it lists no users and no rules",
             )),
@@ -114,10 +118,14 @@ impl Guard {
             {
                 Some(answer_without_security(request))
             }
-            ApiRequest::AlterUserScramCredentials(one) if self.outranks(one, sender) => refuse(
-                ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
-                "only a super user may change the password of a super user",
-            ),
+            ApiRequest::AlterUserScramCredentials(one)
+                if is_from_command(request) && self.outranks(one, sender) =>
+            {
+                refuse(
+                    ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+                    "only a super user may change the password of a super user",
+                )
+            }
             ApiRequest::AlterUserScramCredentials(one) if self.locks_out(one, sender) => refuse(
                 ErrorCode::INVALID_REQUEST,
                 "an administrator cannot remove its own login. Log in as another one",
@@ -138,12 +146,11 @@ impl Guard {
         is_administrator && removed.any(|user| sender.is(&user.name))
     }
 
-    /// Whether a command of an ordinary user changes a super user.
+    /// Whether an ordinary user changes a super user.
     fn outranks(&self, request: &AlterUserScramCredentialsRequest, sender: &Principal) -> bool {
         let removed = request.deletions.iter().map(|one| &one.name);
         let mut names = removed.chain(request.upsertions.iter().map(|one| &one.name));
         self.settings.rules_file.is_some()
-            && (request.from_command || request.for_this_node)
             && !self.is_super_user(sender)
             && names.any(|name| self.is_super_user(&Principal::user(name)))
     }

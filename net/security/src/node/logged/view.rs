@@ -105,6 +105,19 @@ impl View {
         })
     }
 
+    /// The resources that a rule named `before`, and on which each client has all rights now.
+    pub(super) fn opened_since(&self, before: &Self) -> impl Iterator<Item = Resource> {
+        let is_open = |view: &Self, resource| {
+            let committed = view.committed.as_ref();
+            committed.map(|version| version.of_all.has(resource, Operation::Describe))
+        };
+        [Resource::Topic, Resource::Cluster]
+            .into_iter()
+            .filter(move |it| {
+                (is_open(before, *it), is_open(self, *it)) == (Some(false), Some(true))
+            })
+    }
+
     pub(super) fn newest(&self) -> Option<Tables<'_>> {
         self.newest.as_ref().map(Version::read)
     }
