@@ -562,11 +562,14 @@ fn change_rules_beside_a_refused_node(is_copy: bool) -> TestResult {
         fs::read_to_string(&meta)?.replace("node.id=3", &setting),
     )?;
     if is_copy {
-        let mut copy = Command::new("cp");
-        fs::remove_dir_all(voters.data_dir(3))?;
-        copy.arg("-a")
-            .args([leader, 3].map(|id| voters.data_dir(id)));
-        run(copy, "", s(60)).expect_success();
+        // The leader runs, and cp fails if it renames a file meanwhile.
+        wait_for("a whole copy", s(60), || {
+            fs::remove_dir_all(voters.data_dir(3)).expect("an earlier directory");
+            let mut copy = Command::new("cp");
+            copy.arg("-a")
+                .args([leader, 3].map(|id| voters.data_dir(id)));
+            run(copy, "", s(60)).status.success().then_some(())
+        });
     }
     voters.set(3, &setting)?;
     voters.start(3)?;
