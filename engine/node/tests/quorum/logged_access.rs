@@ -322,8 +322,10 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
         &["CLUSTER_ACTION"],
     );
     let dir = secured.voters.data_dir(2);
+    // It is empty until the node has the import.
     wait_for("the marker", s(30), || {
-        fs::metadata(dir.join("quorate-switched")).ok()
+        let marker = fs::metadata(dir.join("quorate-switched")).ok();
+        marker.filter(|marker| marker.len() > 0)
     });
     let file = dir.join("users.txt").display().to_string();
     let by_file = quorate(&["user", "remove", USER, "--file", &file], "", s(20));
