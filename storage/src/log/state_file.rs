@@ -241,28 +241,24 @@ pub(crate) fn read_partition_metadata<D: Disk>(
     )
 }
 
+fn read_identity_file<D: Disk, T>(
+    disk: &D,
+    dir: &Path,
+    decode: impl FnOnce(&[u8]) -> Result<T, FileFormatError>,
+) -> Result<Option<T>, StateFileError> {
+    read(disk, dir, LOG_IDENTITY_NAME, LOG_VERSIONS, decode)
+}
+
 pub(crate) fn read_log_identity<D: Disk>(
     disk: &D,
     dir: &Path,
 ) -> Result<Option<LogIdentity>, StateFileError> {
-    read(
-        disk,
-        dir,
-        LOG_IDENTITY_NAME,
-        LOG_VERSIONS,
-        decode_log_identity,
-    )
+    read_identity_file(disk, dir, decode_log_identity)
 }
 
 /// Whether the log in `dir` names the voters, as its identity says.
 pub(crate) fn log_names_voters<D: Disk>(disk: &D, dir: &Path) -> Result<bool, StateFileError> {
-    let names = read(
-        disk,
-        dir,
-        LOG_IDENTITY_NAME,
-        LOG_VERSIONS,
-        decode_names_voters,
-    )?;
+    let names = read_identity_file(disk, dir, decode_names_voters)?;
     Ok(names.unwrap_or_default())
 }
 
@@ -322,13 +318,7 @@ fn change_log_format<D: Disk>(
 /// If its identity file is not whole.
 #[doc(hidden)]
 pub fn read_log_version<D: Disk>(disk: &D, dir: &Path) -> Result<u8, StateFileError> {
-    let format = read(
-        disk,
-        dir,
-        LOG_IDENTITY_NAME,
-        LOG_VERSIONS,
-        LogFormat::decode,
-    )?;
+    let format = read_identity_file(disk, dir, LogFormat::decode)?;
     Ok(format.map_or(0, |format| format.version))
 }
 
