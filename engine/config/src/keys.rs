@@ -193,7 +193,8 @@ keys! {
     SSL_CRL = "quorate.ssl.crl.location", Kind::Text("the path of a PEM or DER file"),
         Derived("none"),
         "Revocation lists. The node refuses each certificate whose serial number they name, in \
-         new connections of both directions. It reloads the file when it changes.";
+         both directions. It reloads the file when it changes, and closes the connections of \
+         newly revoked certificates.";
     SSL_COMMON_NAMES = "quorate.ssl.allowed.common.names", Kind::Text("names, separated by commas"),
         Derived("all"),
         "A listener admits only certificates with one of these common names.";
