@@ -94,8 +94,8 @@ impl Guard {
         problems: Problems,
         data_dir: Option<PathBuf>,
     ) -> Result<Arc<Self>, SecurityError> {
-        let state = State::load(&settings)?;
         let rules_at_switch = data_dir.as_deref().and_then(rules_at_switch);
+        let state = State::load(&settings, rules_at_switch.is_some())?;
         let guard = Self {
             peers: state.listeners.peers.clone(),
             state: ArcSwap::from_pointee(state),

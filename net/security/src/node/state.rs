@@ -118,14 +118,16 @@ impl<T> Loaded<T> {
 }
 
 impl State {
-    /// Reads everything, for a node that starts.
-    pub(super) fn load(settings: &NodeSettings) -> Result<Self, SecurityError> {
+    /// Reads everything, for a node that starts. After the switch, its own right may be in its log.
+    pub(super) fn load(settings: &NodeSettings, is_switched: bool) -> Result<Self, SecurityError> {
         let files = Files::default();
         check_super_users(settings)?;
         let listeners = Listeners::load(settings, &files)?;
         let users = load_users(settings, &files, None)?;
         let rules = load_rules(settings, &files, None)?;
-        check_voters(settings, rules.as_ref(), &listeners, Voters::default())?;
+        if !is_switched {
+            check_voters(settings, rules.as_ref(), &listeners, Voters::default())?;
+        }
         Ok(Self::of(settings, Arc::new(listeners), users, rules, files))
     }
 
@@ -558,7 +560,7 @@ fn check_voters(
         };
         Err(SecurityError::new(format!(
             "{}{fault} {name}, which is node {node}. Add: allow CLUSTER_ACTION cluster * \
-             {name}{hint}. To start, a node needs its own rule in its acls.txt",
+             {name}{hint}. For its first start, a node needs its own rule in its acls.txt",
             missing.unwrap_or_default()
         )))
     };

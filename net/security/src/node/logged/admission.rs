@@ -6,6 +6,7 @@ use super::view::{LoggedAccess, View};
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
 use crate::login::users::Passwords;
+use crate::node::change::{CLUSTER, TOPIC};
 use crate::node::guard::Guard;
 use crate::node::principal::Principal;
 use crate::node::rule_ref::RuleRef;
@@ -28,6 +29,10 @@ impl Guard {
         let before = self.view.swap(Arc::clone(&view));
         if view.is_switched() != before.is_switched() {
             self.review_files();
+            // It goes on, because the leader may have a newer rule.
+            if let Some(Err(fault)) = view.tables().map(|tables| self.check_node_rights(tables)) {
+                tracing::warn!("{fault}");
+            }
         }
         if let Some(tables) = view.shown().filter(|_| !view.is_unsure)
             && (before.is_unsure || !before.is_switched())
@@ -39,12 +44,15 @@ impl Guard {
         if view.leaves_cluster_open() && !before.leaves_cluster_open() {
             tracing::warn!("{OPEN_CLUSTER}");
         }
-        for resource in view.opened_since(&before) {
-            tracing::warn!(
-                ?resource,
-                "the last rule for a resource was removed, so allow.everyone.if.no.acl.found gives \
-                 each client all rights on it. Add a rule, unless that is meant"
-            );
+        for (code, name) in [(TOPIC, "topic"), (CLUSTER, "cluster")] {
+            let is_new = view.keeps_closed(code) && !before.keeps_closed(code);
+            if is_new && self.settings.allows_without_rule {
+                tracing::warn!(
+                    "the last rule for the {name} was removed. A removal gives no right, so it \
+                     stays closed despite allow.everyone.if.no.acl.found. To open it, add: allow \
+                     ALL {name} * User:*"
+                );
+            }
         }
         self.raise_generation()
     }

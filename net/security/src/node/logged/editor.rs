@@ -1,8 +1,8 @@
 //! Makes the edits of a record, and keeps the tables within their limits.
 
 use super::tables::{
-    ALL_USERS, CHANGED_AT, DECOY, LIMITED, RETIRED_PASSWORDS, RETIRED_RULES, Tables, hash_key,
-    resource_row, retired_key, rule_key,
+    ALL_USERS, CHANGED_AT, DECOY, KEPT_CLOSED, LIMITED, RETIRED_PASSWORDS, RETIRED_RULES, Tables,
+    hash_key, resource_row, retired_key, rule_key,
 };
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
@@ -248,6 +248,10 @@ impl Editor {
             return;
         }
         let row = resource_row(rule.resource);
+        // Otherwise the removal of the last rule would give its user all rights.
+        if self.allows_without_rule && !is_added && !rule.is_deny {
+            self.set_listed(KEPT_CLOSED, &row, true);
+        }
         let stored = self.tables.get(AccessTable::Resources, &row, &[]);
         let before = stored.and_then(<[u8]>::first_chunk).copied();
         let before = u32::from_be_bytes(before.unwrap_or_default());

@@ -38,6 +38,9 @@ pub(super) const CHANGED_AT: &[u8] = b"changed at";
 /// The principals that may use only the groups that their rules allow.
 pub(super) const LIMITED: &[u8] = b"limited to groups";
 
+/// The resources that stay closed without a rule, each as its [`resource_row`].
+pub(super) const KEPT_CLOSED: &[u8] = b"kept closed";
+
 /// A rule for it counts for all users.
 pub(super) const ALL_USERS: &str = "User:*";
 
@@ -202,18 +205,25 @@ impl<'a> Tables<'a> {
         rules.filter(move |rule| rule.is_for_host(host))
     }
 
-    /// The rights on the resources that no rule names. Any rule for a topic counts as one that
-    /// names the log, so a node with another name for it does not open it.
+    /// Any rule for a topic counts as one that names the log, so a node with another name for it
+    /// does not open it.
+    fn is_named(self, resource: i8) -> bool {
+        (self.0.row(AccessTable::Resources, &resource_row(resource))).is_some()
+    }
+
+    /// Whether only the removal of a rule keeps this resource closed.
+    pub(super) fn is_kept_closed(self, resource: i8) -> bool {
+        self.lists(KEPT_CLOSED, &resource_row(resource)) && !self.is_named(resource)
+    }
+
+    /// The rights on the resources that no rule names.
     pub(super) fn unnamed(self) -> Rights {
-        let of = |code, resource| {
-            let is_named = self
-                .0
-                .row(AccessTable::Resources, &resource_row(code))
-                .is_some();
-            match is_named || self.has(WITHHELD) {
-                true => Rights::default(),
-                false => Rights::of(resource, Operation::All),
-            }
+        let of = |code, resource| match self.is_named(code)
+            || self.is_kept_closed(code)
+            || self.has(WITHHELD)
+        {
+            true => Rights::default(),
+            false => Rights::of(resource, Operation::All),
         };
         of(TOPIC, Resource::Topic).or(of(CLUSTER, Resource::Cluster))
     }

@@ -131,6 +131,26 @@ fn limit_to_groups_outlasts_the_last_rule_while_the_user_can_have_rights() {
 }
 
 #[test]
+fn only_the_removal_of_a_deny_rule_opens_a_resource_again() {
+    for (name, resource) in [("topic", Resource::Topic), ("cluster", Resource::Cluster)] {
+        for (effects, opens) in [("deny", true), ("allow", false), ("allow deny", false)] {
+            let mut editor = Editor::of(&AccessTables::default());
+            editor.allows_without_rule = true;
+            let lines = (effects.split(' ')).map(|it| format!("{it} DESCRIBE {name} * ann\n"));
+            let rules = parse_rules(&String::from_iter(lines)).unwrap();
+            for rule in &rules {
+                editor.add_rule(&rule.into()).unwrap();
+            }
+            for rule in &rules {
+                editor.remove_rule(&rule.into());
+            }
+            let is_open = editor.read().unnamed().has(resource, Operation::Describe);
+            assert_eq!(is_open, opens, "{effects} on the {name}");
+        }
+    }
+}
+
+#[test]
 fn deny_rule_holds_when_the_log_gets_another_name() {
     let mut editor = Editor::of(&AccessTables::default());
     for rule in parse_rules("allow READ topic * User:*\ndeny ALL topic:old * bob").unwrap() {

@@ -105,17 +105,9 @@ impl View {
         })
     }
 
-    /// The resources that a rule named `before`, and on which each client has all rights now.
-    pub(super) fn opened_since(&self, before: &Self) -> impl Iterator<Item = Resource> {
-        let is_open = |view: &Self, resource| {
-            let committed = view.committed.as_ref();
-            committed.map(|version| version.of_all.has(resource, Operation::Describe))
-        };
-        [Resource::Topic, Resource::Cluster]
-            .into_iter()
-            .filter(move |it| {
-                (is_open(before, *it), is_open(self, *it)) == (Some(false), Some(true))
-            })
+    /// Whether a resource has no rule any more, and stays closed all the same.
+    pub(super) fn keeps_closed(&self, resource: i8) -> bool {
+        (self.committed.as_ref()).is_some_and(|version| version.read().is_kept_closed(resource))
     }
 
     pub(super) fn newest(&self) -> Option<Tables<'_>> {
