@@ -7,6 +7,7 @@
 
 mod login;
 mod quotas;
+mod slot;
 mod software;
 mod streaming;
 mod too_large;
@@ -23,6 +24,8 @@ use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, EncodeError, ListenerKind, Reader, RequestHeader,
     ResponseHeader, Writer, apis,
 };
+pub use slot::Slot;
+use slot::Stage;
 use software::Software;
 use std::collections::VecDeque;
 
@@ -65,81 +68,6 @@ impl Default for Limits {
             output_bytes_max: 16 << 20,
             kept_bytes_max: 256 << 10,
         }
-    }
-}
-
-/// The place of a response among the responses of its connection. Each gets a response or skipped
-/// once; one that is forgotten blocks all responses behind it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[must_use]
-pub struct Slot {
-    sequence: u64,
-    api: ApiKey,
-    version: i16,
-    correlation_id: i32,
-    software: Software,
-    is_discarded: bool,
-    pub(crate) access: Access,
-}
-
-impl Slot {
-    /// A place among the responses of no connection, for requests that came another way.
-    pub fn nowhere(api: ApiKey, version: i16) -> Self {
-        Self {
-            sequence: 0,
-            api,
-            version,
-            correlation_id: 0,
-            software: Software::Other,
-            is_discarded: false,
-            access: Access::default(),
-        }
-    }
-
-    /// API of the request.
-    #[must_use]
-    pub fn api(&self) -> ApiKey {
-        self.api
-    }
-
-    /// Version of the request, in which the response must be written.
-    #[must_use]
-    pub fn version(&self) -> i16 {
-        self.version
-    }
-
-    /// Whether the client named itself kafka-python in ApiVersions.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_kafka_python(&self) -> bool {
-        self.software == Software::KafkaPython
-    }
-
-    /// The same for librdkafka and its bindings.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_librdkafka(&self) -> bool {
-        self.software == Software::Librdkafka
-    }
-
-    /// The listener and the rights of the connection.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn access(&self) -> Access {
-        self.access
-    }
-
-    /// The same slot for a request that came without a connection set, as in the simulator.
-    #[doc(hidden)]
-    pub fn with_access(self, access: Access) -> Self {
-        Self { access, ..self }
-    }
-
-    /// Whether the request is a Produce above the limit. Only the header of its batch was kept.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_discarded(&self) -> bool {
-        self.is_discarded
     }
 }
 
@@ -425,6 +353,7 @@ impl Connection {
                 version,
                 error,
             })?;
+        self.software.learn(request, header.client_id.as_deref());
         let slot = self.open_slot(api, header.api_version, header.correlation_id);
         match request {
             ApiRequest::SaslHandshake(request) => {
@@ -434,9 +363,6 @@ impl Connection {
                 let message = request.auth_bytes.as_deref().unwrap_or_default();
                 return self.on_login_message(Some(slot), message).map(|()| false);
             }
-            ApiRequest::ApiVersions(request) => {
-                self.software.learn(&request.client_software_name);
-            }
             _ => {}
         }
         if !last.is_single {
@@ -444,6 +370,11 @@ impl Connection {
         }
         (inbound.slot, inbound.frame_bytes) = (slot, LENGTH_SIZE + frame.len());
         Ok(true)
+    }
+
+    /// Whether its client is librdkafka, and has neither produced nor consumed on it.
+    pub(crate) fn is_librdkafka_admin(&self) -> bool {
+        self.software == Software::LibrdkafkaAdmin
     }
 
     /// In version 0, the only one that is certain to be understood (KIP-511).
@@ -466,7 +397,7 @@ impl Connection {
             version,
             correlation_id,
             software: self.software,
-            is_discarded: false,
+            stage: Stage::Read,
             access: Access::default(),
         }
     }

@@ -364,6 +364,13 @@ impl ConnectionSet {
                         .security
                         .authorize(self.now, login, &inbound.request, version)
                     {
+                        Verdict::Pass if inbound.slot.is_older_backup() => {
+                            let refusal = open.security.refuse_backup(self.now, &inbound.request);
+                            if let Some(refusal) = refusal {
+                                self.respond_for_guard(index, std::mem::take(inbound), refusal);
+                                continue;
+                            }
+                        }
                         Verdict::Pass => {}
                         Verdict::Answer(response) => {
                             self.respond_for_guard(index, std::mem::take(inbound), *response);
@@ -476,7 +483,9 @@ impl ConnectionSet {
 
     /// Ends the connection of a request instead of responding to it.
     pub fn hang_up(&mut self, origin: Origin) {
-        if self.finish(origin).is_some() {
+        if origin.slot.is_answered() {
+            self.close_idle_admin(origin.connection);
+        } else if self.finish(origin).is_some() {
             self.close(origin.connection.index);
         }
     }

@@ -22,6 +22,7 @@ mod final_errors;
 mod forwards;
 mod groups;
 mod held;
+mod idle_admins;
 mod key_reads;
 mod known_errors;
 mod list_offsets;
@@ -335,6 +336,7 @@ impl ClientService {
         waiting.changes.on_tick(cx);
         waiting.access.on_tick(cx);
         waiting.forwards.on_tick(cx);
+        waiting.admins.on_tick(cx);
     }
 }
 
@@ -386,8 +388,14 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
         ApiRequest::IncrementalAlterConfigs(one) => {
             return changes.alter_configs(cx, requester, &one);
         }
-        ApiRequest::ApiVersions(one) => broker.api_versions(replica, requester, &one).into(),
-        ApiRequest::Metadata(one) => broker.metadata(now, replica, origin, &one).into(),
+        ApiRequest::ApiVersions(one) => {
+            waiting.admins.note(cx, requester);
+            broker.api_versions(replica, requester, &one).into()
+        }
+        ApiRequest::Metadata(one) => {
+            waiting.admins.note(cx, requester);
+            broker.metadata(now, replica, origin, &one).into()
+        }
         ApiRequest::FindCoordinator(one) => broker.find_coordinator(replica, origin, one).into(),
         ApiRequest::DescribeTopicPartitions(one) => {
             broker.describe_topic_partitions(now, replica, one).into()

@@ -1,19 +1,67 @@
 //! The clients that need responses of their own, by their names in ApiVersions.
 
+use quorate_client::outbound::SOFTWARE_NAME;
+use quorate_wire::ApiRequest;
+use quorate_wire::api_versions::ApiVersionsRequest;
+
+/// The releases whose `quorate snapshot save` does not know of users in the log.
+const OLDER_RELEASES: [&str; 3] = ["0.1.", "0.2.", "0.3."];
+
+/// The client id of their commands. Other programs on their library have another one.
+const COMMAND_ID: &str = "quorate";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Software {
     KafkaPython,
+    /// So far it has sent nothing that only producers and consumers send.
+    LibrdkafkaAdmin,
     Librdkafka,
+    OlderCommand,
+    /// It has asked for the voters. Only a backup goes on to ask for groups or for a state.
+    OlderCommandWithVoters,
     Other,
 }
 
 impl Software {
+    pub(super) fn learn(&mut self, request: &ApiRequest, client_id: Option<&str>) {
+        match (*self, request) {
+            (_, ApiRequest::ApiVersions(request)) => self.learn_name(request, client_id),
+            (Self::OlderCommand, ApiRequest::DescribeQuorum(_)) => {
+                *self = Self::OlderCommandWithVoters;
+            }
+            (Self::LibrdkafkaAdmin, request) if is_about_records(request) => {
+                *self = Self::Librdkafka;
+            }
+            _ => {}
+        }
+    }
+
     /// A later request without a name changes nothing.
-    pub(super) fn learn(&mut self, name: &str) {
+    fn learn_name(&mut self, request: &ApiVersionsRequest, client_id: Option<&str>) {
+        let (name, version) = (
+            &request.client_software_name,
+            &request.client_software_version,
+        );
+        let is_older = OLDER_RELEASES.iter().any(|it| version.starts_with(it));
         if name == "kafka-python" {
             *self = Self::KafkaPython;
         } else if name.contains("rdkafka") || name.starts_with("confluent-kafka") {
-            *self = Self::Librdkafka;
+            *self = Self::LibrdkafkaAdmin;
+        } else if name == SOFTWARE_NAME && client_id == Some(COMMAND_ID) && is_older {
+            *self = Self::OlderCommand;
         }
+    }
+}
+
+fn is_about_records(request: &ApiRequest) -> bool {
+    match request {
+        ApiRequest::Metadata(one) => one.topics.as_ref().is_some_and(|named| !named.is_empty()),
+        ApiRequest::Produce(_)
+        | ApiRequest::InitProducerId(_)
+        | ApiRequest::Fetch(_)
+        | ApiRequest::JoinGroup(_)
+        | ApiRequest::Heartbeat(_)
+        | ApiRequest::OffsetCommit(_) => true,
+        _ => false,
     }
 }

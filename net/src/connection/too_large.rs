@@ -4,7 +4,7 @@
 //! The batch of an idempotent producer has sequence numbers, so only the leader may refuse it. Such
 //! a request is passed on with the header of its batch.
 
-use super::{Connection, ConnectionError, Inbound};
+use super::{Connection, ConnectionError, Inbound, Stage};
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
 use quorate_wire::apis::{check_served, refusals};
@@ -76,7 +76,7 @@ impl Connection {
         let Some(request) = idempotent else {
             return self.say(slot, &response).map(|()| None);
         };
-        slot.is_discarded = true;
+        slot.stage = Stage::Discarded;
         Ok(Some(Inbound {
             slot,
             header,

@@ -3,7 +3,7 @@
 //!
 //! Nothing is closed silently: each is counted, and a closing under pressure is a warning.
 
-use super::{ConnectionSet, Open};
+use super::{ConnectionId, ConnectionSet, Open};
 use quorate_raft::Instant;
 use quorate_security::SecurityError;
 
@@ -22,6 +22,9 @@ const ENTRY_MS: u64 = 10_000;
 /// A request that is this large has another second, and one more for each further part: a large one
 /// may come over a slow link, and a connection cannot be held by less.
 const BYTES_PER_SECOND: u64 = 16 * 1024;
+
+/// A connection that was silent for so long is not in use at the moment.
+const UNUSED_MS: u64 = 500;
 
 impl ConnectionSet {
     /// Closes connections whose request takes too long to arrive. Otherwise a client that sends a
@@ -61,6 +64,19 @@ impl ConnectionSet {
         };
         let closed = self.close_where(is_idle);
         self.stats.idle_closed += closed;
+    }
+
+    /// Closes a connection of an admin client that does not use it at the moment.
+    pub(super) fn close_idle_admin(&mut self, connection: ConnectionId) {
+        let entry = &self.slots[connection.index as usize];
+        let is_idle = |open: &Open| {
+            let is_unused = open.requests_open == 0 && self.now.ms_since(open.active) > UNUSED_MS;
+            is_unused && !open.sending && open.protocol.is_librdkafka_admin()
+        };
+        if entry.generation == connection.generation && entry.open.as_ref().is_some_and(is_idle) {
+            self.stats.idle_closed += 1;
+            self.close(connection.index);
+        }
     }
 
     /// Closes what keeps others waiting, if others must wait.

@@ -7,9 +7,10 @@ use crate::common;
 
 use common::{
     Record, TOPIC, TestResult, client_config, consumer_from, quorate, read_all, s,
-    stop_and_compare, voters,
+    stop_and_compare, voters, wait_for,
 };
 use rdkafka::ClientContext;
+use rdkafka::admin::{AdminClient, AdminOptions, ResourceSpecifier};
 use rdkafka::consumer::BaseConsumer;
 use rdkafka::message::{DeliveryResult, Header, Message, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer, ProducerContext};
@@ -205,7 +206,7 @@ fn lz4_batches_are_kept_as_sent_and_read_back() -> TestResult {
 
 /// Offset of the first record that comes, or the first error.
 fn first_message(consumer: &BaseConsumer) -> Result<i64, String> {
-    let polled = common::wait_for("a record or an error", s(20), || {
+    let polled = wait_for("a record or an error", s(20), || {
         consumer.poll(std::time::Duration::from_millis(100))
     });
     polled
@@ -285,4 +286,28 @@ fn offsets_of(printed: &str) -> Vec<i64> {
             .unwrap_or_else(|| panic!("no offset: {line}"))
     };
     printed.lines().map(number).collect()
+}
+
+#[test]
+fn admin_client_with_idle_connections_finds_the_successor_of_a_dead_leader() -> TestResult {
+    let mut voters = voters(3).start()?;
+    let admin: AdminClient<_> = client_config(&voters.bootstrap())
+        .set("enable.sparse.connections", "false")
+        .create()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+    let options = AdminOptions::new().request_timeout(Some(s(1)));
+    let wait_for_response = |what: &str, resource: ResourceSpecifier<'_>| {
+        wait_for(what, s(30), || {
+            let call = admin.describe_configs([&resource], &options);
+            runtime.block_on(call).ok()?.pop()?.ok()
+        })
+    };
+    // A connection that it opens later would bring it the new leader.
+    for id in 1..=3 {
+        wait_for_response("each node", ResourceSpecifier::Broker(id));
+    }
+    wait_for_response("the first leader", ResourceSpecifier::Topic(TOPIC));
+    voters.kill(voters.leader()?.leader_id)?;
+    wait_for_response("the second leader", ResourceSpecifier::Topic(TOPIC));
+    Ok(())
 }

@@ -132,14 +132,28 @@ fn node_that_has_only_heard_of_the_switch_does_not_go_by_its_files() -> TestResu
 }
 
 #[test]
-fn removal_of_the_last_rule_is_reported_if_it_opens_the_log() -> TestResult {
+fn removal_of_the_last_rule_does_not_open_the_log() -> TestResult {
     let mut secured = Secured::format(voters(1))?;
     (secured.voters).set(1, "allow.everyone.if.no.acl.found=true")?;
     secured.voters.start_all()?;
     secured.switch();
     let last = format!("allow ALL topic * {USER}");
     command(&secured, &["acl", "remove", &last], "").expect_success();
-    wait_for_log(&secured.voters, 1, &["the last rule", "resource=Topic"]);
+    let remedy = "allow ALL topic * User:*";
+    wait_for_log(&secured.voters, 1, &["the last rule", remedy]);
+    let settings = secured.settings_file(SCRAM)?.display().to_string();
+    let append = |secured: &Secured| {
+        let servers = secured.bootstrap(SCRAM);
+        let words = ["append", "--bootstrap-server", &servers];
+        let words = [&words[..], &["--command-config", &settings]].concat();
+        quorate(&words, "line\n", s(60))
+    };
+    assert_refused(&append(&secured), &["AUTHORIZATION_FAILED"]);
+    secured.voters.stop(1)?;
+    secured.voters.start(1)?;
+    assert_refused(&append(&secured), &["AUTHORIZATION_FAILED"]);
+    command(&secured, &["acl", "add", remedy], "").expect_success();
+    append(&secured).expect_success();
     Ok(())
 }
 
@@ -348,6 +362,12 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
     let said = result.error_message.as_deref().unwrap_or_default();
     assert!(said.contains("this filter has removed nothing"), "{said}");
     assert_eq!(ask(&secured.voters, &["acl", "list"]), listed);
+
+    // The log has the right of this node, so it starts without its file.
+    secured.voters.stop(2)?;
+    fs::remove_file(rules_of_two)?;
+    secured.voters.start(2)?;
+    secured.voters.append("it replicates again\n")?;
     Ok(())
 }
 
@@ -481,6 +501,8 @@ fn secured_quorum_of_the_third_release_upgrades_and_switches_under_load() -> Tes
         );
         quorate(&Vec::from_iter(words.split(' ')), "line\n", s(60))
     };
+    let backup = secured.file("backup").display().to_string();
+    let save = ["snapshot", "save", &backup];
     let (appended, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
     thread::scope(|scope| -> TestResult {
         let _end = EndOfLoad(&is_over);
@@ -514,11 +536,23 @@ fn secured_quorum_of_the_third_release_upgrades_and_switches_under_load() -> Tes
             assert_refused(&early, &["before 0.4.0"]);
             switch(&mut secured.voters, id, Path::new(QUORATE))?;
         }
+        command(&secured, &save, "").expect_success();
         secured.switch();
         wait_for_load();
         Ok(())
     })?;
     assert!(read_all(&secured.voters.bootstrap()).len() >= appended.into_inner());
+
+    // The command of the third release would leave the users out. Its earlier file stays as it is.
+    let saved = fs::read(&backup)?;
+    assert_refused(&command(&secured, &save, ""), &["POLICY_VIOLATION"]);
+    assert_eq!(fs::read(&backup)?, saved);
+    let leader = secured.voters.leader()?.leader_id;
+    wait_for_log(&secured.voters, leader, &["a backup is refused"]);
+    command(&secured, &["group", "list"], "").expect_success();
+    let servers = ["--bootstrap-server", &secured.voters.bootstrap()];
+    quorate(&[&save[..], &servers].concat(), "", s(60)).expect_success();
+
     secured.voters.stop(1)?;
     secured.voters.set_program(1, &release(THIRD));
     secured.voters.start(1)?;

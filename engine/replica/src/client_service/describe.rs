@@ -121,7 +121,7 @@ impl Broker {
             .filter_map(move |id| Some((id, self.endpoint_for(origin, id)?)))
     }
 
-    fn is_present(&self, now: Now, replica: &Replica, id: NodeId) -> bool {
+    pub(super) fn is_present(&self, now: Now, replica: &Replica, id: NodeId) -> bool {
         match replica.raft().role() {
             Role::Leader => !replica.raft().is_silent(now.instant, id),
             // The leader before may have missed the one of now.

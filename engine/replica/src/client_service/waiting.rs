@@ -8,6 +8,7 @@ use super::confirmations::Confirmations;
 use super::context::{Requester, Waits};
 use super::forwards::Forwards;
 use super::groups::Groups;
+use super::idle_admins::IdleAdmins;
 use super::key_reads::KeyReads;
 use super::list_offsets::Searches;
 use super::reads::Readers;
@@ -66,4 +67,6 @@ waiting! {
     searches: Searches,
     /// A request that was passed on waits for the leader.
     forwards: Forwards,
+    /// An idle admin client may wait for a controller that is gone.
+    admins: IdleAdmins,
 }

@@ -10,7 +10,7 @@ use crate::node::principal::Principal;
 use crate::node::rules::Rights;
 use crate::tls::channel::Channel;
 use crate::{Access, SecurityError};
-use quorate_raft::{Instant, NodeId};
+use quorate_raft::{ErrorCode, Instant, NodeId};
 use quorate_wire::apis::refusals;
 use quorate_wire::list_groups::ListGroupsResponse;
 use quorate_wire::right::{Operation, Resource};
@@ -190,6 +190,17 @@ impl ConnectionSecurity {
             (list.groups).retain(|it| guard.allows_group(user, &it.group_id, Operation::Describe));
         }
         list.into()
+    }
+
+    /// The response to a backup that would leave the log's users and rules out without saying so.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refuse_backup(&self, now: Instant, request: &ApiRequest) -> Option<ApiResponse> {
+        let known = (self.known.as_ref()).filter(|known| known.gate.guard.is_switched())?;
+        let text = "this quorum keeps users and rules in its log, and a backup by a release before \
+                    0.4.0 would lose them. Save it with a newer `quorate` command";
+        known.gate.guard.on_backup_refused(now, known.host, text);
+        refusals::with_error(request, 0, ErrorCode::POLICY_VIOLATION, text)
     }
 
     pub(crate) fn gate(&self) -> Option<&Gate> {

@@ -181,6 +181,7 @@ impl RaftLoop {
     pub(super) fn hand_out(&mut self, answer: &mut Answer) {
         match &answer.reply {
             Reply::Response(response) => self.observer.on_answer(response),
+            Reply::HangUp(_) if answer.origin.slot.is_answered() => {}
             Reply::HangUp(error) => self.observer.on_refusal(*error),
             Reply::Silence => {}
         }

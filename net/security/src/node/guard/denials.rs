@@ -14,6 +14,7 @@ pub(super) struct Denials {
     requests: AtomicU64,
     logins: AtomicU64,
     lines: Mutex<Throttle>,
+    backup_lines: Mutex<Throttle>,
 }
 
 impl Default for Denials {
@@ -22,6 +23,7 @@ impl Default for Denials {
             requests: AtomicU64::new(0),
             logins: AtomicU64::new(0),
             lines: Mutex::new(Throttle::new(5, 10_000)),
+            backup_lines: Mutex::new(Throttle::new(1, 10_000)),
         }
     }
 }
@@ -37,6 +39,13 @@ impl Guard {
 
     pub(crate) fn on_login_failed(&self) {
         self.denials.logins.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn on_backup_refused(&self, now: Instant, address: IpAddr, reason: &str) {
+        let lines = self.denials.backup_lines.lock();
+        if let Some(suppressed) = lines.unwrap_or_else(PoisonError::into_inner).admit(now) {
+            tracing::warn!(%address, suppressed, "a backup is refused: {reason}");
+        }
     }
 
     pub(crate) fn on_denied(

@@ -1,0 +1,82 @@
+//! Makes the admin client of librdkafka notice that its controller is gone.
+//!
+//! That client sends each call to the node that a Metadata response has named as the controller.
+//! If that node dies, it asks again only after minutes, or when it opens another connection. So
+//! the other nodes close its idle connections. Producers and consumers ask again by themselves.
+
+use super::context::{Context, Requester, Waits};
+use crate::work::response::Lane;
+use quorate_raft::{Instant, NodeId};
+use std::collections::VecDeque;
+
+/// Connections that are remembered. The oldest is forgotten first.
+const SEEN_MAX: usize = 1024;
+
+/// A client that is still there asks again within five minutes, by default.
+const KEEP_MS: u64 = 600_000;
+
+const CHECK_MS: u64 = 1_000;
+
+/// A connection, and the leader that its client has probably heard of last.
+struct Seen {
+    requester: Requester,
+    controller: Option<NodeId>,
+    at: Instant,
+}
+
+#[derive(Default)]
+pub(super) struct IdleAdmins {
+    seen: VecDeque<Seen>,
+    next_check: Instant,
+}
+
+impl Waits for IdleAdmins {
+    fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+        self.seen.retain(|one| !is_gone(one.requester));
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        (!self.seen.is_empty()).then_some(self.next_check)
+    }
+}
+
+impl IdleAdmins {
+    /// Notes a response to ApiVersions or Metadata. Some connections never ask for the second.
+    pub(super) fn note(&mut self, cx: &Context, requester: Requester) {
+        if !requester.origin.slot.is_librdkafka_admin() || requester.lane == Lane::Controllers {
+            return;
+        }
+        (self.seen).retain(|one| one.requester.line() != requester.line());
+        if self.seen.len() == SEEN_MAX {
+            self.seen.pop_front();
+        }
+        self.seen.push_back(Seen {
+            requester,
+            controller: cx.broker.host(&cx.replica.raft().leader_info()),
+            at: cx.now.instant,
+        });
+    }
+
+    pub(super) fn on_tick(&mut self, cx: &mut Context) {
+        let now = cx.now.instant;
+        if self.seen.is_empty() || now < self.next_check {
+            return;
+        }
+        self.next_check = now.plus_ms(CHECK_MS);
+        self.seen.retain(|one| now.ms_since(one.at) < KEEP_MS);
+        // The client would keep its controller if the next response named none.
+        let Some(leader) = cx.broker.host(&cx.replica.raft().leader_info()) else {
+            return;
+        };
+        self.seen.retain(|one| {
+            let is_there = |id| id == leader || cx.broker.is_present(cx.now, cx.replica, id);
+            if one.controller.is_some_and(is_there) || now.ms_since(one.at) < CHECK_MS {
+                return true;
+            }
+            let mut requester = one.requester;
+            requester.origin.slot = requester.origin.slot.answered();
+            cx.hang_up(requester);
+            false
+        });
+    }
+}
