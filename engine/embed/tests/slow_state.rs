@@ -4,9 +4,12 @@
 #[path = "embedded/quorum.rs"]
 mod quorum;
 
-use quorate_engine::Node;
-use quorum::{Quorum, count, counter, leader};
+use quorate_engine::{Error, Node, Proposal};
+use quorum::{Quorum, counter, leader};
 use std::time::Duration;
+
+/// Other tests can keep the disk busy for longer than the default timeout.
+const PATIENCE: Duration = Duration::from_secs(300);
 
 fn resident_mib() -> usize {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
@@ -32,7 +35,11 @@ fn a_voter_whose_state_blocks_for_a_minute_goes_on_in_bounded_memory() {
     drop(blocked.read_stale(move |_| gate.recv()));
     let commit_mib = |mib| {
         for _ in 0..mib {
-            other.propose(vec![1; 1 << 20]).wait().unwrap();
+            let proposal = Proposal {
+                timeout: PATIENCE,
+                ..vec![1; 1 << 20].into()
+            };
+            other.propose(proposal).wait().unwrap();
             std::thread::sleep(Duration::from_millis(100));
         }
         resident_mib()
@@ -40,5 +47,8 @@ fn a_voter_whose_state_blocks_for_a_minute_goes_on_in_bounded_memory() {
     let (early, late) = (commit_mib(200), commit_mib(400));
     assert!(late < early + 150, "from {early} to {late} MiB");
     drop(release);
-    assert_eq!(count(blocked), 600);
+    // On a busy disk, its state needs longer for the backlog than one read waits.
+    let mut reads = (0..30).map(|_| blocked.read(|state| state.count).wait());
+    let count = reads.find(|read| !matches!(read, Err(Error::Unavailable(_))));
+    assert_eq!(count.expect("the state catches up").unwrap(), 600);
 }

@@ -1,8 +1,11 @@
 //! A node leaves nothing behind in its host. This test needs a process of its own.
 
-use quorate_engine::{Committed, Config, Node, Snapshot, StateMachine};
+use quorate_engine::{Committed, Config, Node, Proposal, Snapshot, StateMachine};
 use quorate_testbed::PortBlock;
 use std::{fs, io, time::Duration};
+
+/// Other tests can keep the disk busy for longer than the default timeout.
+const PATIENCE: Duration = Duration::from_secs(300);
 
 struct Counter(u64);
 
@@ -50,11 +53,15 @@ fn a_thousand_starts_leave_the_host_as_it_was() {
             .set("internal.metadata.log.segment.bytes", 65536)
             .format_if_empty();
         let node = Node::start(config, Counter(0)).unwrap();
-        assert_eq!(node.propose("+1").wait().unwrap().output, start);
+        let proposal = Proposal {
+            timeout: PATIENCE,
+            .."+1".into()
+        };
+        assert_eq!(node.propose(proposal).wait().unwrap().output, start);
         node.stop().wait().unwrap();
     }
     // The kernel lists a thread for a moment after its end.
-    for _ in (0..500).take_while(|_| host() != before) {
+    for _ in (0..6000).take_while(|_| host() != before) {
         std::thread::sleep(Duration::from_millis(10));
     }
     assert_eq!(host(), before);

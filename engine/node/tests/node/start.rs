@@ -1,17 +1,25 @@
 //! `quorate start`: one command for the first start and for all later ones.
 
 use crate::common::{
-    Deadline, Started, TestResult, assert_refused, contents, pause, run, s, voters,
+    Deadline, Started, TestResult, assert_refused, contents, pause, run, s, voters, wait_for,
 };
 use quorate_storage::{FileDisk, read_history};
 use rustix::process::Signal;
 use std::fs;
 use std::net::TcpListener;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 /// Longer than an empty node listens, and than the election that would follow.
 const FOUNDING_TIME: Duration = s(5);
+
+/// A node stores this id some time after the first commit. Only then can it tell empty nodes that
+/// their quorum exists.
+fn stored_history(log_dir: &Path) -> Option<u64> {
+    let stored = read_history(&FileDisk, log_dir).ok()?;
+    Some(stored.history.id).filter(|id| *id != 0)
+}
 
 /// Three voters that have all stored the key `color`, and that their founding is over.
 fn founded() -> TestResult<Started> {
@@ -21,10 +29,7 @@ fn founded() -> TestResult<Started> {
     nodes.wait_for_voters();
     for id in 1..=3 {
         let log_dir = nodes.dir(id).join("__cluster_metadata-0");
-        nodes.wait("a stored history", s(60), || {
-            let stored = read_history(&FileDisk, &log_dir).ok()?;
-            (stored.history.id != 0).then_some(())
-        });
+        nodes.wait("a stored history", s(60), || stored_history(&log_dir));
     }
     Ok(nodes)
 }
@@ -292,6 +297,9 @@ fn fixed_voters_stay_fixed_and_an_emptied_majority_of_them_waits() -> TestResult
     let mut old = voters(3).start()?;
     old.append("hello\n")?;
     (1..=3).try_for_each(|id| old.wait_until_caught_up(id))?;
+    wait_for("a stored history", s(60), || {
+        stored_history(&old.log_dir(3))
+    });
     old.stop_all()?;
     let mut nodes = Started::beside_others()?;
     let start = |nodes: &mut Started, id: u16| {
