@@ -244,7 +244,8 @@ keys! {
     SUPER_USERS = "super.users", Kind::Text("User:NAME, separated by semicolons"), Derived("none"),
         "The users that may do everything.";
     ALLOW_EVERYONE = "allow.everyone.if.no.acl.found", Kind::Bool, Value("false"),
-        "Whether a resource without any rule is open to all users.";
+        "Whether a resource without any rule is open to all users. With rules in the log, the \
+         removal of an allow rule opens nothing.";
     LOG_DIRS = "log.dirs",
         Kind::Text("the path of one directory"),
         Derived("must be given unless metadata.log.dir is"),
