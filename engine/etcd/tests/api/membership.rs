@@ -319,8 +319,8 @@ fn old_members_do_not_start_beside_a_forced_cluster_but_those_that_run_stay() {
     members.session(0).run("puts a");
     members.flags.clear();
     (1..3).for_each(|member| members.start(member));
+    assert_eq!(members.ends_of([1, 2]), [true; 2]);
     for member in 1..3 {
-        assert!(members.end_of(member));
         assert_has(&members.log(&format!("m{member}")), "permanently removed");
     }
     // The flag was a mistake. The old cluster serves again, and nothing takes its members away.

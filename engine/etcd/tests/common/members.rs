@@ -240,9 +240,16 @@ impl Members {
 
     /// Waits until the member ends by itself, and returns whether its exit code is 0.
     pub fn end_of(&mut self, member: u16) -> bool {
-        let mut process = self.running.remove(&member).unwrap();
-        MEMBERS.with_borrow_mut(|all| all.retain(|pid| *pid != Pid::from_child(&process.0)));
-        until("the member's end", || process.0.try_wait().unwrap()).success()
+        self.ends_of([member]) == [true]
+    }
+
+    /// The same for members that end in any order.
+    pub fn ends_of<const N: usize>(&mut self, members: [u16; N]) -> [bool; N] {
+        let processes = members.map(|member| self.running.remove(&member).unwrap());
+        for process in &processes {
+            MEMBERS.with_borrow_mut(|all| all.retain(|pid| *pid != Pid::from_child(&process.0)));
+        }
+        processes.map(|mut one| until("the member's end", || one.0.try_wait().unwrap()).success())
     }
 
     /// The leader, and the two members after it.
