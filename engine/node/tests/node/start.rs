@@ -167,6 +167,8 @@ fn lists_that_differ_begin_no_quorum_until_they_are_corrected() -> TestResult {
         nodes.start(1);
         nodes.start(2);
         nodes.wait_for_log(1, "log opened");
+        // From the second round on, it has also met node 3 with the mistake before.
+        nodes.wait_for_log(2, "waiting for");
         nodes.start_with(3, &["--voters", &wrong]);
         nodes.wait_for_log(2, words);
         assert_no_leader(&nodes, &[1, 2, 3]);

@@ -12,6 +12,9 @@ const LOOK_EVERY_MS: u64 = 500;
 /// A wait that lasts is logged again after this time.
 const REPEAT_MS: u64 = 60_000;
 
+/// An older refusal may be that of an earlier start of the node, which had another mistake.
+const REFUSAL_MS: u64 = 5_000;
+
 const OTHER_LIST: &str = "its list of first voters differs from this node's, so no quorum begins. \
                           Give all nodes the same ids and addresses, and restart the wrong ones";
 
@@ -60,7 +63,7 @@ impl RaftLoop {
         let before = std::mem::replace(&mut reports.awaited, awaited.clone());
         let causes = awaited.iter().filter_map(|(id, why)| match why {
             // Its ids differ, and that problem shows both lists.
-            _ if raft.refused_peers().any(|one| one.replica.id == *id) => None,
+            _ if is_refused(raft, now, *id) => None,
             Awaited::Silent => None,
             // It may have begun this very quorum a moment ago.
             Awaited::NotFounding if !before.contains(&(*id, *why)) => None,
@@ -106,6 +109,10 @@ fn warn_of_news(known: &mut Option<String>, text: Option<String>) {
         tracing::warn!("{text}");
     }
     *known = text;
+}
+
+fn is_refused(raft: &Raft, now: Instant, id: NodeId) -> bool {
+    (raft.refused_peers()).any(|one| one.replica.id == id && now.ms_since(one.at) < REFUSAL_MS)
 }
 
 /// Whether the log names the voters, and no later record is known to follow.
