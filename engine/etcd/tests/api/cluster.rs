@@ -187,7 +187,7 @@ fn a_watch_loses_nothing_when_its_member_loads_a_snapshot() {
     });
     members.heal();
     watcher.run("events 2 => [a, b] \n until puts c \n next => {events: [c]}");
-    assert_has(&members.log(&format!("m{away}")), "loaded the snapshot");
+    members.wait_for_log(&format!("m{away}"), "loaded the snapshot");
 }
 
 #[test]

@@ -121,5 +121,5 @@ fn the_file_wins_over_flags_and_variables_unless_its_value_is_empty() {
     assert!(fs::exists(members.path("kept")).unwrap());
     let warning = "overrides these flags or variables: --listen-client-urls, --name\n";
     until("the warning", || members.log("own").find(warning));
-    assert_has(&members.log("own"), "no effect here: own-notes\n");
+    members.wait_for_log("own", "no effect here: own-notes\n");
 }

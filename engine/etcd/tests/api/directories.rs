@@ -39,7 +39,7 @@ fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
     let restore = members.run("restore file --data-dir m0.etcd");
     assert_has(&restore.unwrap_err(), "not empty");
     restart(&mut members);
-    assert_has(&members.log("m0"), "wiped-1");
+    members.wait_for_log("m0", "wiped-1");
     members
         .session(0)
         .run("get {key: a} => {count: ~} \n puts b");

@@ -158,5 +158,5 @@ fn an_import_names_the_quota_that_a_large_store_needs() {
     let words = format!("import --no-wait --from {} file", old.url(0));
     let mut import = new.spawn("import", &mut new.command(&new.program, &words));
     assert!(import.0.wait().unwrap().success());
-    assert_has(&new.log("import"), "--quota-backend-bytes=1073741824");
+    new.wait_for_log("import", "--quota-backend-bytes=1073741824");
 }

@@ -103,13 +103,13 @@ fn a_member_that_has_lost_its_disk_is_removed_and_added_with_a_new_id() {
     ));
     join(&mut members, 2);
     assert!(!members.end_of(2));
-    assert_has(&members.log("m2"), "Run `etcdctl member add m2");
+    members.wait_for_log("m2", "Run `etcdctl member add m2");
     let new = add(&members, &session, 2, false);
     join(&mut members, 2);
     assert!(own_id(&members, 2) == new && new != old);
     members.session(2).run("until status {} => {isLearner: ~}");
-    assert_has(
-        &members.log("m2"),
+    members.wait_for_log(
+        "m2",
         "established TCP streaming connection with remote peer",
     );
     // It loses its disk again, and a promotion is enough.
@@ -292,7 +292,7 @@ fn an_added_member_that_starts_as_a_first_one_is_told_what_to_do() {
     members.count = 2;
     members.start(1);
     assert!(!members.end_of(1));
-    assert_has(&members.log("m1"), "--initial-cluster-state=existing");
+    members.wait_for_log("m1", "--initial-cluster-state=existing");
 }
 
 #[test]
@@ -321,7 +321,7 @@ fn old_members_do_not_start_beside_a_forced_cluster_but_those_that_run_stay() {
     (1..3).for_each(|member| members.start(member));
     assert_eq!(members.ends_of([1, 2]), [true; 2]);
     for member in 1..3 {
-        assert_has(&members.log(&format!("m{member}")), "permanently removed");
+        members.wait_for_log(&format!("m{member}"), "permanently removed");
     }
     // The flag was a mistake. The old cluster serves again, and nothing takes its members away.
     members.kill(0);

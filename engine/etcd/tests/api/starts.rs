@@ -96,8 +96,8 @@ fn variables_and_a_file_count_and_tuning_gets_one_warning() {
     members
         .session(0)
         .run("members {} => {members: [{name: default}]}");
-    assert_has(
-        &members.log("own"),
+    members.wait_for_log(
+        "own",
         "no effect here: --heartbeat-interval, snapshot-count\n",
     );
     assert!(fs::exists(members.path("default.etcd")).unwrap());

@@ -353,8 +353,8 @@ fn a_removed_ca_and_a_revocation_end_their_connections_and_no_others() {
     assert_watch_ends(&mut watchers[1]);
     assert_ends(bob_peer);
     watchers[2].run("puts a \n events 2 => [{}, {}]");
-    assert_has(&members.log("m0"), "an open connection is closed");
-    assert_has(&members.log("m0"), "trusted: its certificate 03 is revoked");
+    members.wait_for_log("m0", "an open connection is closed");
+    members.wait_for_log("m0", "trusted: its certificate 03 is revoked");
 }
 
 #[test]

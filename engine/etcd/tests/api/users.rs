@@ -302,7 +302,7 @@ fn rights_are_the_same_after_a_restart_and_after_a_loaded_snapshot() {
     };
     members.start(away);
     check(&members, away);
-    assert_has(&members.log(&format!("m{away}")), "loaded the snapshot");
+    members.wait_for_log(&format!("m{away}"), "loaded the snapshot");
     members.running.clear();
     check(&members.started(), leader);
 }

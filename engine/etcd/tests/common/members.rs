@@ -238,6 +238,14 @@ impl Members {
         session
     }
 
+    /// A member may respond to a call before it has written the line.
+    #[track_caller]
+    pub fn wait_for_log(&self, name: &str, part: &str) {
+        until(&format!("{part:?} in the log of {name}"), || {
+            self.log(name).find(part)
+        });
+    }
+
     /// Waits until the member ends by itself, and returns whether its exit code is 0.
     pub fn end_of(&mut self, member: u16) -> bool {
         self.ends_of([member]) == [true]

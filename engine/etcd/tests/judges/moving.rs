@@ -170,7 +170,7 @@ fn an_import_keeps_users_unless_they_change_or_are_dropped() {
         process.0.try_wait().unwrap()
     });
     assert!(!status.unwrap().success());
-    assert_has(&old.log("import"), "have changed");
+    old.wait_for_log("import", "have changed");
 }
 
 #[test]
