@@ -18,7 +18,7 @@ pub struct Slot {
     pub(crate) access: Access,
 }
 
-/// What has become of a request.
+/// The state of the request in a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Stage {
     Read,
